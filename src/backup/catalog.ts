@@ -75,8 +75,8 @@ export function newBackupId(timeMs: number): string {
 }
 
 /** The time in a file name, in the format that manifests use. */
-export function timeFromBackupId(stem: string): string {
-  const [, y, mo, d, h, mi, s] = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z/.exec(stem) ?? [];
+export function timeFromBackupId(backupId: string): string {
+  const [, y, mo, d, h, mi, s] = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z/.exec(backupId) ?? [];
   return `${y}-${mo}-${d}T${h}:${mi}:${s}.000Z`;
 }
 
@@ -89,23 +89,23 @@ const partialChainFilePattern =
  * Which backup a file belongs to, and what kind of file it is. Returns undefined for files that
  * tsetcd did not write.
  */
-export function parseBackupFileName(name: string): { readonly stem: string; readonly kind: string } | undefined {
+export function parseBackupFileName(name: string): { readonly backupId: string; readonly kind: string } | undefined {
   const m = fileName.exec(name);
-  return m === null ? undefined : { stem: m[1] as string, kind: `${m[2]}${m[3] ?? ''}` };
+  return m === null ? undefined : { backupId: m[1] as string, kind: `${m[2]}${m[3] ?? ''}` };
 }
 
 export const isPartialChainFile = (name: string): boolean => partialChainFilePattern.test(name);
 
-export const backupDataFileName = (stem: string): string => `${stem}.db`;
-export const manifestFileName = (stem: string): string => `${stem}.json`;
-export const heartbeatFileName = (stem: string): string => `${stem}.run`;
+export const backupDataFileName = (backupId: string): string => `${backupId}.db`;
+export const manifestFileName = (backupId: string): string => `${backupId}.json`;
+export const heartbeatFileName = (backupId: string): string => `${backupId}.run`;
 
 /** Checksum of a manifest's other fields, in order; absent in manifests from early releases. */
 const manifestChecksum = (fields: object): string =>
   createHash('sha256').update(JSON.stringify(fields)).digest('hex').slice(0, checksumDigits);
 
-export function encodeManifest(entry: Omit<Manifest, 'format' | 'timeMs'>): Uint8Array {
-  const fields = { format: entry.since === undefined ? 1 : 2, ...entry };
+export function encodeManifest(manifest: Omit<Manifest, 'format' | 'timeMs'>): Uint8Array {
+  const fields = { format: manifest.since === undefined ? 1 : 2, ...manifest };
   return Buffer.from(`${JSON.stringify({ ...fields, sum: manifestChecksum(fields) }, undefined, 2)}\n`, 'utf8');
 }
 
@@ -135,7 +135,7 @@ export function parseManifest(file: string, bytes: Uint8Array): Manifest {
     (o.recipients === undefined ||
       (Array.isArray(o.recipients) && o.recipients.every((one) => typeof one === 'string'))) &&
     !Number.isNaN(timeMs) &&
-    manifestFileName(parseBackupFileName(o.name as string)?.stem ?? '') === file;
+    manifestFileName(parseBackupFileName(o.name as string)?.backupId ?? '') === file;
   if (!sound) throw new BackupError(`${file} is not a valid backup manifest`);
   const isAltered = sum !== undefined && sum !== manifestChecksum(o);
   const { trace, ...rest } = o as unknown as Manifest;
@@ -155,27 +155,27 @@ export interface BackupCatalog {
 
 /** @param files  the result of `place.list`, if the caller already has it */
 export async function readBackupCatalog(
-  place: BackupStorage,
+  storage: BackupStorage,
   files?: readonly StorageFileInfo[],
 ): Promise<BackupCatalog> {
-  const all = files ?? (await place.list());
+  const all = files ?? (await storage.list());
   const stored = new Map(all.map((f) => [f.name, f]));
   const names = all.map((f) => f.name).filter((name) => parseBackupFileName(name)?.kind === 'json');
   const found: Manifest[] = [];
   /** Problems with backup files that have a manifest. */
   const wrong = new Map<string, string>();
-  const problems = (await findBackupsWithoutManifest(place, all)).map(
+  const problems = (await findBackupsWithoutManifest(storage, all)).map(
     (name) =>
-      `${name} has no ${manifestFileName(parseBackupFileName(name)?.stem ?? '')}; \`backup relist\` rebuilds it`,
+      `${name} has no ${manifestFileName(parseBackupFileName(name)?.backupId ?? '')}; \`backup relist\` rebuilds it`,
   );
   const read = async (name: string): Promise<void> => {
     try {
-      const entry = await readManifest(place, name);
+      const manifest = await readManifest(storage, name);
       // The manifest was removed after the files were listed.
-      if (entry === undefined) return;
-      const what = describeFileMismatch(entry, stored.get(entry.name));
-      if (what === undefined) found.push(entry);
-      else wrong.set(entry.name, what);
+      if (manifest === undefined) return;
+      const what = describeFileMismatch(manifest, stored.get(manifest.name));
+      if (what === undefined) found.push(manifest);
+      else wrong.set(manifest.name, what);
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
       problems.push(error.message);
@@ -184,25 +184,25 @@ export async function readBackupCatalog(
   for (let i = 0; i < names.length; i += concurrentReadsMax)
     await Promise.all(names.slice(i, i + concurrentReadsMax).map(read));
   problems.push(...wrong.values());
-  const entries: Manifest[] = [];
+  const manifests: Manifest[] = [];
   /** Differential backups whose full backup is unusable, grouped by the reason. */
   const lacking = new Map<string, Manifest[]>();
-  for (const entry of sortNewestFirst(found)) {
+  for (const manifest of sortNewestFirst(found)) {
     const lack =
-      entry.since === undefined
+      manifest.since === undefined
         ? undefined
-        : describeMissingFullBackup(entry.since, stored.get(entry.since), wrong.get(entry.since));
-    if (lack === undefined) entries.push(entry);
-    else lacking.set(lack, [...(lacking.get(lack) ?? []), entry]);
+        : describeMissingFullBackup(manifest.since, stored.get(manifest.since), wrong.get(manifest.since));
+    if (lack === undefined) manifests.push(manifest);
+    else lacking.set(lack, [...(lacking.get(lack) ?? []), manifest]);
   }
-  if (lacking.size === 0) return { entries, problems };
+  if (lacking.size === 0) return { entries: manifests, problems };
   for (const [lack, [newest, ...others]] of lacking)
     problems.push(
       others.length === 0
         ? `${newest?.name} needs ${lack}`
         : `${newest?.name} and ${others.length} before it need ${lack}`,
     );
-  return { entries, problems, incomplete: [...lacking.values()].flat() };
+  return { entries: manifests, problems, incomplete: [...lacking.values()].flat() };
 }
 
 /** Returns undefined if the backup file matches its manifest. */
@@ -230,10 +230,10 @@ function describeMissingFullBackup(
  * Returns undefined if there is no manifest.
  * @throws BackupError if the manifest cannot be read or parsed
  */
-async function readManifest(place: BackupStorage, name: string): Promise<Manifest | undefined> {
+async function readManifest(storage: BackupStorage, name: string): Promise<Manifest | undefined> {
   let bytes: Uint8Array | undefined;
   try {
-    bytes = await place.read(name);
+    bytes = await storage.read(name);
   } catch (error) {
     const why = describeStorageError(error);
     throw new BackupError(why.includes(name) ? why : `${name} cannot be read: ${why}`, undefined, { cause: error });
@@ -243,15 +243,15 @@ async function readManifest(place: BackupStorage, name: string): Promise<Manifes
 
 /** Names of backups that look complete but have no manifest, usually because they were copied without it. */
 export async function findBackupsWithoutManifest(
-  place: BackupStorage,
+  storage: BackupStorage,
   files: readonly StorageFileInfo[],
 ): Promise<string[]> {
   const names = new Set(files.map((f) => f.name));
   const found: string[] = [];
   for (const name of names) {
-    const { stem = '', kind } = parseBackupFileName(name) ?? {};
-    if (kind !== 'db' || names.has(manifestFileName(stem))) continue;
-    if (!names.has(heartbeatFileName(stem)) || (await isBackupRunComplete(place, heartbeatFileName(stem))))
+    const { backupId = '', kind } = parseBackupFileName(name) ?? {};
+    if (kind !== 'db' || names.has(manifestFileName(backupId))) continue;
+    if (!names.has(heartbeatFileName(backupId)) || (await isBackupRunComplete(storage, heartbeatFileName(backupId))))
       found.push(name);
   }
   return found;
@@ -265,25 +265,27 @@ export const normalizeBackupName = (text: string): string =>
   backupDataFileName(basename(text).replace(/\.(db|json)$/, ''));
 
 /** Reads one backup's manifest, even if other manifests are unreadable. @throws BackupError */
-export async function readManifestByName(place: BackupStorage, name: string): Promise<Manifest> {
-  const stem = parseBackupFileName(normalizeBackupName(name))?.stem;
-  const entry = stem === undefined ? undefined : await readManifest(place, manifestFileName(stem));
-  const file = stem === undefined ? undefined : await place.stat(backupDataFileName(stem));
-  if (entry === undefined && file !== undefined)
-    throw new BackupError(`${file.name} has no manifest in ${place.name}`, '`backup relist` rebuilds it');
-  if (entry === undefined)
-    throw new BackupError(`no backup ${name} in ${place.name}`, '`backup list` shows the available backups');
-  const wrong = describeFileMismatch(entry, file);
+export async function readManifestByName(storage: BackupStorage, name: string): Promise<Manifest> {
+  const backupId = parseBackupFileName(normalizeBackupName(name))?.backupId;
+  const manifest = backupId === undefined ? undefined : await readManifest(storage, manifestFileName(backupId));
+  const file = backupId === undefined ? undefined : await storage.stat(backupDataFileName(backupId));
+  if (manifest === undefined && file !== undefined)
+    throw new BackupError(`${file.name} has no manifest in ${storage.name}`, '`backup relist` rebuilds it');
+  if (manifest === undefined)
+    throw new BackupError(`no backup ${name} in ${storage.name}`, '`backup list` shows the available backups');
+  const wrong = describeFileMismatch(manifest, file);
   if (wrong !== undefined) throw new BackupError(wrong);
   const lack =
-    entry.since === undefined ? undefined : describeMissingFullBackup(entry.since, await place.stat(entry.since));
-  if (lack !== undefined) throw new BackupError(`${entry.name} needs ${lack}`);
-  return entry;
+    manifest.since === undefined
+      ? undefined
+      : describeMissingFullBackup(manifest.since, await storage.stat(manifest.since));
+  if (lack !== undefined) throw new BackupError(`${manifest.name} needs ${lack}`);
+  return manifest;
 }
 
 /** Whether the backup was removed the way `removeBackup` does it: manifest first. */
-export async function wasBackupRemoved(place: BackupStorage, { name }: Manifest): Promise<boolean> {
-  return (await place.stat(manifestFileName(parseBackupFileName(name)?.stem ?? ''))) === undefined;
+export async function wasBackupRemoved(storage: BackupStorage, { name }: Manifest): Promise<boolean> {
+  return (await storage.stat(manifestFileName(parseBackupFileName(name)?.backupId ?? ''))) === undefined;
 }
 
 /**
@@ -292,25 +294,25 @@ export async function wasBackupRemoved(place: BackupStorage, { name }: Manifest)
  * @returns false if the backup is needed and was kept
  */
 export async function removeBackup(
-  place: BackupStorage,
-  entry: Manifest,
+  storage: BackupStorage,
+  manifest: Manifest,
   isNeeded = async (): Promise<boolean> => false,
 ): Promise<boolean> {
-  const stem = parseBackupFileName(entry.name)?.stem ?? '';
+  const backupId = parseBackupFileName(manifest.name)?.backupId ?? '';
   // If the process is killed between the two steps, this file tells a later run to finish the removal. If the disk is
   // full, remove the backup without it.
-  await place.write(heartbeatFileName(stem), Buffer.from('removing\n', 'latin1')).catch(() => undefined);
+  await storage.write(heartbeatFileName(backupId), Buffer.from('removing\n', 'latin1')).catch(() => undefined);
   try {
     if (await isNeeded()) {
-      await finishRunFile(place, heartbeatFileName(stem));
+      await finishRunFile(storage, heartbeatFileName(backupId));
       return false;
     }
-    await place.remove(manifestFileName(stem));
+    await storage.remove(manifestFileName(backupId));
   } catch (error) {
-    await finishRunFile(place, heartbeatFileName(stem)).catch(() => undefined);
+    await finishRunFile(storage, heartbeatFileName(backupId)).catch(() => undefined);
     throw error;
   }
-  await place.remove(entry.name);
-  await place.remove(heartbeatFileName(stem));
+  await storage.remove(manifest.name);
+  await storage.remove(heartbeatFileName(backupId));
   return true;
 }

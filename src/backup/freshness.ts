@@ -14,29 +14,29 @@ export interface BackupFreshness {
  * @returns undefined if there is no backup with a plausible time
  */
 export function assessBackupFreshness(
-  entries: readonly Pick<Manifest, 'timeMs' | 'revision'>[],
+  manifests: readonly Pick<Manifest, 'timeMs' | 'revision'>[],
   spans: readonly Pick<RecoveryWindow, 'until' | 'to'>[],
   latestMs: number,
 ): BackupFreshness | undefined {
   // The sort is stable, so a chain without changes takes precedence over its own base.
   const states: BackupFreshness[] = [
     ...spans.map(({ until, to }) => ({ untilMs: Date.parse(until), revision: to })),
-    ...entries.map(({ timeMs, revision }) => ({ untilMs: timeMs, revision })),
+    ...manifests.map(({ timeMs, revision }) => ({ untilMs: timeMs, revision })),
   ];
   return states.filter(({ untilMs }) => untilMs <= latestMs).sort((a, b) => b.untilMs - a.untilMs)[0];
 }
 
-/** @param fault  why a stalled recorder stores no later changes */
+/** @param problem  why a stalled recorder stores no later changes */
 export function describeBackupFreshness(
   state: BackupFreshness | undefined,
   { nowMs, ageMsMax }: { readonly nowMs: number; readonly ageMsMax: number },
-  fault?: string,
+  problem?: string,
 ): { readonly isOk: boolean; readonly text: string } {
   if (state === undefined)
     return { isOk: false, text: 'no backup has a time in the past: check the clocks of this machine and of the job' };
   const ageMs = Math.max(0, nowMs - state.untilMs);
   const facts = `stored up to ${new Date(state.untilMs).toISOString()} (${formatDuration(Math.round(ageMs / 1000) * 1000)} ago), revision ${state.revision}`;
-  if (fault !== undefined) return { isOk: false, text: `stalled: ${facts}; no later changes are stored: ${fault}` };
+  if (problem !== undefined) return { isOk: false, text: `stalled: ${facts}; no later changes are stored: ${problem}` };
   return ageMs > ageMsMax
     ? { isOk: false, text: `too old: ${facts}; check the backup job` }
     : { isOk: true, text: `fresh: ${facts}` };

@@ -81,11 +81,11 @@ export class BackupJobStatus {
     return undefined;
   }
 
-  backupMade(entry: Manifest): void {
+  backupMade(manifest: Manifest): void {
     this.#hasAttemptFailed = false;
-    this.#storedBytes += entry.bytes;
-    this.#backupDurationMs = this.#clock.wall() - entry.timeMs;
-    this.#noteBackup(entry);
+    this.#storedBytes += manifest.bytes;
+    this.#backupDurationMs = this.#clock.wall() - manifest.timeMs;
+    this.#noteBackup(manifest);
   }
 
   /** @param isBackupMade  only the removal of old backups failed */

@@ -34,34 +34,34 @@ export interface RebuildManifestOptions {
 
 /** Writes a manifest for the backup. @throws if the backup cannot be restored */
 export async function rebuildManifest(
-  place: BackupStorage,
+  storage: BackupStorage,
   name: string,
   { keys, clusterId, check }: RebuildManifestOptions,
 ): Promise<Manifest> {
-  const stem = parseBackupFileName(name)?.stem ?? '';
-  const files = await place.list();
-  const { entries } = await readBackupCatalog(place, files);
-  const file = withDisplayPath(await place.open(name), name);
+  const backupId = parseBackupFileName(name)?.backupId ?? '';
+  const files = await storage.list();
+  const { entries } = await readBackupCatalog(storage, files);
+  const file = withDisplayPath(await storage.open(name), name);
   try {
     const sum = await hashBackupFile(file);
     // Replaying a chain's changes onto a different file with the base's name would mix two stores.
     const isBase = ({ bases, sums }: BackupChainState): boolean =>
       bases?.includes(name) === true && (sums?.[name] ?? sum.sha256) === sum.sha256;
-    const [line, lineState] = [...(await readChainStates(place, files))].find(([, state]) => isBase(state)) ?? [];
+    const [chainId, chainState] = [...(await readChainStates(storage, files))].find(([, state]) => isBase(state)) ?? [];
     const keyId = detectEncryptionKeyId(file);
     const sealed = keyId === undefined ? {} : { keyId };
     const tracer = new Fingerprinter(entries.flatMap((e) => (e.trace === undefined ? [] : [{ ...e, trace: e.trace }])));
-    const backup = await attachFullBackup(place, await keys.open(file, { name, ...sealed }), keys);
+    const backup = await attachFullBackup(storage, await keys.open(file, { name, ...sealed }), keys);
     const found = await check(backup, tracer);
     const revision = Math.max(found.revision, tracer.revision);
     const corrupt = tracer.mayBeCorrupt;
     const from = tracer.findPredecessor(revision);
     const history = from === undefined ? randomBytes(8).toString('hex') : from.history;
     const container = entries.find((e) => manifestListsAsContained(e, sum));
-    const ids = [from?.clusterId, container?.clusterId, lineState?.clusterId, clusterId];
+    const ids = [from?.clusterId, container?.clusterId, chainState?.clusterId, clusterId];
     const text = encodeManifest({
       name,
-      time: timeFromBackupId(stem),
+      time: timeFromBackupId(backupId),
       // An earlier manifest may have been rebuilt without a cluster id.
       clusterId: ids.find((id) => id !== undefined && id !== '' && id !== unknown) ?? unknown,
       memberId: unknown,
@@ -71,20 +71,20 @@ export async function rebuildManifest(
       ...sum,
       ...sealed,
       ...(history === undefined ? {} : { history }),
-      ...(backup.difference === undefined ? {} : { since: backup.difference.since.name }),
+      ...(backup.differential === undefined ? {} : { since: backup.differential.since.name }),
       mark: deriveMarkerId(name),
       // The same rule as in `identifyBackupHistory`.
       ...buildContainmentFields(
         tracer.contained().filter((e) => !corrupt || e.corrupt === true),
         entries,
-        backup.difference?.since.name,
+        backup.differential?.since.name,
       ),
       ...(corrupt ? { corrupt } : {}),
-      ...(line === undefined ? {} : { line }),
+      ...(chainId === undefined ? {} : { line: chainId }),
       trace: tracer.trace(keyId !== undefined),
     });
-    await place.write(manifestFileName(stem), text);
-    return parseManifest(manifestFileName(stem), text);
+    await storage.write(manifestFileName(backupId), text);
+    return parseManifest(manifestFileName(backupId), text);
   } finally {
     file.close();
   }

@@ -9,18 +9,18 @@ import type { BackupStorage } from './storage/storage.ts';
 const completeText = 'whole\n';
 
 /** @param sign  name of the run file */
-export async function finishRunFile(place: BackupStorage, sign: string): Promise<void> {
+export async function finishRunFile(storage: BackupStorage, sign: string): Promise<void> {
   try {
-    await place.remove(sign);
+    await storage.remove(sign);
   } catch {
-    await place.write(sign, Buffer.from(completeText, 'latin1'));
+    await storage.write(sign, Buffer.from(completeText, 'latin1'));
   }
 }
 
 /** Whether the backup beside a run file is complete. Also true if this cannot be determined. */
-export async function isBackupRunComplete(place: BackupStorage, sign: string): Promise<boolean> {
+export async function isBackupRunComplete(storage: BackupStorage, sign: string): Promise<boolean> {
   try {
-    return Buffer.from((await place.read(sign)) ?? []).toString('latin1') === completeText;
+    return Buffer.from((await storage.read(sign)) ?? []).toString('latin1') === completeText;
   } catch (error) {
     describeStorageError(error);
     return true;

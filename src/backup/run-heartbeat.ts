@@ -21,7 +21,7 @@ const removalFailuresMax = 3;
 const heartbeatsPerTimeout = 10;
 
 export class BackupRunHeartbeat {
-  readonly #place: BackupStorage;
+  readonly #storage: BackupStorage;
   readonly #name: string;
   readonly #silenceMs: number;
   #text = Buffer.from(`${process.pid}\n`, 'latin1');
@@ -39,17 +39,17 @@ export class BackupRunHeartbeat {
    * @param silenceMs  after this time without an update, a run is considered dead. Must be the same for all runs that
    * write to the location
    */
-  constructor(place: BackupStorage, stem: string, silenceMs: number) {
-    this.#place = place;
-    this.#name = heartbeatFileName(stem);
+  constructor(storage: BackupStorage, backupId: string, silenceMs: number) {
+    this.#storage = storage;
+    this.#name = heartbeatFileName(backupId);
     this.#silenceMs = silenceMs;
   }
 
   /** Creates the file. Resolves with the current time of the storage's clock. */
   async begin(): Promise<number> {
     await this.#writeRunFile();
-    const now = (await this.#place.stat(this.#name))?.changedMs;
-    if (now === undefined) throw new BackupError(`${this.#place.name} does not show a file that was just written`);
+    const now = (await this.#storage.stat(this.#name))?.changedMs;
+    if (now === undefined) throw new BackupError(`${this.#storage.name} does not show a file that was just written`);
     this.#timer = setInterval(() => {
       // Errors are ignored here, since the next update follows soon. `check` throws if updates
       // failed for too long.
@@ -69,7 +69,7 @@ export class BackupRunHeartbeat {
 
   async #writeRunFile(): Promise<void> {
     const began = { mono: performance.now(), wall: Date.now() };
-    await this.#place.write(this.#name, this.#text);
+    await this.#storage.write(this.#name, this.#text);
     this.#trackHeartbeatGap();
     this.#last = began;
   }
@@ -86,7 +86,7 @@ export class BackupRunHeartbeat {
     this.#trackHeartbeatGap();
     if (this.#quiet > this.#silenceMs / 2)
       throw new BackupError(
-        `${this.#place.name} could not be written to for ${Math.round(this.#quiet / 1000)} s, and other jobs may have deleted parts of the backup`,
+        `${this.#storage.name} could not be written to for ${Math.round(this.#quiet / 1000)} s, and other jobs may have deleted parts of the backup`,
       );
   }
 
@@ -97,7 +97,7 @@ export class BackupRunHeartbeat {
   async end(left = false): Promise<void> {
     clearInterval(this.#timer);
     await this.#writing;
-    if (!left) await finishRunFile(this.#place, this.#name);
+    if (!left) await finishRunFile(this.#storage, this.#name);
   }
 }
 
@@ -105,36 +105,40 @@ export class BackupRunHeartbeat {
  * Removes the leftovers of killed runs. A run creates its heartbeat file first and removes it last, so a backup without
  * a manifest is incomplete only if it has a heartbeat file. Without one, the backup was copied there and is kept.
  *
- * @param tell  called if an incomplete backup could not be removed; write permission does not always include delete
+ * @param report  called if an incomplete backup could not be removed; write permission does not always include delete
  * permission. Heartbeat files without a backup are harmless and not reported
  * @returns names of the incomplete backups that were removed
  */
 export async function cleanUpKilledBackupRuns(
-  place: BackupStorage,
+  storage: BackupStorage,
   files: readonly StorageFileInfo[],
   nowMs: number,
   silenceMs: number,
-  tell: (problem: string) => void = () => undefined,
+  report: (problem: string) => void = () => undefined,
 ): Promise<readonly string[]> {
-  const byStem = new Map<string, StorageFileInfo[]>();
+  const byBackupId = new Map<string, StorageFileInfo[]>();
   for (const file of files) {
-    const stem = parseBackupFileName(file.name)?.stem;
-    if (stem !== undefined) byStem.set(stem, [...(byStem.get(stem) ?? []), file]);
+    const backupId = parseBackupFileName(file.name)?.backupId;
+    if (backupId !== undefined) byBackupId.set(backupId, [...(byBackupId.get(backupId) ?? []), file]);
   }
   const remains: { readonly data: string; readonly names: readonly string[]; readonly isBackup: boolean }[] = files
     .filter(({ name, changedMs }) => isPartialChainFile(name) && nowMs - changedMs > silenceMs)
     .map(({ name }) => ({ data: name, names: [name], isBackup: false }));
-  for (const [stem, parts] of byStem) {
+  for (const [backupId, parts] of byBackupId) {
     if (parts.some((f) => nowMs - f.changedMs <= silenceMs)) continue;
     const has = (name: string): boolean => parts.some((f) => f.name === name);
-    const [data, entry, sign] = [backupDataFileName(stem), manifestFileName(stem), heartbeatFileName(stem)];
+    const [data, manifest, sign] = [
+      backupDataFileName(backupId),
+      manifestFileName(backupId),
+      heartbeatFileName(backupId),
+    ];
     // A file written long after the last heartbeat is not from that run: someone copied the heartbeat file, and later
     // the backup.
     const diedMs = (parts.find((f) => f.name === sign)?.changedMs ?? -Infinity) + silenceMs;
     const isLeft = (name: string): boolean => parts.some((f) => f.name === name && f.changedMs <= diedMs);
-    const whole = has(entry) || (has(data) && has(sign) && (await isBackupRunComplete(place, sign)));
+    const whole = has(manifest) || (has(data) && has(sign) && (await isBackupRunComplete(storage, sign)));
     const stays = (name: string): boolean =>
-      name === entry ||
+      name === manifest ||
       (name === data && (whole || !isLeft(name))) ||
       (name === data + partialFileSuffix && !isLeft(name));
     const left = parts.map((f) => f.name).filter((name) => !stays(name));
@@ -151,7 +155,7 @@ export async function cleanUpKilledBackupRuns(
   for (let i = 0, refusals = 0; i < remains.length && refusals < removalFailuresMax; i++) {
     const { data, names, isBackup } = remains[i] as (typeof remains)[number];
     try {
-      for (const name of names) await place.remove(name);
+      for (const name of names) await storage.remove(name);
       refusals = 0;
       if (isBackup) cleared.push(data);
     } catch (error) {
@@ -160,7 +164,7 @@ export async function cleanUpKilledBackupRuns(
     }
   }
   if (cleared.length < unfinished)
-    tell(
+    report(
       `the files of ${pluralizeCount(unfinished - cleared.length, 'unfinished backup')} could not be removed: ${why}`,
     );
   return cleared;

@@ -43,7 +43,7 @@ const revisionsBehindMax = 1000;
  */
 async function rankSnapshotSources(cluster: ClusterAccess, open: Client[]): Promise<Member[]> {
   let failed: unknown;
-  const asked = (await cluster.targetEndpoints()).map(
+  const candidates = (await cluster.targetEndpoints()).map(
     async (endpoint): Promise<Omit<Member, 'isCorrupt'> | undefined> => {
       const client = await cluster.connect(endpoint);
       open.push(client);
@@ -60,7 +60,7 @@ async function rankSnapshotSources(cluster: ClusterAccess, open: Client[]): Prom
       }
     },
   );
-  const answered = (await Promise.all(asked)).filter((m) => m !== undefined);
+  const answered = (await Promise.all(candidates)).filter((m) => m !== undefined);
   if (answered.length === 0) throw toOperationError(failed);
   // Each member reports the alarms of all members.
   const corrupt = new Set(answered.flatMap(({ status }) => status.errors.flatMap(corruptMember)));
@@ -161,14 +161,14 @@ export async function fetchClusterIdHex(cluster: ClusterAccess): Promise<string>
   }
 }
 
-/** Fetches a snapshot, or the changes since a full backup. @param wholeOf  see `MakeBackupOptions.take` */
+/** Fetches a snapshot, or the changes since a full backup. @param findFullBackup  see `MakeBackupOptions.take` */
 export async function fetchSnapshotFromBestMember(
   { cluster, reporter }: { readonly cluster: ClusterAccess; readonly reporter: Reporter },
   write: (bytes: Uint8Array) => void,
   restart: () => void,
   stop: AbortSignal,
-  mark: bigint,
-  wholeOf = async (_clusterId: string): Promise<Manifest | undefined> => undefined,
+  marker: bigint,
+  findFullBackup = async (_clusterId: string): Promise<Manifest | undefined> => undefined,
 ): Promise<SnapshotInfo> {
   const open: Client[] = [];
   try {
@@ -182,15 +182,15 @@ export async function fetchSnapshotFromBestMember(
       try {
         left--;
         const clusterId = idText(status.header?.clusterId);
-        const whole = isSure ? await wholeOf(clusterId) : undefined;
+        const full = isSure ? await findFullBackup(clusterId) : undefined;
         const source = { client, cluster, reporter };
-        const isContinued = whole !== undefined && (await tryDifferentialBackup(whole, source, write, stop));
+        const isContinued = full !== undefined && (await tryDifferentialBackup(full, source, write, stop));
         if (!isContinued) await downloadVerifiedSnapshot(source, write, stop);
         // A member that is not connected to the leader could not grant the lease; the call would just block.
         const marked =
           isSure &&
           hasQuotaForMarkerLease(status) &&
-          (await grantMarker(client, mark, status.raftTerm, cluster.timeoutMs));
+          (await grantMarker(client, marker, status.raftTerm, cluster.timeoutMs));
         return {
           clusterId,
           memberId: idText(status.header?.memberId),
@@ -198,7 +198,7 @@ export async function fetchSnapshotFromBestMember(
           ...(status.dbSizeQuota > 0 ? { quotaBytes: status.dbSizeQuota } : {}),
           ...(marked ? {} : { unmarked: true }),
           ...(isCorrupt ? { corrupt: true } : {}),
-          ...(isContinued ? { since: whole } : {}),
+          ...(isContinued ? { since: full } : {}),
         };
       } catch (error) {
         const another = error instanceof RpcError || error instanceof OperationError;

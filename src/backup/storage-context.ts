@@ -8,7 +8,7 @@ export type BackupToolsModule = typeof backupTools;
 /** An open backup location, with everything that reading it needs. */
 export interface StorageContext extends OfflineTools {
   readonly backups: BackupToolsModule;
-  readonly place: BackupStorage;
+  readonly storage: BackupStorage;
   readonly reporter: Reporter;
   /** Removes the progress line from the terminal, so that something can be printed. */
   quiet(): void;

@@ -42,7 +42,7 @@ export interface SnapshotInfo {
 
 export interface ChainBaseOptions {
   /** See `BackupHistoryOptions`. */
-  readonly lostLines: ReadonlySet<string>;
+  readonly lostChains: ReadonlySet<string>;
   /**
    * Called with the snapshot's revision once it has been read. Returns the id of the backup chain that contains this
    * revision.
@@ -52,7 +52,7 @@ export interface ChainBaseOptions {
 }
 
 export interface MakeBackupOptions {
-  readonly place: BackupStorage;
+  readonly storage: BackupStorage;
   /** Undefined = no encryption. */
   readonly key: BackupEncryption | undefined;
   readonly timeMs: number;
@@ -61,18 +61,18 @@ export interface MakeBackupOptions {
   /** Set if this backup is the base of a continuous backup. */
   readonly line?: ChainBaseOptions | undefined;
   /** Make a differential backup if there is a full backup younger than this, ms. By default, every backup is full. */
-  readonly wholeEveryMs?: number;
+  readonly fullEveryMs?: number;
   /**
    * Delivers the entire snapshot. If a member fails midway, calls `restart`, which discards its data, and continues
-   * with another member. Finally grants a lease with the id `mark` through the same member.
-   * @param wholeOf  returns a full backup of the cluster that can serve as a base. If there is one, the snapshot may be
+   * with another member. Finally grants a lease with the id `marker` through the same member.
+   * @param findFullBackup  returns a full backup of the cluster that can serve as a base. If there is one, the snapshot may be
    * a differential backup
    */
   take(
     write: (bytes: Uint8Array) => void,
     restart: () => void,
-    mark: bigint,
-    wholeOf: (clusterId: string) => Promise<Manifest | undefined>,
+    marker: bigint,
+    findFullBackup: (clusterId: string) => Promise<Manifest | undefined>,
   ): Promise<SnapshotInfo>;
   /**
    * Reads a snapshot completely and passes its content to the fingerprinter.
@@ -89,7 +89,7 @@ export interface BackupResult {
    * Marker leases that are no longer needed: those of earlier backups that this one contains, and of incomplete backups
    * that were removed.
    */
-  readonly marksServed?: readonly bigint[];
+  readonly markersServed?: readonly bigint[];
   /** Messages for the user, one line each. */
   readonly notes?: readonly string[];
 }
@@ -102,9 +102,9 @@ export const clockSkewWarningMs = 600_000;
  * Compares this machine's clock with the storage's, which is the same for all machines. The user has to find out which
  * one is wrong before a restore depends on it.
  */
-function describeClockSkew({ name }: BackupStorage, timeMs: number, placeMs: number): string[] {
-  if (!(Math.abs(placeMs - timeMs) > clockSkewWarningMs) || !Number.isFinite(placeMs)) return [];
-  const [here, there] = [timeMs, placeMs].map((ms) => new Date(ms).toISOString());
+function describeClockSkew({ name }: BackupStorage, timeMs: number, storageTimeMs: number): string[] {
+  if (!(Math.abs(storageTimeMs - timeMs) > clockSkewWarningMs) || !Number.isFinite(storageTimeMs)) return [];
+  const [here, there] = [timeMs, storageTimeMs].map((ms) => new Date(ms).toISOString());
   return [
     `the clock of this machine says ${here}, and that of ${name} ${there}: \`restore --at\` uses this machine's clock, so check which one is wrong`,
   ];
@@ -112,45 +112,45 @@ function describeClockSkew({ name }: BackupStorage, timeMs: number, placeMs: num
 
 /** @throws BaseMismatch if a full backup is required */
 export async function makeBackup(options: MakeBackupOptions): Promise<BackupResult> {
-  const { place, timeMs, silenceMs, wholeEveryMs: everyMs = 0 } = options;
+  const { storage, timeMs, silenceMs, fullEveryMs: everyMs = 0 } = options;
   const began = performance.now();
-  const stem = newBackupId(timeMs);
-  const hold = new BackupRunHeartbeat(place, stem, silenceMs);
+  const backupId = newBackupId(timeMs);
+  const hold = new BackupRunHeartbeat(storage, backupId, silenceMs);
   const notes: string[] = [];
-  const tell = (line: string): number => notes.push(line);
+  const report = (line: string): number => notes.push(line);
   let stage: StagedFile | undefined;
   let left = false;
   let mayBeSeen = false;
   try {
     const now = await hold.begin();
-    notes.push(...describeClockSkew(place, timeMs, now));
-    const cleared = await cleanUpKilledBackupRuns(place, await place.list(), now, silenceMs, tell);
+    notes.push(...describeClockSkew(storage, timeMs, now));
+    const cleared = await cleanUpKilledBackupRuns(storage, await storage.list(), now, silenceMs, report);
     const seal = await options.key?.begin();
-    stage = await place.stage(backupDataFileName(stem));
-    const mark = deriveMarkerId(backupDataFileName(stem));
-    const wholeOf = async (clusterId: string): Promise<Manifest | undefined> =>
+    stage = await storage.stage(backupDataFileName(backupId));
+    const marker = deriveMarkerId(backupDataFileName(backupId));
+    const findFullBackup = async (clusterId: string): Promise<Manifest | undefined> =>
       everyMs === 0
         ? undefined
-        : pinBaseFullBackup(place, hold, { clusterId, nowMs: timeMs, everyMs, note: seal?.note });
+        : pinBaseFullBackup(storage, hold, { clusterId, nowMs: timeMs, everyMs, note: seal?.note });
     const taken = await write(stage.file, seal, (out, restart) =>
-      options.take(out, restart, markerToLeaseId(mark), wholeOf),
+      options.take(out, restart, markerToLeaseId(marker), findFullBackup),
     );
     const { bytes, sha256 } = await hashBackupFile(stage.file);
     if (bytes !== taken.bytes || sha256 !== taken.sha256)
-      throw new BackupError(`${place.name} returned different data than was written to it`);
+      throw new BackupError(`${storage.name} returned different data than was written to it`);
     const snapshot = seal === undefined ? stage.file : seal.reader(stage.file);
     const newest = taken.since === undefined ? snapshot : DifferentialBackup.in(snapshot)?.snapshot;
     if (newest === undefined) throw new TypeError('no difference');
-    const { marksServed, ...found } = await identifyBackupHistory(newest, {
+    const { markersServed, ...found } = await identifyBackupHistory(newest, {
       ...options,
       ...taken,
-      lostLines: options.line?.lostLines,
-      tell,
+      lostChains: options.line?.lostChains,
+      report,
     });
     const line = await options.line?.idAt(found.revision);
     await stage.keep();
     const text = encodeManifest({
-      name: backupDataFileName(stem),
+      name: backupDataFileName(backupId),
       // Not the time when the run began: `restore --at` must not choose a backup with later writes.
       time: new Date(timeMs + Math.ceil(taken.firstAt - began)).toISOString(),
       clusterId: taken.clusterId,
@@ -162,24 +162,24 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
       sha256,
       ...seal?.note,
       ...found,
-      mark,
+      mark: marker,
       ...(line === undefined ? {} : { line }),
       ...(taken.unmarked === true ? { unmarked: true } : {}),
       ...(taken.corrupt === true ? { corrupt: true } : {}),
       ...(taken.since === undefined ? {} : { since: taken.since.name }),
     });
     hold.check();
-    if (taken.since !== undefined && (await place.stat(taken.since.name)) === undefined)
+    if (taken.since !== undefined && (await storage.stat(taken.since.name)) === undefined)
       throw new BaseMismatch(taken.since);
     mayBeSeen = true;
-    await place.write(manifestFileName(stem), text);
-    await verifyBackupListed(place, stem, bytes);
+    await storage.write(manifestFileName(backupId), text);
+    await verifyBackupListed(storage, backupId, bytes);
     stage = undefined;
-    const marksOfCleared = cleared.map((name) => markerToLeaseId(deriveMarkerId(name)));
+    const markersOfCleared = cleared.map((name) => markerToLeaseId(deriveMarkerId(name)));
     return {
-      entry: parseManifest(manifestFileName(stem), text),
+      entry: parseManifest(manifestFileName(backupId), text),
       cleared: cleared.length,
-      marksServed: [...marksServed, ...marksOfCleared],
+      markersServed: [...markersServed, ...markersOfCleared],
       notes,
     };
   } catch (error) {
@@ -190,9 +190,9 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
     const stays =
       mayBeSeen &&
       !(error instanceof FileNotListedError) &&
-      (await place.stat(manifestFileName(stem)).catch(failed)) !== undefined;
+      (await storage.stat(manifestFileName(backupId)).catch(failed)) !== undefined;
     if (!stays) {
-      await place.remove(manifestFileName(stem)).catch(failed);
+      await storage.remove(manifestFileName(backupId)).catch(failed);
       await stage?.abandon().catch(failed);
     }
     throw error;
@@ -206,11 +206,11 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
  * unresponsive storage is not an error.
  * @throws FileNotListedError
  */
-async function verifyBackupListed(place: BackupStorage, stem: string, bytes: number): Promise<void> {
+async function verifyBackupListed(storage: BackupStorage, backupId: string, bytes: number): Promise<void> {
   try {
-    if ((await place.stat(backupDataFileName(stem)))?.bytes !== bytes)
-      throw new FileNotListedError(`somebody removed ${backupDataFileName(stem)} from ${place.name}`);
-    await waitUntilFilesListed(place, [manifestFileName(stem), backupDataFileName(stem)]);
+    if ((await storage.stat(backupDataFileName(backupId)))?.bytes !== bytes)
+      throw new FileNotListedError(`somebody removed ${backupDataFileName(backupId)} from ${storage.name}`);
+    await waitUntilFilesListed(storage, [manifestFileName(backupId), backupDataFileName(backupId)]);
   } catch (error) {
     if (error instanceof FileNotListedError) throw error;
   }
@@ -258,12 +258,12 @@ export async function hashBackupFile(
   progress?: (bytes: number) => void,
 ): Promise<{ readonly bytes: number; readonly sha256: string }> {
   const hash = createHash('sha256');
-  const piece = Buffer.allocUnsafe(readChunkBytes);
+  const chunk = Buffer.allocUnsafe(readChunkBytes);
   let bytes = 0;
   for (;;) {
-    const n = file.read(piece, bytes);
+    const n = file.read(chunk, bytes);
     if (n === 0) return { bytes, sha256: hash.digest('hex') };
-    hash.update(piece.subarray(0, n));
+    hash.update(chunk.subarray(0, n));
     bytes += n;
     progress?.(bytes);
     await new Promise((resolve) => setImmediate(resolve));

@@ -1,7 +1,7 @@
 import { BackupError } from './backup-error.ts';
 import type { BackupStorage } from './storage/storage.ts';
 import { sleep } from '../base/sleep.ts';
-import { processTimers } from '../host/process-timers.ts';
+import { processClock } from '../host/process-clock.ts';
 
 /** A new file does not appear in the list, or has disappeared. */
 export class FileNotListedError extends BackupError {}
@@ -17,21 +17,21 @@ const pauseMs = 1000;
  * @throws FileNotListedError
  */
 export async function waitUntilFilesListed(
-  place: BackupStorage,
+  storage: BackupStorage,
   names: readonly string[],
   wait: (ms: number) => Promise<unknown> = pause,
 ): Promise<void> {
-  for (let look = 1; ; look++) {
-    const listed = new Set((await place.list()).map((file) => file.name));
+  for (let attempt = 1; ; attempt++) {
+    const listed = new Set((await storage.list()).map((file) => file.name));
     const missing = names.find((name) => !listed.has(name));
     if (missing === undefined) return;
-    if (look === listAttemptsMax)
+    if (attempt === listAttemptsMax)
       throw new FileNotListedError(
-        `${place.name} has ${missing}, but does not list it`,
+        `${storage.name} has ${missing}, but does not list it`,
         'a backup there would not be found again',
       );
     await wait(pauseMs);
   }
 }
 
-const pause = (ms: number): Promise<void> => sleep(processTimers, ms);
+const pause = (ms: number): Promise<void> => sleep(processClock, ms);

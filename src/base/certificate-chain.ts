@@ -100,7 +100,7 @@ export function parseChainCertificate(certificate: X509Certificate): ChainCertif
   const [issuer, subject] = [fields[first + 2], fields[first + 4]];
   if (algorithm === undefined || issuer?.tag !== sequenceTag || subject?.tag !== sequenceTag) return undefined;
   const kind = content(inner(algorithm)[0]);
-  let [signs, mayBeAuthority, pathMax, unknown] = [true, false, depthMax, false];
+  let [signs, mayBeCa, pathMax, unknown] = [true, false, depthMax, false];
   const usages: string[] = [];
   for (const extension of inner(inner(fields.find((f) => f.tag === extensionsTag))[0])) {
     const parts = inner(extension);
@@ -112,7 +112,7 @@ export function parseChainCertificate(certificate: X509Certificate): ChainCertif
     switch (content(parts[0])) {
       case oid.basicConstraints: {
         const items = inner(value);
-        mayBeAuthority = items[0]?.tag === booleanTag && content(items[0]) !== '00';
+        mayBeCa = items[0]?.tag === booleanTag && content(items[0]) !== '00';
         const path = items.find((i) => i.tag === integerTag);
         if (path !== undefined) pathMax = Math.min(depthMax, parseInt(content(path), 16) || 0);
         break;
@@ -139,7 +139,7 @@ export function parseChainCertificate(certificate: X509Certificate): ChainCertif
     subject: hex(subject),
     issuer: hex(issuer),
     soundSignature: acceptedSignatureOids.has(kind) || (kind === oid.pss && acceptedPssHash.test(content(algorithm))),
-    signs: signs && mayBeAuthority,
+    signs: signs && mayBeCa,
     pathMax,
     usages,
     unknown,
@@ -166,7 +166,7 @@ export class TrustedCertificates {
    * Returns Go's error message for an invalid certificate, or undefined if it is trusted.
    * @param presented  the certificates that the peer sent with it, in any order; may include the leaf itself
    */
-  fault(
+  verify(
     leaf: X509Certificate,
     presented: readonly X509Certificate[],
     how: { readonly usage: CertificateUsage; readonly nowMs: number },
@@ -204,34 +204,28 @@ class ChainSearch {
    * @param below  the CAs already in the chain
    */
   up(at: ChainCertificate, below: ReadonlySet<ChainCertificate>): string | undefined {
-    let fault: string = chainError.unknown;
-    const tryOne = (authority: ChainCertificate): boolean => {
-      if (
-        !authority.signs ||
-        below.size > authority.pathMax ||
-        below.has(authority) ||
-        !this.#isSignedBy(authority, at)
-      )
-        return false;
-      const wrong = whyUnusable(authority, this.#how);
-      if (wrong !== undefined) fault = wrong;
+    let problem: string = chainError.unknown;
+    const tryOne = (ca: ChainCertificate): boolean => {
+      if (!ca.signs || below.size > ca.pathMax || below.has(ca) || !this.#isSignedBy(ca, at)) return false;
+      const wrong = whyUnusable(ca, this.#how);
+      if (wrong !== undefined) problem = wrong;
       return wrong === undefined;
     };
-    for (const authority of this.#trusted.get(at.issuer) ?? []) if (tryOne(authority)) return undefined;
-    if (below.size >= depthMax) return fault;
-    for (const authority of this.#intermediates) {
-      if (authority.subject !== at.issuer || !authority.soundSignature || !tryOne(authority)) continue;
-      const above = this.up(authority, new Set([...below, authority]));
+    for (const ca of this.#trusted.get(at.issuer) ?? []) if (tryOne(ca)) return undefined;
+    if (below.size >= depthMax) return problem;
+    for (const ca of this.#intermediates) {
+      if (ca.subject !== at.issuer || !ca.soundSignature || !tryOne(ca)) continue;
+      const above = this.up(ca, new Set([...below, ca]));
       if (above === undefined) return undefined;
-      fault = above;
+      problem = above;
     }
-    return fault;
+    return problem;
   }
 
-  #isSignedBy(authority: ChainCertificate, of: ChainCertificate): boolean {
+  #isSignedBy(ca: ChainCertificate, of: ChainCertificate): boolean {
     if (this.#signatures++ >= signaturesMax) return false;
     try {
-      return of.certificate.verify(authority.certificate.publicKey);
+      return of.certificate.verify(ca.certificate.publicKey);
     } catch {
       return false;
     }

@@ -12,7 +12,7 @@ import { compare } from '../client/client.ts';
 import type { PlannedChange } from './planned-change.ts';
 import { type RpcCaller, BatchedKeyReader, TxnSplitter, findEtcdErrorName, findRpcErrorCause } from './txn-splitter.ts';
 import { sleep } from '../base/sleep.ts';
-import { processTimers } from '../host/process-timers.ts';
+import { processClock } from '../host/process-clock.ts';
 
 /** Pause before a transaction is sent again, ms. */
 const retryDelayMs = 100;
@@ -136,7 +136,7 @@ export class GuardedChangeWriter {
           if (code === Code.Unavailable || code === Code.DeadlineExceeded) this.unanswered = changes.length;
           throw error;
         }
-        await sleep(processTimers, retryDelayMs);
+        await sleep(processClock, retryDelayMs);
       }
     }
   }

@@ -94,7 +94,7 @@ export async function forEachHistoryEvent(
   let probe: Promise<unknown> | undefined;
   // When the key has no recent change, no event marks the end: a progress notification says that
   // everything was delivered.
-  const ask = setInterval(() => watches.requestProgress(), progressPollMs);
+  const progressTimer = setInterval(() => watches.requestProgress(), progressPollMs);
   wait();
   try {
     for await (const batch of watcher) {
@@ -113,7 +113,7 @@ export async function forEachHistoryEvent(
     return error.compactRevision;
   } finally {
     clearTimeout(timer);
-    clearInterval(ask);
+    clearInterval(progressTimer);
     watches.close();
   }
   if (state === 'complete') return undefined;

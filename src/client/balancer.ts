@@ -61,9 +61,9 @@ export class EndpointBalancer {
       const channel = this.#connect(endpoint, this.#options);
       return { endpoint, channel, pending: 0, failures: 0, restsUntil: 0, dialledAt: -Infinity };
     });
-    for (const gone of old.values()) {
-      this.#retired.add(gone);
-      gone.channel.drain(() => this.#retired.delete(gone));
+    for (const removed of old.values()) {
+      this.#retired.add(removed);
+      removed.channel.drain(() => this.#retired.delete(removed));
     }
   }
 

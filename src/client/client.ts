@@ -43,20 +43,18 @@ export type Bytes = string | Uint8Array;
  * @throws TypeError for `undefined` and other wrong types, which plain JavaScript can pass: a
  * missing variable must not be stored as an empty value.
  */
-export function argumentToBytes(b: Bytes, what = 'key'): Uint8Array {
+export function toBytes(b: Bytes, what = 'key'): Uint8Array {
   if (typeof b === 'string') return utf8Bytes(b);
   // `instanceof` fails in test runners, which give programs their own Uint8Array class.
   if (ArrayBuffer.isView(b) && b.BYTES_PER_ELEMENT === 1) return b;
   throw new TypeError(`the ${what} must be a string or bytes, not ${b === null ? 'null' : typeof b}`);
 }
 const openEnd = new Uint8Array(1);
-const keyDisplayName = (key: Bytes): string => JSON.stringify(utf8Text(argumentToBytes(key)));
+const keyDisplayName = (key: Bytes): string => JSON.stringify(utf8Text(toBytes(key)));
 
 /** With `ignoreValue`, a put has no value. */
 function encodePutValue(value: Bytes | undefined, options: PutOptions): Uint8Array {
-  return value === undefined && options.ignoreValue === true
-    ? new Uint8Array(0)
-    : argumentToBytes(value as Bytes, 'value');
+  return value === undefined && options.ignoreValue === true ? new Uint8Array(0) : toBytes(value as Bytes, 'value');
 }
 
 /** @throws SyntaxError */
@@ -205,11 +203,11 @@ const watchOptions = { ...watchRangeOptions, ...spanOptions } as const satisfies
 
 /** The key and range end of a request. The empty prefix and "from the empty key" mean every key. */
 export function toRequestKeyRange(key: Bytes, span: KeyRangeOptions): { key: Uint8Array; rangeEnd: Uint8Array } {
-  let first = argumentToBytes(key);
+  let first = toBytes(key);
   let rangeEnd: Uint8Array = new Uint8Array(0);
   if (span.prefix === true) rangeEnd = prefixEnd(first);
   else if (span.fromKey === true) rangeEnd = openEnd;
-  else if (span.end !== undefined) rangeEnd = argumentToBytes(span.end);
+  else if (span.end !== undefined) rangeEnd = toBytes(span.end);
   if (first.length === 0 && (span.prefix === true || span.fromKey === true)) first = openEnd;
   return { key: first, rangeEnd };
 }
@@ -266,7 +264,7 @@ export const op = {
     if (o.ttl !== undefined) throw new TypeError('a put in a transaction takes a lease, not a ttl');
     return {
       requestPut: {
-        key: argumentToBytes(key),
+        key: toBytes(key),
         value: encodePutValue(value, o),
         lease: o.lease,
         prevKv: o.prevKv,
@@ -317,14 +315,14 @@ const operators = {
 export const compare = {
   /** Compares the key's version: the number of writes since it was created. */
   version: (key: Bytes, is: Operator, version: number): MessageInit<Compare> => ({
-    key: argumentToBytes(key),
+    key: toBytes(key),
     result: parseOperator(is),
     target: CompareTarget.VERSION,
     version: checkNumber(version, 'version'),
   }),
   /** Compares the revision at which the key was created. */
   createRevision: (key: Bytes, is: Operator, createRevision: number): MessageInit<Compare> => ({
-    key: argumentToBytes(key),
+    key: toBytes(key),
     result: parseOperator(is),
     target: CompareTarget.CREATE,
     createRevision: checkNumber(createRevision, 'createRevision'),
@@ -334,21 +332,21 @@ export const compare = {
    * unchanged.
    */
   modRevision: (key: Bytes, is: Operator, modRevision: number): MessageInit<Compare> => ({
-    key: argumentToBytes(key),
+    key: toBytes(key),
     result: parseOperator(is),
     target: CompareTarget.MOD,
     modRevision: checkNumber(modRevision, 'modRevision'),
   }),
   /** Compares the key's value, byte by byte. */
   value: (key: Bytes, is: Operator, value: Bytes): MessageInit<Compare> => ({
-    key: argumentToBytes(key),
+    key: toBytes(key),
     result: parseOperator(is),
     target: CompareTarget.VALUE,
-    value: argumentToBytes(value, 'value'),
+    value: toBytes(value, 'value'),
   }),
   /** Compares the id of the key's lease; `0n` means no lease. */
   lease: (key: Bytes, is: Operator, lease: bigint): MessageInit<Compare> => ({
-    key: argumentToBytes(key),
+    key: toBytes(key),
     result: parseOperator(is),
     target: CompareTarget.LEASE,
     lease: leaseId(lease),
@@ -520,7 +518,7 @@ export class Client {
   /** Without a schema, values are converted by `options.parse`, or are strings by default. */
   view<T = string>(prefix: Bytes, options?: ViewOptions<T>): Promise<View<T>>;
   async view<T>(prefix: Bytes, options: ViewOptions<T> = {}): Promise<View<T>> {
-    return View.open(this, toRequestKeyRange(argumentToBytes(prefix, 'prefix'), { prefix: true }), options);
+    return View.open(this, toRequestKeyRange(toBytes(prefix, 'prefix'), { prefix: true }), options);
   }
 
   /** Returns one key with its value, lease and revisions, or undefined if it does not exist. */
@@ -566,9 +564,9 @@ export class Client {
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<ClientPutResponse> {
     validateOptions(options, putOptions, 'put');
     if (options.ttl !== undefined)
-      return this.#putWithTtl(options.ttl, argumentToBytes(key), encodePutValue(value, options), options);
+      return this.#putWithTtl(options.ttl, toBytes(key), encodePutValue(value, options), options);
     const request = {
-      key: argumentToBytes(key),
+      key: toBytes(key),
       value: encodePutValue(value, options),
       lease: options.lease,
       prevKv: options.prevKv,

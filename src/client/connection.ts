@@ -300,8 +300,8 @@ export class FailoverConnection implements CallLayer {
    * endpoints that were tried.
    */
   #failure(error: RpcError, slot: BalancerEndpoint | undefined, timeoutMs: number | undefined): EtcdError {
-    const looked = this.#options.reachTimeoutMs !== undefined && !this.#balancer.connected;
-    const inVain = looked && error.unsent && error.code === Code.DeadlineExceeded;
+    const foundNoMember = this.#options.reachTimeoutMs !== undefined && !this.#balancer.connected;
+    const inVain = foundNoMember && error.unsent && error.code === Code.DeadlineExceeded;
     return new EtcdError(
       inVain ? unreachableDeadlineError(this.endpoints, timeoutMs, error) : error,
       this.#endpointName(slot),

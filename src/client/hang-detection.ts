@@ -46,14 +46,14 @@ export function probeEndpointLiveness(slot: BalancerEndpoint): Promise<boolean> 
 }
 
 /**
- * Calls `tell` if the member hangs while a call waits for it. Call the returned function when the
+ * Calls `notify` if the member hangs while a call waits for it. Call the returned function when the
  * call is over.
  */
-export function onEndpointHang(slot: BalancerEndpoint, tell: () => void): () => void {
+export function onEndpointHang(slot: BalancerEndpoint, notify: () => void): () => void {
   let over = false;
   const timer = setTimeout(() => {
     void probeEndpointLiveness(slot).then((alive) => {
-      if (!alive && !over) tell();
+      if (!alive && !over) notify();
     });
   }, probeAfterMs);
   return () => {

@@ -14,22 +14,22 @@ export function hedgeAttempts<T>(
   let next = 0;
   let open = 0;
   return new Promise<T | undefined>((resolve, reject) => {
-    const ask = (): void => {
+    const startAttempt = (): void => {
       clearTimeout(timer);
       if (next >= count) {
         if (open === 0) resolve(undefined);
         return;
       }
       open++;
-      timer = setTimeout(ask, nextMs);
+      timer = setTimeout(startAttempt, nextMs);
       attempt(next++, others.signal).then((answer) => {
         open--;
         if (others.signal.aborted) return;
-        if (answer === undefined) ask();
+        if (answer === undefined) startAttempt();
         else resolve(answer);
       }, reject);
     };
-    ask();
+    startAttempt();
   }).finally(() => {
     clearTimeout(timer);
     others.abort();

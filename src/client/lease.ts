@@ -138,18 +138,19 @@ export class LeaseKeeper {
         if (!(error instanceof RpcError)) throw error;
         const failure = slot === undefined ? error : new EtcdError(error, slot.endpoint.text);
         const stale = isStaleToken(etcdErrorName(error.status)) && this.#connection.forgetToken();
-        const away = error.code === Code.Internal || isCallRetryable(error, false, this.#connection.endpoints.length);
+        const isTransient =
+          error.code === Code.Internal || isCallRetryable(error, false, this.#connection.endpoints.length);
         if (
-          (!stale && !away) ||
+          (!stale && !isTransient) ||
           attempt >= retryRoundsMax ||
           this.#connection.closed ||
           performance.now() + renewOnceRetryMs >= end
         )
           throw failure;
         const { reachTimeoutMs = Infinity, endpoints } = this.#connection;
-        if (away && performance.now() - began >= reachTimeoutMs)
+        if (isTransient && performance.now() - began >= reachTimeoutMs)
           throw unreachableError(endpoints, reachTimeoutMs, error.status);
-        if (away && slot !== undefined) this.#connection.streamFailed(slot);
+        if (isTransient && slot !== undefined) this.#connection.streamFailed(slot);
         await sleepOrCancel(renewOnceRetryMs, options.signal);
       }
     }
@@ -268,10 +269,10 @@ export class LeaseKeeper {
   #isUnresponsive(now: number): boolean {
     const { length } = this.#connection.endpoints;
     if (this.#currentStream === undefined || length < 2) return false;
-    const patienceMs = responseTimeoutMs * 2 ** Math.floor(this.#timeoutCount / length);
+    const waitLimitMs = responseTimeoutMs * 2 ** Math.floor(this.#timeoutCount / length);
     // Renewals are answered in order, so the first one has waited longest.
     const [[first = now] = []] = this.#currentStream.sentAt.values();
-    return now - Math.max(first, this.#currentStream.heardAt) >= patienceMs;
+    return now - Math.max(first, this.#currentStream.heardAt) >= waitLimitMs;
   }
 
   async #open(): Promise<void> {

@@ -9,7 +9,7 @@
 import type { RangeResponse } from '../api/gen/etcdserverpb.ts';
 import { KV } from '../api/gen/methods.ts';
 import { keyAfter, prefixEnd } from '../base/bytes.ts';
-import { argumentToBytes, checkClient, type Bytes, type Client } from './client.ts';
+import { toBytes, checkClient, type Bytes, type Client } from './client.ts';
 import { validateOptions, type OptionSchema } from './known-options.ts';
 import type { Watcher } from './watch.ts';
 import { responseRevision } from './revision.ts';
@@ -45,7 +45,7 @@ export class Syncer {
     checkClient(client, 'a Syncer');
     validateOptions(options, syncerOptions, 'Syncer');
     this.#client = client;
-    const prefix = argumentToBytes(options.prefix ?? '', 'prefix');
+    const prefix = toBytes(options.prefix ?? '', 'prefix');
     this.#key = prefix.length === 0 ? new Uint8Array(1) : prefix;
     this.#end = prefix.length === 0 ? new Uint8Array(1) : prefixEnd(prefix);
     this.#revision = options.revision ?? 0;

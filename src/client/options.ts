@@ -78,7 +78,7 @@ export function resolveChannelTls(tls: TlsOptions | undefined): ChannelTls | und
 
 /** @throws TypeError for anything but PEM text or bytes, such as a file name */
 function pem(given: PemMaterial): TlsMaterial {
-  const bytesOf = (name: keyof TlsMaterial): Uint8Array | undefined => {
+  const readMaterial = (name: keyof TlsMaterial): Uint8Array | undefined => {
     const value = given[name];
     if (typeof value === 'string' && !value.includes('-----BEGIN'))
       throw new TypeError(
@@ -86,7 +86,7 @@ function pem(given: PemMaterial): TlsMaterial {
       );
     return typeof value === 'string' ? utf8Bytes(value) : value;
   };
-  return { ca: bytesOf('ca'), cert: bytesOf('cert'), key: bytesOf('key') };
+  return { ca: readMaterial('ca'), cert: readMaterial('cert'), key: readMaterial('key') };
 }
 
 /** The options of the `Client` constructor. `connect` takes `ConnectOptions`, which have more defaults. */

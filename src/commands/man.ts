@@ -174,8 +174,8 @@ const memberExamples = [
 /** All pages by file name. */
 export function renderManPages(clientRoot: CommandSpec): Map<string, string> {
   const out = new Map<string, string>();
-  const walk = (place: ManPageCommand, globals: readonly FlagSpec[]): void => {
-    const { words, spec, parent } = place;
+  const walk = (command: ManPageCommand, globals: readonly FlagSpec[]): void => {
+    const { words, spec, parent } = command;
     const siblings = (parent?.commands ?? [])
       .filter((c) => c.hidden !== true)
       .map((c) => manPageName([...words.slice(0, -1), c.name]));
@@ -183,7 +183,7 @@ export function renderManPages(clientRoot: CommandSpec): Map<string, string> {
     const below = children.map((c) => manPageName([...words, c.name]));
     const up = words.length > 1 ? [manPageName(words.slice(0, -1))] : [];
     const near = words.length > 2 ? siblings : [];
-    out.set(`${manPageName(words)}.1`, renderManPage(place, globals, [...up, ...below, ...near]));
+    out.set(`${manPageName(words)}.1`, renderManPage(command, globals, [...up, ...below, ...near]));
     for (const c of children) walk({ words: [...words, c.name], spec: c, parent: spec }, globals);
   };
   const about = {

@@ -257,7 +257,7 @@ export class WebConsole {
       fail(response, 404, { error: 'not found; a download link works once, within a minute' });
       return;
     }
-    const signal = signalOf(request);
+    const signal = createAbortSignal(request);
     writer(response, signal).catch((error: unknown) => {
       // An incomplete file must not look complete.
       if (response.headSent) response.abort();
@@ -266,7 +266,7 @@ export class WebConsole {
   }
 
   #post(name: string, request: HttpRequest, response: HttpResponse): void {
-    const signal = signalOf(request);
+    const signal = createAbortSignal(request);
     readRequestBody(request, consoleRequestBytesMax, (body, aborted) => {
       if (aborted) return;
       if (body === undefined) {
@@ -327,7 +327,7 @@ export class WebConsole {
     const { clock } = this.#options;
     const answer = await method({
       access,
-      ask: ask as never,
+      params: ask as never,
       clock,
       signal,
       runs: this.#runs,
@@ -406,13 +406,13 @@ export class WebConsole {
   }
 
   #handleError(response: HttpResponse, error: unknown, isWrite = false): void {
-    const told = errorToFailure(error, isWrite);
-    if (told === undefined) {
+    const failure = errorToFailure(error, isWrite);
+    if (failure === undefined) {
       this.#options.log.error('the console failed to answer', { error: (error as Error).stack ?? String(error) });
       sendFailure(response, 500, { error: 'internal error in the console: see its log' });
       return;
     }
-    sendFailure(response, told.status, told.failure);
+    sendFailure(response, failure.status, failure.failure);
   }
 }
 
@@ -483,14 +483,14 @@ function tokenFromHeaders({ headers }: HttpRequest): string {
   return headers.get(sessionTokenHeader) ?? /^Bearer (\S+)$/.exec(headers.get('authorization') ?? '')?.[1] ?? '';
 }
 
-function signalOf(request: HttpRequest): AbortSignal {
-  const gone = new AbortController();
+function createAbortSignal(request: HttpRequest): AbortSignal {
+  const disconnected = new AbortController();
   const before = request.onAbort;
   request.onAbort = () => {
     before?.();
-    gone.abort();
+    disconnected.abort();
   };
-  return gone.signal;
+  return disconnected.signal;
 }
 
 /** Allows only the scripts and styles of the page, by their digests. */

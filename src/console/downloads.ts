@@ -180,7 +180,7 @@ async function sendExport(
   );
   const revision = header?.revision ?? 0;
   const ttls = new Map<bigint, number>();
-  const ttlOf = async (lease: bigint): Promise<number> => {
+  const fetchTtl = async (lease: bigint): Promise<number> => {
     if (lease === 0n) return 0;
     let ttl = ttls.get(lease);
     if (ttl === undefined) {
@@ -199,7 +199,7 @@ async function sendExport(
   for (const range of ranges) {
     for await (const { kvs } of readRangePages(access, range, { keysOnly: false, signal, revision })) {
       let text = '';
-      for (const kv of kvs) text += line(exportKeyValueRecord(kv, await ttlOf(kv.lease)));
+      for (const kv of kvs) text += line(exportKeyValueRecord(kv, await fetchTtl(kv.lease)));
       if (text !== '' && !response.write(text)) await waitForResponseDrain(response, signal);
     }
   }

@@ -11,7 +11,7 @@
 import { bytesToLatin1 } from '../base/bytes.ts';
 import type { ReversibleChange } from '../bulk/planned-change.ts';
 import type { WireRange } from './bytes.ts';
-import type { JobState, JobSummary } from './protocol.ts';
+import type { JobState, KeyBatchJobSummary } from './protocol.ts';
 
 /** Maximum number of jobs kept: in total, and per user. */
 const jobsMax = 1_000;
@@ -23,7 +23,7 @@ const recordedBytesMax = 64 * 1024 * 1024;
 /** Memory that a recorded change takes besides its keys and values, bytes. */
 const changeOverheadBytes = 500;
 
-export interface JobSpec extends Pick<JobSummary, 'id' | 'batch' | 'revision'> {
+export interface JobSpec extends Pick<KeyBatchJobSummary, 'id' | 'batch' | 'revision'> {
   readonly user: string;
   /** Identifies the plan. */
   readonly plan: string;

@@ -23,7 +23,7 @@ export class LoginVerifier {
   readonly #clock: Clock;
   readonly #given: readonly string[];
   #known: { readonly users: boolean; readonly untilMs: number } | undefined;
-  #asking: Promise<boolean> | undefined;
+  #pendingCheck: Promise<boolean> | undefined;
 
   /** The client needs no credentials. */
   constructor(client: Client, clock: Clock) {
@@ -56,11 +56,13 @@ export class LoginVerifier {
   async hasUsers(now = false): Promise<boolean> {
     const known = this.#known;
     if (!now && known !== undefined && known.untilMs > this.#clock.mono()) return known.users;
-    const asking = (this.#asking ??= this.#probeAuthEnabled().finally(() => (this.#asking = undefined)));
-    if (now || known === undefined) return asking;
+    const pendingCheck = (this.#pendingCheck ??= this.#probeAuthEnabled().finally(
+      () => (this.#pendingCheck = undefined),
+    ));
+    if (now || known === undefined) return pendingCheck;
     const answer = await new Promise<boolean | undefined>((resolve) => {
       const timer = this.#clock.after(authStatusWaitMs, () => resolve(undefined));
-      void asking.then((users) => {
+      void pendingCheck.then((users) => {
         timer.cancel();
         resolve(users);
       });

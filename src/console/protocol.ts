@@ -391,7 +391,7 @@ export interface RunningBatch {
 export type JobState = 'planned' | 'running' | 'interrupted' | 'done' | 'undoing' | 'undo-interrupted' | 'undone';
 
 /** A change that was made from the console. */
-export interface JobSummary {
+export interface KeyBatchJobSummary {
   readonly id: string;
   readonly batch: KeyBatchOperation;
   /** The revision of its plan. */
@@ -401,7 +401,7 @@ export interface JobSummary {
   readonly done: number;
 }
 
-export interface RecentChange extends JobSummary {
+export interface RecentChange extends KeyBatchJobSummary {
   /** Milliseconds since 1970. */
   readonly time: number;
   /** The change's history is compacted, so its diff and undo are no longer available. */
@@ -428,11 +428,11 @@ export type AuthChangeRequest =
   /** Enables or disables authentication. */
   | { readonly what: 'switch'; readonly on: boolean };
 
-/** The request (`ask`) and response (`answer`) of each method. A streaming method responds with JSON lines. */
+/** The request (`params`) and response (`answer`) of each method. A streaming method responds with JSON lines. */
 export interface ConsoleMethods {
-  me: { ask: object; answer: CurrentUserInfo };
+  me: { params: object; answer: CurrentUserInfo };
   folder: {
-    ask: {
+    params: {
       readonly within: JsonKeyRange;
       readonly prefix: JsonBytes;
       readonly separator: string;
@@ -441,12 +441,12 @@ export interface ConsoleMethods {
     answer: PrefixListPage;
   };
   counts: {
-    ask: { readonly ranges: readonly AccessRange[] };
+    params: { readonly ranges: readonly AccessRange[] };
     answer: { readonly counts: readonly KeyCountAtRevision[] };
   };
   /** The first keys of some ranges. `total` counts all their keys; `next` is the start of the next page. */
   rows: {
-    ask: { readonly ranges: readonly AccessRange[]; readonly limit: number };
+    params: { readonly ranges: readonly AccessRange[]; readonly limit: number };
     answer: {
       readonly rows: readonly KeyRow[];
       readonly total: number;
@@ -456,14 +456,14 @@ export interface ConsoleMethods {
   };
   /** `written` has the time and user by revision, as far as the member knows them. */
   details: {
-    ask: { readonly rows: readonly Pick<KeyRow, 'key' | 'modRevision' | 'lease'>[] };
+    params: { readonly rows: readonly Pick<KeyRow, 'key' | 'modRevision' | 'lease'>[] };
     answer: {
       readonly written: Readonly<Record<number, Pick<KeyHistoryVersion, 'time' | 'user'>>>;
       readonly ttls: LeaseTtls;
     };
   };
   key: {
-    ask: { readonly key: JsonBytes; readonly revision?: number | undefined };
+    params: { readonly key: JsonBytes; readonly revision?: number | undefined };
     answer: {
       readonly pair?: JsonKeyValue | undefined;
       readonly revision: number;
@@ -472,7 +472,7 @@ export interface ConsoleMethods {
     };
   };
   render: {
-    ask: {
+    params: {
       readonly value: JsonBytes;
       readonly as: ServerDecodedFormat;
       readonly schema?: string | undefined;
@@ -481,9 +481,9 @@ export interface ConsoleMethods {
     answer: { readonly json: string };
   };
   /** The message types of a `.proto` file. */
-  types: { ask: { readonly schema: string }; answer: { readonly types: readonly string[] } };
+  types: { params: { readonly schema: string }; answer: { readonly types: readonly string[] } };
   save: {
-    ask: {
+    params: {
       readonly key: JsonBytes;
       readonly value: JsonBytes;
       /** The revision that was edited; 0 if the key must not exist. */
@@ -498,15 +498,15 @@ export interface ConsoleMethods {
     answer: { readonly saved: boolean; readonly revision: number; readonly pair?: JsonKeyValue | undefined };
   };
   /** The remaining seconds of a lease; -1 if it has expired. */
-  left: { ask: { readonly lease: string }; answer: { readonly ttl: number } };
+  left: { params: { readonly lease: string }; answer: { readonly ttl: number } };
   /** Lists the changes that would be made. With `asOf`, reads the keys at the revision of an earlier plan. */
   plan: {
-    ask: KeyBatchOperation & { readonly asOf?: number | undefined; readonly withDiff?: boolean };
+    params: KeyBatchOperation & { readonly asOf?: number | undefined; readonly withDiff?: boolean };
     answer: BatchPlan;
   };
   /** Applies the changes that were planned at a revision. With `back`, undoes those that were applied. */
   carryOut: {
-    ask: {
+    params: {
       readonly batch: KeyBatchOperation;
       readonly revision: number;
       readonly back?: boolean | undefined;
@@ -516,28 +516,28 @@ export interface ConsoleMethods {
     answer: BatchProgressMessage;
   };
   /** Stops a batch started by any page of the same user. */
-  stop: { ask: { readonly id: string }; answer: object };
+  stop: { params: { readonly id: string }; answer: object };
   /** This user's changes that were interrupted, or whose outcome no page has received. */
-  interrupted: { ask: object; answer: { readonly changes: readonly JobSummary[] } };
+  interrupted: { params: object; answer: { readonly changes: readonly KeyBatchJobSummary[] } };
   /** The user does not want to finish or undo this change. */
-  forget: { ask: Pick<JobSummary, 'batch' | 'revision'>; answer: object };
+  forget: { params: Pick<KeyBatchJobSummary, 'batch' | 'revision'>; answer: object };
   /** The changes of this user, the newest first. */
-  recent: { ask: object; answer: { readonly changes: readonly RecentChange[] } };
-  jobDiff: { ask: Pick<JobSummary, 'batch' | 'revision'>; answer: KeyDiffList };
+  recent: { params: object; answer: { readonly changes: readonly RecentChange[] } };
+  jobDiff: { params: Pick<KeyBatchJobSummary, 'batch' | 'revision'>; answer: KeyDiffList };
   /** Compares two prefixes at one revision. The keys are named without their prefix. */
   compare: {
-    ask: { readonly left: JsonBytes; readonly right: JsonBytes };
+    params: { readonly left: JsonBytes; readonly right: JsonBytes };
     answer: KeyDiffList & { readonly same: number };
   };
   /** The newest revision at a time, in seconds since 1970. */
-  revisionAt: { ask: { readonly second: number }; answer: { readonly revision: number } };
+  revisionAt: { params: { readonly second: number }; answer: { readonly revision: number } };
   history: {
-    ask: { readonly key: JsonBytes };
+    params: { readonly key: JsonBytes };
     answer: { readonly versions: readonly KeyHistoryVersion[]; readonly compacted: number; readonly more: boolean };
   };
-  search: { ask: SearchQuery; answer: SearchProgressMessage };
+  search: { params: SearchQuery; answer: SearchProgressMessage };
   feed: {
-    ask: {
+    params: {
       readonly ranges: readonly AccessRange[];
       readonly focus?: FeedFocus | undefined;
       readonly since?: number | undefined;
@@ -549,18 +549,18 @@ export interface ConsoleMethods {
     answer: FeedMessage;
   };
   /** With `brief`, the connections between members are not checked as long as all of them respond. */
-  cluster: { ask: { readonly brief?: boolean | undefined }; answer: ClusterOverview };
-  figures: { ask: object; answer: { readonly members: readonly MemberMetricsSample[] } };
+  cluster: { params: { readonly brief?: boolean | undefined }; answer: ClusterOverview };
+  figures: { params: object; answer: { readonly members: readonly MemberMetricsSample[] } };
   leases: {
-    ask: { readonly after?: string | undefined; readonly limit?: number | undefined };
+    params: { readonly after?: string | undefined; readonly limit?: number | undefined };
     answer: { readonly leases: readonly LeaseSummary[]; readonly total: number; readonly next?: string | undefined };
   };
   locks: {
-    ask: object;
+    params: object;
     answer: { readonly locks: readonly LockSummary[]; readonly looked: number; readonly leases: number };
   };
   users: {
-    ask: object;
+    params: object;
     answer: {
       readonly enabled: boolean;
       readonly users: readonly { readonly name: string; readonly roles: readonly string[] }[];
@@ -568,16 +568,16 @@ export interface ConsoleMethods {
     };
   };
   may: {
-    ask: { readonly user: string; readonly range: AccessRange; readonly write: boolean };
+    params: { readonly user: string; readonly range: AccessRange; readonly write: boolean };
     answer: { readonly may: boolean; readonly roles: readonly string[] };
   };
-  administer: { ask: AuthChangeRequest; answer: object };
-  operate: { ask: AdminOperation; answer: { readonly text: string } };
-  ticket: { ask: DownloadRequest; answer: { readonly path: string } };
+  administer: { params: AuthChangeRequest; answer: object };
+  operate: { params: AdminOperation; answer: { readonly text: string } };
+  ticket: { params: DownloadRequest; answer: { readonly path: string } };
 }
 
 export type ConsoleMethodName = keyof ConsoleMethods;
-export type ConsoleParams<M extends ConsoleMethodName> = ConsoleMethods[M]['ask'];
+export type ConsoleParams<M extends ConsoleMethodName> = ConsoleMethods[M]['params'];
 export type ConsoleResponse<M extends ConsoleMethodName> = ConsoleMethods[M]['answer'];
 
 /** The kind of a value, by its first bytes. The page distinguishes the kinds of text. */

@@ -18,7 +18,7 @@ export interface ConsoleSession {
   usedMs: number;
 }
 
-const keyOf = (token: string): string => createHash('sha256').update(token).digest('hex');
+const hashToken = (token: string): string => createHash('sha256').update(token).digest('hex');
 
 export class ConsoleSessionStore {
   readonly #clock: Clock;
@@ -36,12 +36,12 @@ export class ConsoleSessionStore {
       if (oldest !== undefined) this.#end(oldest[0]);
     }
     const token = randomBytes(24).toString('base64url');
-    this.#byToken.set(keyOf(token), { access, lasting: options.lasting ?? false, usedMs: this.#clock.mono() });
+    this.#byToken.set(hashToken(token), { access, lasting: options.lasting ?? false, usedMs: this.#clock.mono() });
     return token;
   }
 
   find(token: string): ConsoleSession | undefined {
-    const key = keyOf(token);
+    const key = hashToken(token);
     const session = this.#byToken.get(key);
     if (session === undefined) return undefined;
     const now = this.#clock.mono();
@@ -54,7 +54,7 @@ export class ConsoleSessionStore {
   }
 
   remove(token: string): void {
-    this.#end(keyOf(token));
+    this.#end(hashToken(token));
   }
 
   #end(key: string): void {

@@ -17,7 +17,7 @@ export interface EditableValue {
   /** Why the value cannot be edited; absent when it can. */
   readonly readOnly?: string;
   /** Converts the edited text back to bytes. @throws ProtoDecodeError */
-  bytesOf(text: string): Uint8Array;
+  encode(text: string): Uint8Array;
 }
 
 /** Why values of some formats cannot be edited. */
@@ -38,23 +38,23 @@ export function toEditableValue(value: Uint8Array, decoded: DecodedValue): Edita
       return verbatimEditable(utf8Text(value), '', () => undefined);
     case 'msgpack': {
       const text = `${indentedJson(decoded.json())}\n`;
-      const bytesOf = (changed: string): Uint8Array => encodeMsgpack(parseJsonTree(changed));
-      const exact = { text, ending: '.json', bytesOf };
-      return equalBytes(bytesOf(text), value)
+      const encode = (changed: string): Uint8Array => encodeMsgpack(parseJsonTree(changed));
+      const exact = { text, ending: '.json', encode };
+      return equalBytes(encode(text), value)
         ? exact
         : { ...exact, readOnly: 'this MessagePack value cannot be represented as JSON' };
     }
     default:
-      return { text: `${decoded.text()}\n`, ending: '.yaml', readOnly: readOnly[decoded.form], bytesOf: () => value };
+      return { text: `${decoded.text()}\n`, ending: '.yaml', readOnly: readOnly[decoded.form], encode: () => value };
   }
 }
 
 function verbatimEditable(text: string, ending: string, check: (text: string) => unknown): EditableValue {
-  const bytesOf = (changed: string): Uint8Array => {
+  const encode = (changed: string): Uint8Array => {
     check(changed);
     return stripAddedFinalNewline(utf8Bytes(text), utf8Bytes(changed));
   };
-  return { text, ending, bytesOf };
+  return { text, ending, encode };
 }
 
 /** Shows one-line JSON with one item per line, and stores it as one line again. */
@@ -62,9 +62,9 @@ function jsonEditable(text: string): EditableValue {
   const [, line = '', end = ''] = /^([\s\S]*?)(\n?)$/.exec(text) ?? [];
   const write = [compactJson, spacedJson].find((style) => style(line) === line);
   if (write === undefined) return verbatimEditable(text, '.json', validateJson);
-  const bytesOf = (changed: string): Uint8Array => {
+  const encode = (changed: string): Uint8Array => {
     validateJson(changed);
     return utf8Bytes(write(changed) + end);
   };
-  return { text: `${indentedJson(line)}\n`, ending: '.json', bytesOf };
+  return { text: `${indentedJson(line)}\n`, ending: '.json', encode };
 }

@@ -27,8 +27,8 @@ export function spacedJson(text: string): string {
 /** Puts each item of a JSON text on its own line. */
 export function indentedJson(text: string): string {
   let out = '';
-  for (const piece of indentedJsonChunks(text, chunkLength)) {
-    out += piece;
+  for (const chunk of indentedJsonChunks(text, chunkLength)) {
+    out += chunk;
     if (out.length > indentedMax) return compactJson(text);
   }
   return out;
@@ -110,11 +110,11 @@ class WhitespaceStyle {
     let end = 0;
     for (let at = skipJsonWhitespace(text, 0); at < text.length; at = skipJsonWhitespace(text, end)) {
       const sign = punctuationAt(text, at);
-      for (const place of [before * 128 + sign, before * 128]) {
-        const counts = this.#counts.get(place) ?? new Map<string, number>();
+      for (const position of [before * 128 + sign, before * 128]) {
+        const counts = this.#counts.get(position) ?? new Map<string, number>();
         const blank = text.slice(end, at);
         counts.set(blank, (counts.get(blank) ?? 0) + 1);
-        this.#counts.set(place, counts);
+        this.#counts.set(position, counts);
       }
       before = sign;
       end = jsonTokenEnd(text, at);
@@ -136,8 +136,8 @@ class WhitespaceStyle {
     return this.#most(before * 128) ?? this.#most((before === comma ? colon : comma) * 128) ?? '';
   }
 
-  #most(place: number): string | undefined {
-    return [...(this.#counts.get(place) ?? [])].sort((a, b) => b[1] - a[1])[0]?.[0];
+  #most(position: number): string | undefined {
+    return [...(this.#counts.get(position) ?? [])].sort((a, b) => b[1] - a[1])[0]?.[0];
   }
 }
 

@@ -73,17 +73,17 @@ export function decodeKubernetes(value: Uint8Array): Json {
     } else if (tag === 0x12) raw = envelope.bytes();
     else envelope.skip(tag);
   }
-  const place = Object.hasOwn(schema.kinds, `${apiVersion}/${kind}`)
+  const position = Object.hasOwn(schema.kinds, `${apiVersion}/${kind}`)
     ? schema.kinds[`${apiVersion}/${kind}`]
     : undefined;
-  if (place === undefined) throw new ProtoDecodeError(`${apiVersion} ${kind} is not known here`);
+  if (position === undefined) throw new ProtoDecodeError(`${apiVersion} ${kind} is not known here`);
   const reader = new ProtoReader(raw);
-  return { apiVersion, kind, ...readMessage(place, reader, raw.length) };
+  return { apiVersion, kind, ...readMessage(position, reader, raw.length) };
 }
 
-function readMessage(place: number, reader: ProtoReader, end: number): Json {
+function readMessage(position: number, reader: ProtoReader, end: number): Json {
   reader.enter();
-  const fields = schema.messages[place] ?? [];
+  const fields = schema.messages[position] ?? [];
   const out: Json = {};
   while (reader.pos < end) {
     const tag = reader.varint32();

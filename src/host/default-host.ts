@@ -48,7 +48,7 @@ export function findDefaultRouteAddress({ readFile, interfaces }: RouteTableSour
     (r) =>
       /^0{32}$/.test(r[0] ?? '') && r[1] === '00' && (Number(`0x${r[8]}`) & routeRejectFlag) === 0 && r[9] !== 'lo',
   );
-  const addressOf = (name: string | undefined, family: string): string | undefined => {
+  const findAddress = (name: string | undefined, family: string): string | undefined => {
     try {
       return name === undefined ? undefined : interfaces()[name]?.find((a) => a.family === family)?.address;
     } catch {
@@ -57,5 +57,5 @@ export function findDefaultRouteAddress({ readFile, interfaces }: RouteTableSour
       return undefined;
     }
   };
-  return addressOf(v4?.[0], 'IPv4') ?? addressOf(v6?.[9], 'IPv6');
+  return findAddress(v4?.[0], 'IPv4') ?? findAddress(v6?.[9], 'IPv6');
 }

@@ -61,18 +61,18 @@ export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
       setTimeout(() => process.exit(128 + constants.signals[signal]), 1000);
     };
     const start = performance.now();
-    const telling = setInterval(() => {
+    const reportTimer = setInterval(() => {
       log.warn('still stopping; a second signal exits immediately', {
         took: formatDuration(performance.now() - start),
       });
     }, shutdownLogIntervalMs);
     void stop().then(
       () => {
-        clearInterval(telling);
+        clearInterval(reportTimer);
         end();
       },
       (error: unknown) => {
-        clearInterval(telling);
+        clearInterval(reportTimer);
         log.error('failed to shut down gracefully', { error });
         end();
       },
@@ -93,8 +93,8 @@ export function disableDebuggerSignal(log: HostLog): void {
   });
 }
 
-/** Exits after an uncaught error (rule F-13), with the status from `codeOf`. */
-export function exitOnUncaughtError(log: HostLog, codeOf: (error: unknown) => number): void {
+/** Exits after an uncaught error (rule F-13), with the status from `toExitCode`. */
+export function exitOnUncaughtError(log: HostLog, toExitCode: (error: unknown) => number): void {
   const die = (error: unknown): void => {
     const fields =
       error instanceof Error
@@ -103,7 +103,7 @@ export function exitOnUncaughtError(log: HostLog, codeOf: (error: unknown) => nu
     try {
       log.fatal('stopping after an unhandled error', fields);
     } finally {
-      flushLogAndExit(log, codeOf(error));
+      flushLogAndExit(log, toExitCode(error));
     }
   };
   process.on('uncaughtException', die);

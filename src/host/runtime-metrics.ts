@@ -54,13 +54,13 @@ export function startRuntimeMetrics(): JsRuntimeMetrics {
     loopDelay() {
       const seconds = (ns: number): number => Math.max(0, ns / 1e9 - resolutionMs / 1000);
       const count = delay.count;
-      const figures = {
+      const metrics = {
         count,
         sum: count === 0 ? 0 : seconds(delay.mean) * count,
         quantiles: [0.5, 0.9, 0.99, 1].map((q) => [q, count === 0 ? 0 : seconds(delay.percentile(q * 100))] as const),
       };
       delay.reset();
-      return figures;
+      return metrics;
     },
     loopUtilization() {
       const now = performance.eventLoopUtilization();

@@ -41,11 +41,11 @@ export async function lookupSrv(
   resolvConf = '/etc/resolv.conf',
 ): Promise<SrvRecord[]> {
   const name = `_${service}._tcp.${domain}`;
-  const asked = resolver();
+  const resolverInstance = resolver();
   let failure: unknown;
   for (const full of dnsSearchNames(name, parseResolvConf(readFileOrEmpty(resolvConf), hostname()))) {
     try {
-      const found = await asked.resolveSrv(full.replace(/\.$/, ''));
+      const found = await resolverInstance.resolveSrv(full.replace(/\.$/, ''));
       return sortByPriorityAndWeight(
         found.map((r) => ({ target: r.name.replace(/\.$/, ''), port: r.port, priority: r.priority, weight: r.weight })),
       );
@@ -54,7 +54,7 @@ export async function lookupSrv(
       if (failure === undefined || reason(failure) === noSuchHost) failure = error;
     }
   }
-  throw new Error(`lookup ${name} on ${serverOf(asked)}: ${reason(failure)}`, { cause: failure });
+  throw new Error(`lookup ${name} on ${serverOf(resolverInstance)}: ${reason(failure)}`, { cause: failure });
 }
 
 /** The content of a file; empty when it does not exist. */
@@ -66,8 +66,8 @@ function readFileOrEmpty(path: string): string {
   }
 }
 
-function serverOf(asked: Resolver): string {
-  const server = asked.getServers()[0] ?? '';
+function serverOf(resolverInstance: Resolver): string {
+  const server = resolverInstance.getServers()[0] ?? '';
   return isIP(server) === 0 ? server : server.includes(':') ? `[${server}]:53` : `${server}:53`;
 }
 

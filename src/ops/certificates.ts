@@ -116,8 +116,8 @@ export async function issueCertificate(
   const files = { certFile: join(dir, `${name}.crt`), keyFile: join(dir, `${name}.key`) };
   refuseExisting([files.certFile, files.keyFile], options.force);
   // A certificate must not outlive its CA.
-  const asked = validityPeriod(options);
-  const span = { ...asked, notAfterDate: new Date(Math.min(asked.notAfterDate.getTime(), caEnd)) };
+  const requested = validityPeriod(options);
+  const span = { ...requested, notAfterDate: new Date(Math.min(requested.notAfterDate.getTime(), caEnd)) };
   const kind = ca.key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec';
   const made = await generate([{ name: 'commonName', value: commonName }], {
     ...keyOptions(kind),
@@ -489,27 +489,27 @@ function examineChain(
 ): void {
   const pem = read(file);
   if (pem === undefined) return;
-  const authorities: X509Certificate[] = [];
+  const cas: X509Certificate[] = [];
   for (const block of splitPemCertificates(pem)) {
     try {
-      authorities.push(parseCertificate(block));
+      cas.push(parseCertificate(block));
     } catch (error) {
       add('error', 'chain', `${file}: a CA certificate cannot be read: ${(error as Error).message}`);
     }
   }
-  if (authorities.length === 0) {
+  if (cas.length === 0) {
     add('error', 'chain', `${file} holds no CA certificate`, 'it must be PEM');
     return;
   }
   const leaf = chain[0] as X509Certificate;
-  if (authorities.some((a) => a.raw.equals(leaf.raw))) {
+  if (cas.some((a) => a.raw.equals(leaf.raw))) {
     add('ok', 'chain', `${file} holds the certificate itself`);
     return;
   }
   // Follow the chain upwards from the leaf. Further certificates in its file may link it to a CA.
   let at = leaf;
   for (let steps = 0; steps <= chain.length; steps++) {
-    const trusted = authorities.find((a) => isSignerOf(a, at));
+    const trusted = cas.find((a) => isSignerOf(a, at));
     if (trusted !== undefined) {
       if (!trusted.ca)
         add(
@@ -520,7 +520,7 @@ function examineChain(
         );
       else if (!(Date.parse(trusted.validTo) > nowMs && Date.parse(trusted.validFrom) <= nowMs))
         examineValidity(trusted, `the CA ${oneLine(trusted.subject)}`, nowMs, add);
-      else examineAsMember(chain, authorities, trusted, { nowMs, purpose }, add);
+      else examineAsMember(chain, cas, trusted, { nowMs, purpose }, add);
       return;
     }
     const between = chain.find((c) => c !== at && isSignerOf(c, at));
@@ -528,7 +528,7 @@ function examineChain(
     if (!between.ca) add('error', 'chain', `${oneLine(between.subject)} is not a CA: it may not sign certificates`);
     at = between;
   }
-  const sameName = authorities.some((a) => a.subject === at.issuer);
+  const sameName = cas.some((a) => a.subject === at.issuer);
   add(
     'error',
     'chain',
@@ -544,29 +544,30 @@ function examineChain(
 /** The chain is complete; now check it by the rules of members and their clients. */
 function examineAsMember(
   chain: readonly X509Certificate[],
-  authorities: readonly X509Certificate[],
+  cas: readonly X509Certificate[],
   top: X509Certificate,
   { nowMs, purpose }: Pick<CertificateCheckOptions, 'nowMs' | 'purpose'>,
   add: AddFinding,
 ): void {
   const leaf = chain[0] as X509Certificate;
   const usage = purpose === 'client' ? 'client' : 'server';
-  const fault = new TrustedCertificates(authorities).fault(leaf, chain.slice(1), { usage, nowMs });
+  const problem = new TrustedCertificates(cas).verify(leaf, chain.slice(1), { usage, nowMs });
   // Validity and usage of the certificate itself are reported separately.
-  if (fault === undefined || /expired|key usage/.test(fault)) add('ok', 'chain', `signed by ${oneLine(top.subject)}`);
-  else if (fault.endsWith('unknown authority'))
+  if (problem === undefined || /expired|key usage/.test(problem))
+    add('ok', 'chain', `signed by ${oneLine(top.subject)}`);
+  else if (problem.endsWith('unknown authority'))
     add(
       'warning',
       'chain',
       `the issuer's name is not written as ${oneLine(top.subject)} writes it: etcd does not find it`,
       'issue a new certificate',
     );
-  else add('error', 'chain', fault, 'issue one with: cert issue');
+  else add('error', 'chain', problem, 'issue one with: cert issue');
 }
 
-function isSignerOf(authority: X509Certificate, of: X509Certificate): boolean {
+function isSignerOf(ca: X509Certificate, of: X509Certificate): boolean {
   try {
-    return authority.subject === of.issuer && of.verify(authority.publicKey);
+    return ca.subject === of.issuer && of.verify(ca.publicKey);
   } catch {
     return false;
   }

@@ -27,17 +27,17 @@ export interface FaultToleranceChange {
 
 /**
  * Finds out which of the listed members are running, and which non-members respond at the endpoints.
- * @param withYoung  also report missing connections for members that have just started
+ * @param includeJustStarted  also report missing connections for members that have just started
  */
 export async function probeClusterHealth(
   cluster: ClusterAccess,
   members: readonly Member[],
   clusterId: bigint,
-  withYoung = false,
+  includeJustStarted = false,
 ): Promise<ClusterHealth> {
   const options = await cluster.clientOptions();
   const { endpoints } = await cluster.client();
-  return checkCluster({ ...options, endpoints }, { members, clusterId, timeoutMs: probeMs, withYoung });
+  return checkCluster({ ...options, endpoints }, { members, clusterId, timeoutMs: probeMs, includeJustStarted });
 }
 
 /** Like `probeClusterHealth`, but returns only the listed members. */

@@ -71,7 +71,7 @@ export function reachableClientUrls(clientUrls: readonly string[], peerUrls: rea
   );
 }
 
-const portOf = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
+const parsePort = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
 
 /**
  * The client port of a new member: a preferred one, unless a member on the same machine already uses it. The fallback
@@ -85,8 +85,8 @@ function chooseClientPort(
   const machineOf = (url: string): string => (isLoopback(urlHostname(url)) ? 'localhost' : urlHostname(url));
   const machines = new Set(peerUrls.map(machineOf));
   const neighbours = members.filter((m) => m.peerURLs.some((url) => machines.has(machineOf(url))));
-  const taken = new Set([...peerUrls, ...neighbours.flatMap((m) => [...m.clientURLs, ...m.peerURLs])].map(portOf));
-  const peerPort = portOf(peerUrls[0] ?? '');
+  const taken = new Set([...peerUrls, ...neighbours.flatMap((m) => [...m.clientURLs, ...m.peerURLs])].map(parsePort));
+  const peerPort = parsePort(peerUrls[0] ?? '');
   const choices = [...preferred, peerPort - 1, ...Array.from({ length: taken.size + 1 }, (_, i) => peerPort + 1 + i)];
   return choices.find((port) => port > 0 && !taken.has(port)) ?? 2379;
 }
@@ -108,7 +108,7 @@ export function formatMemberStartCommands(
   // Assume the same scheme and client port as for the other members.
   const [, scheme = 'http://', port = '2379'] = /^(https?:\/\/).*:(\d+)$/.exec(join[0] ?? '') ?? [];
   const host = /^https?:\/\/(.*):\d+$/.exec(peerUrls[0] ?? '')?.[1] ?? 'ADDRESS';
-  const own = `${scheme}${host}:${chooseClientPort([...replaced.map(portOf), Number(port)], peerUrls, members)}`;
+  const own = `${scheme}${host}:${chooseClientPort([...replaced.map(parsePort), Number(port)], peerUrls, members)}`;
   const peers = quoteShellWord(peerUrls.join(','));
   const dataDir = `/var/lib/${name.replace(/[^\w.-]/g, '_')}.etcd`;
   const initial = members

@@ -6,7 +6,7 @@ import { KV } from '../api/gen/methods.ts';
 import { Client } from '../client/client.ts';
 import type { ClientOptions } from '../client/options.ts';
 import { sleep } from '../base/sleep.ts';
-import { processTimers } from '../host/process-timers.ts';
+import { processClock } from '../host/process-clock.ts';
 
 export interface WriteLoad {
   readonly prefix: string;
@@ -55,7 +55,7 @@ export async function runWriteLoad(options: ClientOptions, load: WriteLoad): Pro
     for (;;) {
       if (started >= load.total || performance.now() >= end) return;
       if (load.rate !== Infinity && started >= granted()) {
-        await sleep(processTimers, tickMs);
+        await sleep(processClock, tickMs);
         continue;
       }
       const key = `${load.prefix}${started++}`;

@@ -80,7 +80,7 @@ export class Raft {
    */
   selfVotePending = false;
   /** The last index of this log that was reported to the leader of this term; 0 = none. */
-  toldIndex = 0;
+  notifiedIndex = 0;
 
   // Fields that only a leader uses:
   /** The member to which leadership is being transferred. Proposals are refused meanwhile. */
@@ -200,7 +200,7 @@ export class Raft {
     if (m.term === 0) return this.#drop(m, 'it lacks a term');
     if (isResponseMessage(m.type) && this.tracker.get(m.from) === undefined) return 'peer-not-found';
     if (m.term > this.term) {
-      if (!this.#enterTermOf(m)) return 'dropped';
+      if (!this.#enterMessageTerm(m)) return 'dropped';
     } else if (m.term < this.term) {
       this.#respondToStaleTerm(m);
       return 'dropped';
@@ -223,7 +223,7 @@ export class Raft {
   }
 
   /** Handles the higher term of a message. @returns false when the message must be ignored */
-  #enterTermOf(m: Message): boolean {
+  #enterMessageTerm(m: Message): boolean {
     switch (m.type) {
       case MessageType.MsgVote:
       case MessageType.MsgPreVote: {
@@ -400,7 +400,7 @@ export class Raft {
     this.heartbeatElapsed = 0;
     this.randomizedElectionTicks = this.config.electionTicks + (this.config.random.u32() % this.config.electionTicks);
     this.selfVotePending = false;
-    this.toldIndex = 0;
+    this.notifiedIndex = 0;
     this.campaignWhenApplied = false;
     this.leadTransferee = noMemberId;
     this.pendingConfIndex = 0;

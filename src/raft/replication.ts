@@ -129,8 +129,8 @@ export function handleAppendEntries(r: Raft, m: Message): void {
     const commit = Math.min(m.commit, answer.index);
     const isNotice = m.entries.length === 0 && commit > r.log.committed;
     r.log.commitTo(commit);
-    if (isNotice && answer.index === r.toldIndex && r.config.quietCommits === true) return;
-    r.toldIndex = answer.index;
+    if (isNotice && answer.index === r.notifiedIndex && r.config.quietCommits === true) return;
+    r.notifiedIndex = answer.index;
   } else {
     // With this hint the leader skips back a whole term at a time.
     const hint = r.log.lastWithTermUpTo(m.index, m.logTerm);

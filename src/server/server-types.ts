@@ -39,8 +39,8 @@ export interface ServerOptions {
     readonly cpus: number;
     readonly argv: readonly string[];
   };
-  readonly figures?: ProcessMetricsSource | undefined;
-  readonly runtimeFigures?: JsRuntimeMetrics | undefined;
+  readonly processMetrics?: ProcessMetricsSource | undefined;
+  readonly runtimeMetrics?: JsRuntimeMetrics | undefined;
   /** Additional values for `/debug/vars`. */
   readonly debugVars?: (() => Readonly<Record<string, unknown>>) | undefined;
   /** Reads and changes the log level at run time. */

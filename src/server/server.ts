@@ -84,11 +84,11 @@ class FatalErrorLatch {
   /** Whether the member was removed from the cluster, so that no client need wait for it. */
   removed = false;
 
-  constructor(tell: (error: Error) => void) {
-    this.#notify = tell;
+  constructor(notify: (error: Error) => void) {
+    this.#notify = notify;
   }
 
-  readonly tell = (error: Error): void => {
+  readonly report = (error: Error): void => {
     if (this.happened) return;
     this.happened = true;
     this.#notify(error);
@@ -109,18 +109,18 @@ async function startComponents(
   // A member with peers needs the WAL thread immediately. Start it now with an empty job, in parallel with the rest of
   // startup.
   if (config.initialCluster.size > 1) walThread.submit([], () => undefined);
-  const ports = listen ? await reservePorts(config, log, undo, options.figures) : emptyMemberPorts;
+  const ports = listen ? await reservePorts(config, log, undo, options.processMetrics) : emptyMemberPorts;
   // Unusable certificates must prevent the start before any data is changed.
   const tls = listen ? await openClientTls(config, log) : undefined;
   const peerTls = listen ? await openPeerTls(config, log) : undefined;
   const urls = new PeerUrlComparer(clock, options.resolveHost ?? hostResolver(clock));
   const { paths, initialized } = await prepareDataDir(options, urls, undo);
-  const fatality = new FatalErrorLatch(options.onFatal);
+  const fatalError = new FatalErrorLatch(options.onFatal);
   const metrics = new ServerMetrics(config.metricsLevel, clock);
   metrics.bindDisk(disk, [paths.backendDir, paths.walDir]);
   const times = new RevisionTimes({ clock, disk, log, dir: paths.memberDir, isNew: !initialized });
   undo.push(() => times.flush().finally(() => times.close()));
-  const store = await openStore(options, { paths, metrics, fatality, times, peerTls }, undo);
+  const store = await openStore(options, { paths, metrics, fatalError, times, peerTls }, undo);
 
   log.info('bootstrapping cluster');
   log.info('bootstrapping storage');
@@ -135,7 +135,7 @@ async function startComponents(
   const answerPeer: HttpHandler = (request, response) =>
     (lone.refuses(request) ? starting : peerHandler)(request, response);
   if (peers !== undefined) await servePeers(options, ports, peerTls, answerPeer, undo);
-  const state = await recoverRaftState(options, { paths, metrics, fatality, store, urls, remote }, undo);
+  const state = await recoverRaftState(options, { paths, metrics, fatalError, store, urls, remote }, undo);
   const { memberId, clusterId, backend } = state;
   if (initialized) logRecoveredBackend(log, backend);
   log.info('bootstrapping raft');
@@ -152,19 +152,19 @@ async function startComponents(
       markers,
       peers,
       peerTls,
-      onFatal: fatality.tell,
-      onRemoved: (forcedBy) => reportRemoval(log, fatality, forcedBy),
+      onFatal: fatalError.report,
+      onRemoved: (forcedBy) => reportRemoval(log, fatalError, forcedBy),
     },
     undo,
   );
-  const { member, transport, side } = made;
-  reportRecoveryToGuard(lone, options, { member, state, initialized, fatality });
+  const { member, transport, peerNetwork } = made;
+  reportRecoveryToGuard(lone, options, { member, state, initialized, fatalError });
 
   const table = new GrpcHandlerTable();
   const audit = openAuditLog(options, member);
-  if (side !== undefined && audit !== undefined) side.onPromoted = (id, peer) => audit.promoted(id, peer);
+  if (peerNetwork !== undefined && audit !== undefined) peerNetwork.onPromoted = (id, peer) => audit.promoted(id, peer);
   if (audit !== undefined) member.duties.onExpired = (lease, revision) => audit.expired(lease, revision);
-  const onHandlerError = createHandlerErrorCallback(log, fatality.tell);
+  const onHandlerError = createHandlerErrorCallback(log, fatalError.report);
   const { logins, endWaits } = registerServices(table, member, {
     snapshots: createSnapshotSource(member, clock),
     watchTimes: metrics.watchTimes,
@@ -177,12 +177,12 @@ async function startComponents(
 
   const tracing = listen ? await openTracing(options) : undefined;
   if (tracing !== undefined) undo.push(() => tracing.close());
-  const front = listen
+  const clientServer = listen
     ? await openClientServer({ options, member, table, metrics, tls, tracing, audit, times })
     : undefined;
   for (const port of ports.metrics) {
     log.info('serving metrics', { address: port.url });
-    if (front !== undefined) undo.push(front.serveMetrics(port));
+    if (clientServer !== undefined) undo.push(clientServer.serveMetrics(port));
   }
   const running = createRunningServer(options, {
     made,
@@ -193,8 +193,8 @@ async function startComponents(
     times,
     audit,
     ports,
-    front,
-    fatality,
+    clientServer,
+    fatalError,
     endWaits,
     stopAll,
   });
@@ -207,7 +207,7 @@ async function startComponents(
     // A member that is stopped during its start never serves.
     if (member.stopped) return;
     member.start(resolve);
-    if (side !== undefined) peerHandler = side.handler;
+    if (peerNetwork !== undefined) peerHandler = peerNetwork.handler;
     undo.push(() => member.stop());
     startPurge(options, paths, state, undo);
     for (const port of ports.peer) log.info('serving peer traffic', { address: formatListenAddress(port.url) });
@@ -215,10 +215,10 @@ async function startComponents(
   startMaintenance(options, { member, transport, times, corruption }, undo);
 
   await lone.started();
-  if (!fatality.happened) lone.serves();
-  if (front !== undefined && !fatality.happened) {
-    serveClients(front, ports, log, undo);
-    await serveConsole(options, front, ports, running, undo);
+  if (!fatalError.happened) lone.serves();
+  if (clientServer !== undefined && !fatalError.happened) {
+    serveClients(clientServer, ports, log, undo);
+    await serveConsole(options, clientServer, ports, running, undo);
   }
   log.debug('started', { took: formatDuration(clock.mono() - started) });
   return running;
@@ -229,21 +229,29 @@ interface RecoveredMember {
   readonly state: BootstrapResult;
   /** Whether the data directory existed before this start. */
   readonly initialized: boolean;
-  readonly fatality: FatalErrorLatch;
+  readonly fatalError: FatalErrorLatch;
 }
 
 function reportRecoveryToGuard(
   lone: LoneMemberGuard,
   { config }: ServerOptions,
-  { member, state, initialized, fatality }: RecoveredMember,
+  { member, state, initialized, fatalError }: RecoveredMember,
 ): void {
   const { memberId, clusterId } = state;
-  const founders = config.initialClusterState === 'new' ? config.initialCluster.size : 0;
+  const bootstrapSize = config.initialClusterState === 'new' ? config.initialCluster.size : 0;
   const isForced = (config.forceNewCluster && initialized) || config.skipFencing;
   const onStop = (): void => {
-    if (!fatality.happened) fatality.tell(refuseKnownMember(state));
+    if (!fatalError.happened) fatalError.report(refuseKnownMember(state));
   };
-  lone.recovered({ memberId, clusterId, cluster: member.cluster, founders, isForced, raft: state.raftInitial, onStop });
+  lone.recovered({
+    memberId,
+    clusterId,
+    cluster: member.cluster,
+    bootstrapSize,
+    isForced,
+    raft: state.raftInitial,
+    onStop,
+  });
 }
 
 function createSnapshotSource(member: Member, clock: Clock): DbSnapshotSource {
@@ -253,7 +261,7 @@ function createSnapshotSource(member: Member, clock: Clock): DbSnapshotSource {
       return new BoltSnapshot({
         view: after === 0 ? view : viewAfterRevision(view, after),
         clock,
-        damaged: (error) => void member.kv.damaged(error),
+        reportCorruptRow: (error) => void member.kv.reportCorruptRow(error),
       });
     },
   };
@@ -295,18 +303,19 @@ function startMaintenance(
 interface StoreDependencies {
   readonly paths: DataDirPaths;
   readonly metrics: ServerMetrics;
-  readonly fatality: FatalErrorLatch;
+  readonly fatalError: FatalErrorLatch;
 }
 
 async function openStore(
   options: ServerOptions,
-  { paths, metrics, fatality, times, peerTls }: StoreDependencies & Pick<MemberAssemblyOptions, 'times' | 'peerTls'>,
+  { paths, metrics, fatalError, times, peerTls }: StoreDependencies & Pick<MemberAssemblyOptions, 'times' | 'peerTls'>,
   undo: CleanupStack,
 ): Promise<CurrentStore> {
   const { clock, log } = options;
   const began = clock.mono();
   await buildMissingIndex({ ...options, dir: paths.backendDir });
-  const open = (): CurrentStore => new CurrentStore({ server: options, paths, metrics, onFatal: fatality.tell, times });
+  const open = (): CurrentStore =>
+    new CurrentStore({ server: options, paths, metrics, onFatal: fatalError.report, times });
   let store: CurrentStore;
   try {
     store = open();
@@ -320,7 +329,7 @@ async function openStore(
     store = open();
   }
   undo.push(async () => {
-    if (!fatality.happened) await store.close();
+    if (!fatalError.happened) await store.close();
   });
   log.info('opened backend db', { path: paths.backendDir, took: formatDuration(clock.mono() - began) });
   log.info('restore consistentIndex', { index: store.backend.consistentIndex });
@@ -341,7 +350,7 @@ async function recoverRaftState(
   undo: CleanupStack,
 ): Promise<BootstrapResult> {
   const { config, disk, clock, log, sizes } = options;
-  const { paths, metrics, fatality, store, urls, remote } = parts;
+  const { paths, metrics, fatalError, store, urls, remote } = parts;
   const state = await bootstrap({
     config,
     serverVersion: etcdServerVersion,
@@ -356,7 +365,7 @@ async function recoverRaftState(
       const start = clock.mono();
       return () => metrics.snapshotEncode.observe((clock.mono() - start) / 1000);
     },
-    onDiskError: fatality.tell,
+    onDiskError: fatalError.report,
     urls,
     remote,
     installDatabase: async (metadata) => {
@@ -379,9 +388,9 @@ async function recoverRaftState(
 /**
  * @param forcedBy  see `RemovalNoticeHandlerOptions.onRemoved`; undefined if the removal is in this member's own log
  */
-function reportRemoval(log: Log, fatality: FatalErrorLatch, forcedBy: MemberId | undefined): void {
+function reportRemoval(log: Log, fatalError: FatalErrorLatch, forcedBy: MemberId | undefined): void {
   const error = 'the member has been permanently removed from the cluster';
-  if (!fatality.removed) {
+  if (!fatalError.removed) {
     log.warn('server error', { error });
     // After a forced removal, the other members may still be serving out of this member's reach, and it may have the
     // only copy of the latest writes.
@@ -399,8 +408,8 @@ function reportRemoval(log: Log, fatality: FatalErrorLatch, forcedBy: MemberId |
         { 'remote-peer-id': forcedBy },
       );
   }
-  fatality.removed = true;
-  fatality.tell(new MemberRemovedError(error));
+  fatalError.removed = true;
+  fatalError.report(new MemberRemovedError(error));
 }
 
 interface ServerComponents {
@@ -412,16 +421,16 @@ interface ServerComponents {
   readonly times: RevisionTimes;
   readonly audit: AuditLog | undefined;
   readonly ports: MemberPorts;
-  readonly front: ClientServer | undefined;
-  readonly fatality: FatalErrorLatch;
+  readonly clientServer: ClientServer | undefined;
+  readonly fatalError: FatalErrorLatch;
   readonly endWaits: () => Promise<void>;
   readonly stopAll: () => Promise<void>;
 }
 
 function createRunningServer({ clock, log }: ServerOptions, parts: ServerComponents): RunningServer {
-  const { made, store, table, metrics, times, audit, ports, front, fatality, endWaits, stopAll } = parts;
+  const { made, store, table, metrics, times, audit, ports, clientServer, fatalError, endWaits, stopAll } = parts;
   const { member, raft } = made;
-  const onHandlerError = createHandlerErrorCallback(log, fatality.tell);
+  const onHandlerError = createHandlerErrorCallback(log, fatalError.report);
   const channels = new Set<InProcessChannel>();
   const observer = (): GrpcCallObserver => (audit === undefined ? metrics.observer() : audit.over(metrics.observer()));
   return {
@@ -440,13 +449,13 @@ function createRunningServer({ clock, log }: ServerOptions, parts: ServerCompone
       channels.add(channel);
       return channel;
     },
-    dropConnections: () => front?.dropConnections(),
+    dropConnections: () => clientServer?.dropConnections(),
     releaseMemory: () => store.backend.releaseMemory(),
     async stop() {
-      if (!fatality.removed) {
+      if (!fatalError.removed) {
         // Drain clients first, while the member still works: their pending calls would fail after the leadership
         // transfer.
-        await front?.drain();
+        await clientServer?.drain();
         await endWaits();
         await new Promise<void>((resolve) => member.handOver(resolve));
       }
@@ -470,7 +479,7 @@ function openAuditLog({ config, clock, auditSink }: ServerOptions, { auth }: Mem
 }
 
 function bindMetrics(
-  { runtime, figures, runtimeFigures, hasher }: ServerOptions,
+  { runtime, processMetrics, runtimeMetrics, hasher }: ServerOptions,
   metrics: ServerMetrics,
   member: Member,
   table: GrpcHandlerTable,
@@ -478,8 +487,8 @@ function bindMetrics(
 ): void {
   metrics.countClients(table);
   metrics.bindMember(member, { server: etcdServerVersion, runtime: runtime.name });
-  if (figures !== undefined) metrics.bindProcess(figures);
-  if (figures !== undefined && runtimeFigures !== undefined) metrics.bindRuntime(runtimeFigures, figures);
+  if (processMetrics !== undefined) metrics.bindProcess(processMetrics);
+  if (processMetrics !== undefined && runtimeMetrics !== undefined) metrics.bindRuntime(runtimeMetrics, processMetrics);
   if (hasher.stats !== undefined) metrics.bindPasswords(hasher.stats, logins);
 }
 
@@ -505,7 +514,7 @@ async function servePeers(
 
 async function serveConsole(
   options: ServerOptions,
-  front: ClientServer,
+  clientServer: ClientServer,
   ports: MemberPorts,
   running: RunningServer,
   undo: CleanupStack,
@@ -523,7 +532,7 @@ async function serveConsole(
   undo.push(() => served.close());
   for (const port of ports.console) {
     log.info('serving the console', { address: port.boundUrl });
-    undo.push(front.serveConsole(port, served));
+    undo.push(clientServer.serveConsole(port, served));
   }
 }
 

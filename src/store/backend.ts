@@ -206,7 +206,7 @@ export interface Backend {
    */
   versionsUpTo(
     rev: number,
-    place: KeyIndexPosition | undefined,
+    position: KeyIndexPosition | undefined,
     max: number,
     found: KeyVersion[],
   ): KeyIndexPosition | undefined;

@@ -37,11 +37,11 @@ export function isFailedSyncError(error: unknown): error is DiskError {
 
 /** Creates the marker file in `dir` if `error` is a failed sync. Call it before the member stops. Never throws. */
 export function writeFailedSyncMarker(
-  place: { readonly disk: Disk; readonly dir: string; readonly log: Log },
+  location: { readonly disk: Disk; readonly dir: string; readonly log: Log },
   error: unknown,
 ): void {
   if (!isFailedSyncError(error)) return;
-  const { disk, dir, log } = place;
+  const { disk, dir, log } = location;
   const path = `${dir}/${failedSyncMarkerName}`;
   let marked = false;
   try {
@@ -100,11 +100,11 @@ export interface PossiblyUnsyncedFile {
  * @throws DiskError when neither the copy nor the original can be synced
  */
 export function rewriteFileDurably(
-  place: { readonly disk: Disk; readonly log: Log },
+  location: { readonly disk: Disk; readonly log: Log },
   from: DiskFile,
   to: PossiblyUnsyncedFile,
 ): DiskFile {
-  const { disk, log } = place;
+  const { disk, log } = location;
   let copy: DiskFile;
   try {
     copy = copyTo(disk, from, to);

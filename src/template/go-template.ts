@@ -266,25 +266,25 @@ export function compileGoTemplate(text: string): OutputTemplate {
  * as soon as it is read.
  */
 function perKeyValueRenderer(nodes: readonly Node[]): OutputTemplate['pairs'] {
-  const fieldsOf = (node: Node): readonly string[] => {
+  const collectFields = (node: Node): readonly string[] => {
     const [[operand, ...more] = [], ...commands] = typeof node === 'string' ? [] : node.commands;
     return operand === undefined || !('name' in operand.of) || more.length > 0 || commands.length > 0
       ? []
       : operand.fields;
   };
-  const place = nodes.findIndex(
-    (node) => typeof node !== 'string' && node.kind === 'range' && fieldsOf(node).join('.') === 'kvs',
+  const position = nodes.findIndex(
+    (node) => typeof node !== 'string' && node.kind === 'range' && collectFields(node).join('.') === 'kvs',
   );
-  const range = nodes[place];
+  const range = nodes[position];
   if (range === undefined || typeof range === 'string' || range.otherwise.length > 0) return undefined;
   const ofHead = (node: Node): boolean =>
     typeof node === 'string' ||
-    (node.kind === 'print' && ['header', 'count', 'more'].includes(fieldsOf(node)[0] ?? ''));
+    (node.kind === 'print' && ['header', 'count', 'more'].includes(collectFields(node)[0] ?? ''));
   if (!nodes.every((node) => node === range || ofHead(node))) return undefined;
   return {
-    before: (head) => new Evaluation(head).text(nodes.slice(0, place), head),
+    before: (head) => new Evaluation(head).text(nodes.slice(0, position), head),
     pair: (kv, head) => new Evaluation(head).text(range.body, kv),
     between: '',
-    after: (head) => new Evaluation(head).text(nodes.slice(place + 1), head),
+    after: (head) => new Evaluation(head).text(nodes.slice(position + 1), head),
   };
 }

@@ -49,25 +49,25 @@ class Parser extends ExpressionScanner {
   }
 
   /** Parses up to the end of the text or the range. */
-  pieces(depth = 0): JsonPathNode[] {
+  parseNodes(depth = 0): JsonPathNode[] {
     if (depth > depthMax) this.fail('ranges are nested too deeply');
-    const pieces: JsonPathNode[] = [];
+    const nodes: JsonPathNode[] = [];
     while (this.at < this.text.length) {
       const text = this.take(/[^{]+/y);
-      if (text !== undefined) pieces.push(text);
+      if (text !== undefined) nodes.push(text);
       if (this.take(/\{\s*/y) === undefined) continue;
-      if (this.take(/end\s*\}/y) !== undefined) return depth > 0 ? pieces : this.fail('{end} without {range}');
+      if (this.take(/end\s*\}/y) !== undefined) return depth > 0 ? nodes : this.fail('{end} without {range}');
       if (this.take(/range\s+/y) !== undefined) {
         const range = this.#path();
         this.#expect(/\s*\}/y, '}');
-        pieces.push({ range, body: this.pieces(depth + 1) });
+        nodes.push({ range, body: this.parseNodes(depth + 1) });
         continue;
       }
       const quoted = this.#quoted();
-      pieces.push(quoted ?? this.#path());
+      nodes.push(quoted ?? this.#path());
       this.#expect(/\s*\}/y, '}');
     }
-    return depth === 0 ? pieces : this.fail('{end} is missing');
+    return depth === 0 ? nodes : this.fail('{end} is missing');
   }
 
   #quoted(): string | undefined {
@@ -211,13 +211,13 @@ class Evaluation {
     return compareJsonTrees(a, operator, b);
   }
 
-  text(pieces: readonly JsonPathNode[], current: JsonTree): string {
+  text(nodes: readonly JsonPathNode[], current: JsonTree): string {
     let out = '';
-    for (const piece of pieces) {
-      if (typeof piece === 'string') out += piece;
-      else if ('range' in piece)
-        for (const item of this.valuesOf(piece.range, current)) out += this.text(piece.body, item);
-      else out += this.valuesOf(piece, current).map(formatJsonTree).join(' ');
+    for (const node of nodes) {
+      if (typeof node === 'string') out += node;
+      else if ('range' in node)
+        for (const item of this.valuesOf(node.range, current)) out += this.text(node.body, item);
+      else out += this.valuesOf(node, current).map(formatJsonTree).join(' ');
     }
     return out;
   }
@@ -228,10 +228,10 @@ export function compileJsonPath(expression: string): OutputTemplate {
   if (expression.length > lengthMax) throw new OperationError('usage', '--jsonpath: the expression is too long');
   // A single path needs no braces.
   const parser = new Parser(/^\s*[.$[][^{]*$/.test(expression) ? `{${expression.trim()}}` : expression);
-  const pieces = parser.pieces();
+  const nodes = parser.parseNodes();
   return {
-    whole: (root) => new Evaluation(root).text(pieces, root),
-    pairs: parser.usesRoot ? undefined : perKeyValueRenderer(pieces),
+    whole: (root) => new Evaluation(root).text(nodes, root),
+    pairs: parser.usesRoot ? undefined : perKeyValueRenderer(nodes),
   };
 }
 
@@ -239,33 +239,33 @@ export function compileJsonPath(expression: string): OutputTemplate {
  * If the expression is a path through `.kvs[*]` or a single range over it, each key can be printed
  * as soon as it is read.
  */
-function perKeyValueRenderer(pieces: readonly JsonPathNode[]): OutputTemplate['pairs'] {
-  const steps = (piece: JsonPathNode): readonly Step[] =>
-    typeof piece === 'string' ? [] : 'range' in piece ? piece.range.steps : piece.steps;
-  const firstName = (piece: JsonPathNode): string | undefined => {
-    const [first] = steps(piece);
+function perKeyValueRenderer(nodes: readonly JsonPathNode[]): OutputTemplate['pairs'] {
+  const steps = (node: JsonPathNode): readonly Step[] =>
+    typeof node === 'string' ? [] : 'range' in node ? node.range.steps : node.steps;
+  const firstName = (node: JsonPathNode): string | undefined => {
+    const [first] = steps(node);
     return first?.kind === 'fields' && first.names.length === 1 ? first.names[0] : undefined;
   };
-  const place = pieces.findIndex((piece) => firstName(piece) === 'kvs');
-  const piece = pieces[place];
+  const position = nodes.findIndex((node) => firstName(node) === 'kvs');
+  const node = nodes[position];
   const ofHead = (other: JsonPathNode): boolean =>
     typeof other === 'string' || ['header', 'count', 'more'].includes(firstName(other) ?? '');
-  if (piece === undefined || typeof piece === 'string' || !pieces.every((other) => other === piece || ofHead(other)))
+  if (node === undefined || typeof node === 'string' || !nodes.every((other) => other === node || ofHead(other)))
     return undefined;
-  if (!['all', 'filter'].includes(steps(piece)[1]?.kind ?? '')) return undefined;
-  if (steps(piece).some((step) => step.kind === 'fields' && step.names.length > 1)) return undefined;
+  if (!['all', 'filter'].includes(steps(node)[1]?.kind ?? '')) return undefined;
+  if (steps(node).some((step) => step.kind === 'fields' && step.names.length > 1)) return undefined;
   // Apply the path to a list that contains only this pair.
-  const path = { absolute: false, steps: steps(piece).slice(1) };
-  const isRange = 'range' in piece;
+  const path = { absolute: false, steps: steps(node).slice(1) };
+  const isRange = 'range' in node;
   return {
-    before: (head) => new Evaluation(head).text(pieces.slice(0, place), head),
+    before: (head) => new Evaluation(head).text(nodes.slice(0, position), head),
     pair: (kv, head) => {
       const evaluation = new Evaluation(head);
-      if (isRange) return evaluation.text([{ range: path, body: piece.body }], [kv]);
+      if (isRange) return evaluation.text([{ range: path, body: node.body }], [kv]);
       const values = evaluation.valuesOf(path, [kv]);
       return values.length === 0 ? undefined : values.map(formatJsonTree).join(' ');
     },
     between: isRange ? '' : ' ',
-    after: (head) => new Evaluation(head).text(pieces.slice(place + 1), head),
+    after: (head) => new Evaluation(head).text(nodes.slice(position + 1), head),
   };
 }

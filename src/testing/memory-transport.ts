@@ -129,10 +129,10 @@ export class MemoryTransport implements PeerTransport {
 
   /** Writes the store to the receiver's disk, and then delivers the message. */
   async #copySnapshot(message: Message, snapshot: BoltSnapshot): Promise<boolean> {
-    const pieces: Uint8Array[] = [];
+    const chunks: Uint8Array[] = [];
     await snapshot.totalBytes();
-    for (let piece = await snapshot.next(); piece !== undefined; piece = await snapshot.next())
-      pieces.push(Buffer.from(piece));
+    for (let chunk = await snapshot.next(); chunk !== undefined; chunk = await snapshot.next())
+      chunks.push(Buffer.from(chunk));
     const peer = this.#options.reach(message.to);
     if (peer === undefined) return false;
     const file = peer.disk.open(`${peer.snapDir}/${hex16(message.snapshot?.metadata?.index ?? 0)}.snap.db`, {
@@ -140,7 +140,7 @@ export class MemoryTransport implements PeerTransport {
       create: true,
     });
     file.truncate(0);
-    for (const piece of pieces) file.write(piece, file.size());
+    for (const chunk of chunks) file.write(chunk, file.size());
     file.close();
     return this.#deliver(message);
   }

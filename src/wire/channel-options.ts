@@ -73,12 +73,12 @@ const keepaliveMinMs = 10_000;
 /** The longest time that Node's timers accept. */
 export const timerMsMax = 2 ** 31 - 1;
 
-export function clientPingIntervalMs(askedMs: number): number {
-  return Math.min(Math.max(askedMs, keepaliveMinMs), timerMsMax);
+export function clientPingIntervalMs(requestedMs: number): number {
+  return Math.min(Math.max(requestedMs, keepaliveMinMs), timerMsMax);
 }
 
-export function clientPingTimeoutMs(askedMs: number): number {
-  return Math.min(askedMs, timerMsMax);
+export function clientPingTimeoutMs(requestedMs: number): number {
+  return Math.min(requestedMs, timerMsMax);
 }
 
 /**

@@ -113,7 +113,7 @@ export class ClientTlsContext {
    * Verifies the certificate after the handshake, in which Node was configured to accept any. Returns the reason for
    * rejection in Go's wording, or undefined if the server is trusted.
    */
-  fault(socket: TLSSocket, name: string): string | undefined {
+  findCertificateProblem(socket: TLSSocket, name: string): string | undefined {
     const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined) return 'tls: no certificate';
     const host = { name, isAddress: isIP(name) !== 0 };
@@ -121,7 +121,7 @@ export class ClientTlsContext {
     if (!isCertValidForHost(certificate, host)) wrong = hostnameMismatchText(certificate, host);
     else if (socket.authorized) return undefined;
     else if (shouldReverifyByGoRules(socket.authorizationError))
-      wrong = this.#pool().fault(certificate, peerCertificateChain(certificate), {
+      wrong = this.#pool().verify(certificate, peerCertificateChain(certificate), {
         usage: 'server',
         nowMs: Date.now(),
       });

@@ -253,7 +253,7 @@ class GrpcJsChannel implements Channel {
       signal?.addEventListener('abort', abort);
       this.#open.add(handle);
       const end = Math.min(deadline, giveUp);
-      const look = (): void => {
+      const check = (): void => {
         if (over) return;
         if (this.ready) {
           cleanUp();
@@ -269,19 +269,19 @@ class GrpcJsChannel implements Channel {
         }
         const waited = Math.round(this.#options.connectTimeoutMs - Math.max(0, giveUp - deadline));
         this.#fetchConnectError(deadline < giveUp ? connectErrorLateMs : connectErrorWaitMs, (why) => {
-          const away = dialErrorStatus(
+          const dialStatus = dialErrorStatus(
             isRefused ? why : `no connection to ${this.endpoint} within ${waited}ms${why === '' ? '' : `: ${why}`}`,
           );
-          if (deadline < giveUp && !isRefused) fail(deadlineExceededStatus, new RpcError(away, { unsent: true }));
-          else fail(away);
+          if (deadline < giveUp && !isRefused) fail(deadlineExceededStatus, new RpcError(dialStatus, { unsent: true }));
+          else fail(dialStatus);
         });
       };
       // Do not use `waitForReady`. If the client is closed meanwhile, that makes grpc-js connect
       // once more, and it would try forever.
       const channel = this.#client.getChannel();
       const wait = (): void =>
-        channel.watchConnectivityState(channel.getConnectivityState(true), Math.min(end, Date.now() + waitMs), look);
-      look();
+        channel.watchConnectivityState(channel.getConnectivityState(true), Math.min(end, Date.now() + waitMs), check);
+      check();
     });
   }
 
@@ -289,15 +289,15 @@ class GrpcJsChannel implements Channel {
    * Finds out why there is no connection; empty when nothing answered. grpc-js reports the reason
    * only to a call that does not wait for a connection.
    */
-  #fetchConnectError(ms: number, tell: (why: string) => void): void {
+  #fetchConnectError(ms: number, notify: (why: string) => void): void {
     if (this.#open.closed) {
-      tell('');
+      notify('');
       return;
     }
     const same = (b: Buffer): Buffer => b;
     const options = { deadline: Date.now() + ms };
     this.#client.makeUnaryRequest('/', same, same, Buffer.alloc(0), new Metadata(), options, (error) =>
-      tell(extractErrorReason(error?.details ?? '')),
+      notify(extractErrorReason(error?.details ?? '')),
     );
   }
 }

@@ -399,12 +399,12 @@ class Http1Response implements HttpResponse {
     )
       return false;
     const size = chunk.length.toString(16);
-    const piece = Buffer.allocUnsafe(size.length + chunk.length + 2 * lineEnd.length);
-    piece.latin1Write(size, 0);
-    piece.set(lineEnd, size.length);
-    piece.set(chunk, size.length + lineEnd.length);
-    piece.set(lineEnd, piece.length - lineEnd.length);
-    socket.write(piece);
+    const buffer = Buffer.allocUnsafe(size.length + chunk.length + 2 * lineEnd.length);
+    buffer.latin1Write(size, 0);
+    buffer.set(lineEnd, size.length);
+    buffer.set(chunk, size.length + lineEnd.length);
+    buffer.set(lineEnd, buffer.length - lineEnd.length);
+    socket.write(buffer);
     return true;
   }
 

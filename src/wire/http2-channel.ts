@@ -204,12 +204,12 @@ class Http2Channel implements Channel {
         return session;
       } catch (error) {
         // An aborted attempt is less informative than the error before it.
-        const fault = error instanceof ConnectAbortedError ? (this.#lastConnectError ?? error) : error;
-        this.#lastConnectError = fault;
+        const problem = error instanceof ConnectAbortedError ? (this.#lastConnectError ?? error) : error;
+        this.#lastConnectError = problem;
         const left = giveUp - performance.now();
         // Retry even after a certificate error, as gRPC does: the server may be about to load a new certificate.
         if (this.#options.failFast === true || left <= backoff || (this.#open.size === 0 && !this.#wanted))
-          throw new RpcError(dialErrorStatus((fault as Error).message), { cause: fault, unsent: true });
+          throw new RpcError(dialErrorStatus((problem as Error).message), { cause: problem, unsent: true });
         await new Promise<void>((resolve) => {
           const timer = setTimeout(resolve, backoff);
           this.#giveUp = () => {
@@ -310,9 +310,9 @@ class Http2Channel implements Channel {
       });
       socket.once('secureConnect', () => {
         clearTimeout(timer);
-        const fault = tls?.insecureSkipVerify === true ? undefined : mine.fault(socket, name);
-        if (fault === undefined) resolve(socket);
-        else socket.destroy(new Error(fault));
+        const problem = tls?.insecureSkipVerify === true ? undefined : mine.findCertificateProblem(socket, name);
+        if (problem === undefined) resolve(socket);
+        else socket.destroy(new Error(problem));
       });
     });
   }

@@ -152,15 +152,15 @@ export interface WireLimitFlags {
  * The limits set by the flags of a member or gRPC proxy. 0 disables a limit. For streams, 0 is also etcd's default;
  * here the finite default above applies unless the flag is given.
  */
-export function wireLimitsFromFlags(asked: WireLimitFlags): WireLimits {
-  const unbounded = asked.concurrentStreams === 0 || asked.concurrentStreams === 4294967295;
-  const concurrentStreamsMax = unbounded ? defaultWireLimits.concurrentStreamsMax : asked.concurrentStreams;
+export function wireLimitsFromFlags(flags: WireLimitFlags): WireLimits {
+  const unbounded = flags.concurrentStreams === 0 || flags.concurrentStreams === 4294967295;
+  const concurrentStreamsMax = unbounded ? defaultWireLimits.concurrentStreamsMax : flags.concurrentStreams;
   return {
     ...defaultWireLimits,
     concurrentStreamsMax,
     streamsMax: Math.max(defaultWireLimits.streamsMax, concurrentStreamsMax),
-    keepaliveMinMs: asked.keepaliveMinMs,
-    keepaliveIntervalMs: asked.keepaliveIntervalMs <= 0 ? Infinity : asked.keepaliveIntervalMs,
-    keepaliveTimeoutMs: asked.keepaliveTimeoutMs <= 0 ? Infinity : asked.keepaliveTimeoutMs,
+    keepaliveMinMs: flags.keepaliveMinMs,
+    keepaliveIntervalMs: flags.keepaliveIntervalMs <= 0 ? Infinity : flags.keepaliveIntervalMs,
+    keepaliveTimeoutMs: flags.keepaliveTimeoutMs <= 0 ? Infinity : flags.keepaliveTimeoutMs,
   };
 }

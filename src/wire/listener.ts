@@ -83,7 +83,7 @@ export class ClientListener {
   readonly #http2: Http2Binding;
   readonly #sockets = new Set<Socket>();
   readonly #handshakes = new Map<Socket, string>();
-  readonly #handshakesOf = new Map<string, number>();
+  readonly #handshakesByAddress = new Map<string, number>();
   readonly #shared: SharedConnectionCount;
   #draining = false;
 
@@ -191,14 +191,14 @@ export class ClientListener {
     // Detects clients that vanished, and keeps idle connections open in routers and firewalls.
     socket.setKeepAlive(true, tcpKeepAliveMs);
     const address = socket.remoteAddress ?? '';
-    const ofAddress = this.#handshakesOf.get(address) ?? 0;
+    const ofAddress = this.#handshakesByAddress.get(address) ?? 0;
     if (this.#handshakes.size >= limits.handshakesMax || ofAddress >= limits.handshakesPerAddressMax) {
       this.#sockets.delete(socket);
       socket.destroy();
       return;
     }
     this.#handshakes.set(socket, address);
-    this.#handshakesOf.set(address, ofAddress + 1);
+    this.#handshakesByAddress.set(address, ofAddress + 1);
     const timer = clock.after(limits.handshakeMs, () => socket.destroy());
     const settled = (): void => {
       timer.cancel();
@@ -262,9 +262,9 @@ export class ClientListener {
     const address = this.#handshakes.get(socket);
     if (address === undefined) return;
     this.#handshakes.delete(socket);
-    const rest = (this.#handshakesOf.get(address) ?? 1) - 1;
-    if (rest === 0) this.#handshakesOf.delete(address);
-    else this.#handshakesOf.set(address, rest);
+    const rest = (this.#handshakesByAddress.get(address) ?? 1) - 1;
+    if (rest === 0) this.#handshakesByAddress.delete(address);
+    else this.#handshakesByAddress.set(address, rest);
   }
 
   #tlsServer(tls: ListenerTls): TlsServer {

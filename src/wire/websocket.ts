@@ -112,17 +112,17 @@ class WebSocketCall {
       this.#ping = undefined;
       this.#response.onDrain?.();
     });
-    const gone = (): void => {
+    const onClosed = (): void => {
       if (!this.#open) return;
       this.#open = false;
       this.#request.onAbort?.();
     };
     socket.on('end', () => {
-      gone();
+      onClosed();
       socket.end();
     });
-    socket.on('error', gone);
-    socket.on('close', gone);
+    socket.on('error', onClosed);
+    socket.on('close', onClosed);
     handler(this.#request, this.#response);
   }
 

@@ -51,11 +51,11 @@ async function build({ from, to, unsafeNoFsync, memory }: StoreBuildJob): Promis
     clock,
     log,
     dir: to,
-    opensDamaged: true,
+    toleratesCorruption: true,
     ...(memory ?? { startSegmentHelper }),
   });
   // Do not checkpoint this index: the member would open the store without reading every row, and miss the corruption.
-  if (store.damagedAtOpen.length > 0) {
+  if (store.corruptAtOpen.length > 0) {
     store.abandon();
     tryUnlink(disk, `${to}/${checkpointFileName}`);
   } else await store.close();

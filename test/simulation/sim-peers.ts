@@ -160,7 +160,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     const snapshot = new BoltSnapshot({
       view,
       clock: this.#process.clock,
-      damaged: (error) => void (this.#server as RunningServer).member.kv.damaged(error),
+      reportCorruptRow: (error) => void (this.#server as RunningServer).member.kv.reportCorruptRow(error),
     });
     const write = async (to: UploadBodyWriter): Promise<void> => {
       await snapshot.totalBytes();
@@ -185,7 +185,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     const tellHeld = (_: RunningServer, answer: (held: PeerStoreInventory) => void): void => {
       if (target.process !== undefined) answer(target.process.peers.inbox.held);
     };
-    this.ask<PeerStoreInventory>(target, questionTimeoutMs, tellHeld, (held) => {
+    this.request<PeerStoreInventory>(target, questionTimeoutMs, tellHeld, (held) => {
       if (this.#stopped || !this.#process.alive) return;
       if (held === undefined || held.isBusy) return this.#later(() => this.#report(to, false));
       const { disk } = this.#process.machine;
@@ -381,7 +381,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   // Questions.
 
   /** Has `handle` run over there; `done` gets its answer, or undefined when there is none in time. */
-  protected ask<T>(
+  protected request<T>(
     to: Machine | undefined,
     timeoutMs: number,
     handle: (server: RunningServer, answer: (value: T) => void) => void,
@@ -426,7 +426,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     let left = ids.length;
     if (left === 0) return done(all);
     for (const id of ids) {
-      this.ask<T | undefined>(this.machineOf(id), questionTimeoutMs, handle, (value) => {
+      this.request<T | undefined>(this.machineOf(id), questionTimeoutMs, handle, (value) => {
         all.set(id, value);
         if (--left === 0 && !this.#stopped) done(all);
       });
@@ -460,7 +460,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
 
   row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void {
     for (const id of this.#known.keys())
-      this.ask<{ copy: Uint8Array | undefined }>(
+      this.request<{ copy: Uint8Array | undefined }>(
         this.machineOf(id),
         questionTimeoutMs,
         (s, answer) => {
@@ -468,7 +468,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
             answer({ copy: (s.member.backend as LogBackend).rowCopy(revision) });
           } catch (error) {
             if (!(error instanceof StoreCorruptError)) throw error;
-            s.member.kv.damaged(error);
+            s.member.kv.reportCorruptRow(error);
             answer({ copy: undefined });
           }
         },
@@ -480,11 +480,11 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
 
   revisionTimes(id: MemberId, from: number, done: (times: Buffer | undefined) => void): void {
     const answer = (s: RunningServer): Buffer => Buffer.concat([...s.times.encoded(from)]);
-    this.ask<Buffer>(this.machineOf(id), questionTimeoutMs, (s, tell) => tell(answer(s)), done);
+    this.request<Buffer>(this.machineOf(id), questionTimeoutMs, (s, tell) => tell(answer(s)), done);
   }
 
   renewLease(leader: MemberId, id: bigint, done: (error: Status | undefined, ttl: number) => void): void {
-    this.ask<{ error: Status | undefined; ttl: number }>(
+    this.request<{ error: Status | undefined; ttl: number }>(
       this.machineOf(leader),
       questionTimeoutMs,
       (s, answer) => {
@@ -501,7 +501,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     withKeys: boolean,
     done: (error: Status | undefined, info: LeaseInfo | undefined) => void,
   ): void {
-    this.ask<{ error: Status | undefined; info: LeaseInfo | undefined }>(
+    this.request<{ error: Status | undefined; info: LeaseInfo | undefined }>(
       this.machineOf(leader),
       questionTimeoutMs,
       (s, answer) => {
@@ -513,7 +513,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
   }
 
   promoteMember(leader: MemberId, id: MemberId, done: MemberChangeCallback): void {
-    this.ask<Parameters<MemberChangeCallback>>(
+    this.request<Parameters<MemberChangeCallback>>(
       this.machineOf(leader),
       questionTimeoutMs,
       (s, answer) => s.member.promoteMember(id, (...result) => answer(result)),
@@ -534,7 +534,7 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     for (const url of urls) {
       const to = this.#cluster.machines.find((m) => m.url === url && !m.retired);
       const value = await new Promise<T | undefined>((resolve) =>
-        this.ask<T | undefined>(to, timeoutMs, (s, answer) => answer(handle(s)), resolve),
+        this.request<T | undefined>(to, timeoutMs, (s, answer) => answer(handle(s)), resolve),
       );
       if (value !== undefined) return value;
     }

@@ -56,7 +56,7 @@ export function buildChainState(
 }
 
 export const chainStateFilePattern = /^etcd-([0-9a-f]{8})\.line$/;
-export const chainStateFileName = (line: string): string => `etcd-${line}.line`;
+export const chainStateFileName = (chainId: string): string => `etcd-${chainId}.line`;
 
 /** @throws BackupError */
 export function parseChainState(text: Uint8Array, name: string): BackupChainState {

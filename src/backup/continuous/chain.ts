@@ -15,29 +15,29 @@ export function groupSegmentsByChain(
 ): ReadonlyMap<string, readonly ParsedSegmentName[]> {
   const known = parsedListings.get(files);
   if (known !== undefined) return known;
-  const lines = new Map<string, ParsedSegmentName[]>();
+  const chains = new Map<string, ParsedSegmentName[]>();
   for (const { name } of files) {
-    const piece = parseSegmentName(name);
-    if (piece === undefined) continue;
-    const line = lines.get(piece.line);
-    if (line === undefined) lines.set(piece.line, [piece]);
-    else line.push(piece);
+    const segment = parseSegmentName(name);
+    if (segment === undefined) continue;
+    const chainId = chains.get(segment.line);
+    if (chainId === undefined) chains.set(segment.line, [segment]);
+    else chainId.push(segment);
   }
-  for (const line of lines.values()) line.sort((a, b) => a.from - b.from || a.to - b.to);
-  parsedListings.set(files, lines);
-  return lines;
+  for (const chainId of chains.values()) chainId.sort((a, b) => a.from - b.from || a.to - b.to);
+  parsedListings.set(files, chains);
+  return chains;
 }
 
 /**
  * Returns the segments that follow a revision without a gap. Chooses as few as possible, since segments from two
  * machines may overlap.
- * @param pieces  segments of one chain, sorted as in `groupSegmentsByChain`
+ * @param segments  segments of one chain, sorted as in `groupSegmentsByChain`
  * @param sinceMs  a segment with an earlier time was written while a clock was wrong; it is chosen only if no other has
  * its changes
  * @param inexact  names of segments with inexact times, which are also chosen only as a last resort
  */
 export function contiguousSegmentsAfter(
-  pieces: readonly ParsedSegmentName[],
+  segments: readonly ParsedSegmentName[],
   revision: number,
   sinceMs = -Infinity,
   inexact: ReadonlySet<string> = new Set(),
@@ -55,11 +55,11 @@ export function contiguousSegmentsAfter(
     timed = undefined;
     return true;
   };
-  for (const piece of pieces) {
-    while (piece.from > last + 1) if (!goOn()) return found;
-    if (piece.to <= last) continue;
-    if (isFurther(piece, any)) any = piece;
-    if (piece.timeMs > sinceMs && !inexact.has(piece.name) && isFurther(piece, timed)) timed = piece;
+  for (const segment of segments) {
+    while (segment.from > last + 1) if (!goOn()) return found;
+    if (segment.to <= last) continue;
+    if (isFurther(segment, any)) any = segment;
+    if (segment.timeMs > sinceMs && !inexact.has(segment.name) && isFurther(segment, timed)) timed = segment;
   }
   while (goOn());
   return found;
@@ -71,16 +71,16 @@ const isFurther = (a: ParsedSegmentName, b: ParsedSegmentName | undefined): bool
 
 /** The state of each chain by id; see `readChainState`. */
 export async function readChainStates(
-  place: BackupStorage,
+  storage: BackupStorage,
   files: readonly StorageFileInfo[],
 ): Promise<Map<string, BackupChainState>> {
   const states = new Map<string, BackupChainState>();
-  for (const line of new Set([
+  for (const chainId of new Set([
     ...files.flatMap(({ name }) => chainStateFilePattern.exec(name)?.[1] ?? []),
     ...groupSegmentsByChain(files).keys(),
   ])) {
-    const state = await readChainState(place, files, line);
-    if (state !== undefined) states.set(line, state);
+    const state = await readChainState(storage, files, chainId);
+    if (state !== undefined) states.set(chainId, state);
   }
   return states;
 }
@@ -90,18 +90,18 @@ export async function readChainStates(
  * ignored.
  */
 export async function readChainState(
-  place: BackupStorage,
+  storage: BackupStorage,
   files: readonly StorageFileInfo[],
-  line: string,
+  chainId: string,
 ): Promise<BackupChainState | undefined> {
   const state = await ignoreUnreadable(async () => {
-    const text = await place.read(chainStateFileName(line));
-    return text === undefined ? undefined : parseChainState(text, chainStateFileName(line));
+    const text = await storage.read(chainStateFileName(chainId));
+    return text === undefined ? undefined : parseChainState(text, chainStateFileName(chainId));
   });
-  const last = lastChangeSegment(groupSegmentsByChain(files).get(line) ?? []);
+  const last = lastChangeSegment(groupSegmentsByChain(files).get(chainId) ?? []);
   if (last === undefined || (state !== undefined && state.revision >= last.to)) return state;
   const note = await ignoreUnreadable(
-    async () => parseSegmentFile(await readWholeStorageFile(place, last.name), last.name).note,
+    async () => parseSegmentFile(await readWholeStorageFile(storage, last.name), last.name).note,
   );
   return note && state?.bases
     ? { ...note, bases: state.bases, ...(state.sums && { sums: state.sums }) }
@@ -124,19 +124,21 @@ async function ignoreUnreadable<T>(read: () => Promise<T>): Promise<T | undefine
  * are then needed again.
  */
 export async function findChainsMissingManifest(
-  place: BackupStorage,
+  storage: BackupStorage,
   files: readonly StorageFileInfo[],
-  entries: readonly Manifest[],
+  manifests: readonly Manifest[],
 ): Promise<Set<string>> {
-  const listed = new Set(entries.map(({ name }) => name));
+  const listed = new Set(manifests.map(({ name }) => name));
   const alone = new Set(
     files.map(({ name }) => name).filter((name) => parseBackupFileName(name)?.kind === 'db' && !listed.has(name)),
   );
   if (alone.size === 0) return new Set();
-  const states = [...(await readChainStates(place, files))];
-  return new Set(states.filter(([, { bases = [] }]) => bases.some((name) => alone.has(name))).map(([line]) => line));
+  const states = [...(await readChainStates(storage, files))];
+  return new Set(
+    states.filter(([, { bases = [] }]) => bases.some((name) => alone.has(name))).map(([chainId]) => chainId),
+  );
 }
 
 /** The segment with the highest revision. */
-export const lastChangeSegment = (pieces: readonly ParsedSegmentName[]): ParsedSegmentName | undefined =>
-  pieces.reduce((a, b) => (b.to > (a?.to ?? 0) ? b : a), pieces[0]);
+export const lastChangeSegment = (segments: readonly ParsedSegmentName[]): ParsedSegmentName | undefined =>
+  segments.reduce((a, b) => (b.to > (a?.to ?? 0) ? b : a), segments[0]);

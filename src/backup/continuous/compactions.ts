@@ -40,10 +40,10 @@ export async function detectCompaction(
   };
   if ((await read(known)) !== undefined) return undefined;
   const revision = (await read(0)) ?? 0;
-  let [gone, readable] = [known, revision];
-  while (readable - gone > 1) {
-    const middle = Math.floor((gone + readable) / 2);
-    if ((await read(middle)) === undefined) gone = middle;
+  let [compactedRevision, readable] = [known, revision];
+  while (readable - compactedRevision > 1) {
+    const middle = Math.floor((compactedRevision + readable) / 2);
+    if ((await read(middle)) === undefined) compactedRevision = middle;
     else readable = middle;
   }
   return readable > known ? { compacted: readable, revision } : undefined;

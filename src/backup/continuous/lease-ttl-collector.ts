@@ -63,7 +63,7 @@ export class LeaseTtlCollector {
    * Lists all leases.
    * @param inBase  the next base backup will contain them, so their TTLs need not be requested
    */
-  async look(inBase = false): Promise<void> {
+  async collect(inBase = false): Promise<void> {
     const { leases } = await this.#client.call(Lease.leaseLeases, {}, { timeoutMs: this.#timeoutMs });
     const alive = new Set(leases.map(({ ID }) => ID));
     for (const id of alive) {
@@ -120,9 +120,10 @@ export class LeaseTtlCollector {
         );
         // Omit the marker leases of backups. A marker lease proves that the cluster has everything written before it,
         // and a store restored from this chain may have less.
-        const isMark = this.#keylessRequested.delete(id) && grantedTTL === markerLeaseTtlSeconds;
+        const isMarker = this.#keylessRequested.delete(id) && grantedTTL === markerLeaseTtlSeconds;
         // The TTL of an expired lease stays unknown, so that a restore warns that it guessed the TTL.
-        if (!isMark && grantedTTL > 0) this.#found.push({ type: SegmentRecordType.lease, id, ttlSeconds: grantedTTL });
+        if (!isMarker && grantedTTL > 0)
+          this.#found.push({ type: SegmentRecordType.lease, id, ttlSeconds: grantedTTL });
       } catch (error) {
         if (this.#keylessRequested.delete(id)) this.#keyless.add(id);
         else this.#wanted.push(id);

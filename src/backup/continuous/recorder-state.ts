@@ -14,7 +14,7 @@ export interface RecorderFacts {
   readonly hasEnded: boolean;
   readonly isStopRequested: boolean;
   readonly isBufferFull: boolean;
-  readonly hasFault: boolean;
+  readonly hasProblem: boolean;
   readonly hasBase: boolean;
   readonly isWatchOpen: boolean;
 }
@@ -23,7 +23,7 @@ export function nextRecorderState(state: RecorderState, facts: RecorderFacts): R
   if (state === 'stopped' || facts.hasEnded) return 'stopped';
   if (facts.isStopRequested) return 'draining';
   if (facts.isBufferFull) return 'storage-full';
-  if (facts.hasFault) return 'stalled';
+  if (facts.hasProblem) return 'stalled';
   return facts.hasBase && facts.isWatchOpen ? 'following' : 'resuming';
 }
 

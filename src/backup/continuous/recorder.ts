@@ -34,7 +34,7 @@ import { SegmentWriter } from './segment-writer.ts';
 import { backupRevision } from '../restore/chain-path.ts';
 import { classifyWatchProgress, nextRecorderState, type RecorderState, type WatchProgress } from './recorder-state.ts';
 import { SegmentRecordType } from './segment-records.ts';
-import { type RecorderFaultSource, ReplicationLag } from './replication-lag.ts';
+import { type RecorderProblemSource, ReplicationLag } from './replication-lag.ts';
 import { ChainTailChecksums } from './tail-checksums.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
@@ -78,14 +78,14 @@ export interface RecorderOptions {
   /** Makes a backup that belongs to this chain, and prints it. */
   makeBase(chain: ChainBaseOptions): Promise<Manifest>;
   /** Reports a failure that the recorder will retry. If it throws, the recorder stops. */
-  tell(error: unknown): void;
+  report(error: unknown): void;
   log(line: string): void;
   observe?(event: RecorderEvent): void;
 }
 
 /** The storage and the cluster. They are opened again for each attempt to resume a chain. */
 export interface RecorderSession {
-  readonly place: BackupStorage;
+  readonly storage: BackupStorage;
   readonly disk: Disk;
   /** For reads that delay the recording of changes. */
   readonly client: Client;
@@ -125,7 +125,7 @@ export async function record(
       if (stop.aborted) return true;
     } catch (error) {
       options.observe?.({ type: 'state', state: 'stalled' });
-      options.tell(error);
+      options.report(error);
     }
     if (clock.mono() - beganMs > retryMsMax) waitMs = tickMs;
     await sleep(clock, waitMs, stop);
@@ -204,7 +204,7 @@ class ChainRecorder {
     const [idle, seal] = await Promise.all([
       countNonRevisionEntries(client, timeoutMs, joined?.state.idle),
       key?.begin(),
-      leases.look(joined === undefined),
+      leases.collect(joined === undefined),
     ]);
     // Changes are decrypted with the key of their base backup, so a different key requires a new base.
     const base =
@@ -245,7 +245,7 @@ class ChainRecorder {
     this.#writer = new SegmentWriter({
       ...start,
       clock,
-      place: session.place,
+      storage: session.storage,
       line: this.#id,
       newest: joined?.last?.name,
       facts: { idle: start.idle, access: joined?.state.access, compaction },
@@ -264,7 +264,7 @@ class ChainRecorder {
         if (isOutOfSpaceError(error)) this.#baseWanted.abort();
       },
       recovered: (revision) =>
-        options.log(`${session.place.name} stores changes again: the backup is complete up to revision ${revision}`),
+        options.log(`${session.storage.name} stores changes again: the backup is complete up to revision ${revision}`),
       stored: (stored) => options.observe?.({ type: 'stored', ...stored }),
       replaced: () => this.#end(),
     });
@@ -330,7 +330,7 @@ class ChainRecorder {
       hasEnded: this.#ended.signal.aborted,
       isStopRequested: this.#options.stop.aborted,
       isBufferFull: this.#writer.isFull,
-      hasFault: this.#lag.fault !== undefined || this.#writer.isFailing,
+      hasProblem: this.#lag.fault !== undefined || this.#writer.isFailing,
       hasBase: this.#base !== undefined,
       isWatchOpen: this.#changeStream.isOpen,
     });
@@ -377,7 +377,7 @@ class ChainRecorder {
     const { client, timeoutMs } = this.#session;
     const { facts } = this.#writer;
     const beganMs = this.#options.clock.mono();
-    let failing: RecorderFaultSource = 'cluster';
+    let failing: RecorderProblemSource = 'cluster';
     try {
       const [{ revision, clusterId }, idle] = await Promise.all([
         this.#fetchHeader(),
@@ -407,10 +407,10 @@ class ChainRecorder {
 
   /** Reads the catalog only if the base's own marker lease is gone, since a later backup may have replaced it. */
   async #containsBase(): Promise<boolean> {
-    const { client, timeoutMs, place } = this.#session;
+    const { client, timeoutMs, storage } = this.#session;
     const base = this.#base;
     if (base === undefined || (await hasMarkerLease(client, timeoutMs, [base], base))) return true;
-    return hasMarkerLease(client, timeoutMs, (await readBackupCatalog(place)).entries, base);
+    return hasMarkerLease(client, timeoutMs, (await readBackupCatalog(storage)).entries, base);
   }
 
   /** Checks independently of the watch whether this is still the same cluster, and whether the watch delivers all changes. */
@@ -444,7 +444,7 @@ class ChainRecorder {
       follower.switchMember();
       this.#progress = { ...now, partialRows: 0 };
     }
-    if (this.#lag.tryClearFault(follower.isOpen))
+    if (this.#lag.tryClearProblem(follower.isOpen))
       this.#options.log(`changes arrive again: the backup is complete up to revision ${this.#tail.last}`);
     return probeMs;
   }
@@ -467,7 +467,7 @@ class ChainRecorder {
       await this.#writer.cover(coveredMs, fault);
       this.#lastHeartbeat = { ...this.#lastHeartbeat, fault, compaction };
       if (!isDue) return probeMs;
-      await this.#start.leases.look();
+      await this.#start.leases.collect();
       facts.idle = await countNonRevisionEntries(client, timeoutMs, facts.idle);
       // A watch does not report changes of users and roles.
       if ((await fetchAuthRevision(client, timeoutMs)) !== facts.access) this.#baseWanted.abort();
@@ -488,7 +488,7 @@ class ChainRecorder {
       await this.#writer.checkStorage();
       const access = await fetchAuthRevision(this.#session.client, this.#session.timeoutMs);
       const base = await this.#options.makeBase({
-        lostLines: this.#earlier.lost,
+        lostChains: this.#earlier.lost,
         idAt: (revision) => this.#awaitRevision(revision),
       });
       const revision = backupRevision(base);
@@ -589,16 +589,16 @@ class ChainRecorder {
   }
 
   async #fetchHeader(): Promise<ResponseHeader> {
-    const askedMs = this.#options.clock.wall();
+    const requestedMs = this.#options.clock.wall();
     const { last } = this.#tail;
     const header = await readHeader(this.#session);
     // A lower revision than before means that this is no longer the same cluster.
-    if (header.revision >= last) this.#lag.saw(header.revision, askedMs);
+    if (header.revision >= last) this.#lag.saw(header.revision, requestedMs);
     return header;
   }
 
   /** Reports why changes do not arrive: once for each outage and kind of failure. */
-  #report(failing: RecorderFaultSource, error: unknown): void {
+  #report(failing: RecorderProblemSource, error: unknown): void {
     const known = toOperationError(error);
     if (failing === 'cluster') {
       if (this.#lag.fails(failing, isAuthError(error) ? known.message : 'the cluster does not answer'))
@@ -606,15 +606,15 @@ class ChainRecorder {
       return;
     }
     if (!(known instanceof OperationError)) throw known;
-    const fault = `changes after revision ${this.#tail.last} do not arrive: ${known.message}`;
-    if (!this.#lag.fails(failing, fault)) return;
+    const problem = `changes after revision ${this.#tail.last} do not arrive: ${known.message}`;
+    if (!this.#lag.fails(failing, problem)) return;
     const remedy =
       'other requests succeed, so check what blocks this connection, such as a certificate, a proxy or a firewall; the run keeps trying';
-    this.#reportError(new OperationError(known.kind, `${fault}; ${remedy}`, { cause: known.cause }));
+    this.#reportError(new OperationError(known.kind, `${problem}; ${remedy}`, { cause: known.cause }));
   }
 
   #reportError(error: unknown): void {
-    this.#options.tell(this.#session.explain(error));
+    this.#options.report(this.#session.explain(error));
   }
 
   /** @returns the error that makes the recorder start a new chain */

@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { ChainTailChecksums } from './tail-checksums.ts';
 
 /** What can keep changes from arriving: an unresponsive cluster or a failing watch. */
-export type RecorderFaultSource = 'cluster' | 'watch';
+export type RecorderProblemSource = 'cluster' | 'watch';
 
 /** A recorded time this far in the future means that the clock was set back, ms. */
 const clockSetBackMs = 60_000;
@@ -22,10 +22,10 @@ export class ReplicationLag {
   #ahead: { readonly revision: number; readonly atMs: number } | undefined;
   /** When the cluster last refused to report its revision without authentication. */
   #refusedMs = -Infinity;
-  #fault: string | undefined;
+  #problem: string | undefined;
   #failedMs = 0;
   /** What has failed since changes last arrived. */
-  readonly #failed = new Set<RecorderFaultSource>();
+  readonly #failed = new Set<RecorderProblemSource>();
 
   /** @param coveredMs  the chain has all changes up to this time */
   constructor(tail: ChainTailChecksums, coveredMs: number, clock: Clock) {
@@ -89,12 +89,12 @@ export class ReplicationLag {
 
   /** What keeps changes from arriving. Undefined if nothing does. */
   get fault(): string | undefined {
-    return this.#fault;
+    return this.#problem;
   }
 
   /** Records a failure. @returns whether it is the first of its kind since changes last arrived */
-  fails(what: RecorderFaultSource, fault: string): boolean {
-    this.#fault = fault;
+  fails(what: RecorderProblemSource, problem: string): boolean {
+    this.#problem = problem;
     this.#failedMs = this.#clock.wall();
     const isFirst = !this.#failed.has(what);
     this.#failed.add(what);
@@ -106,10 +106,10 @@ export class ReplicationLag {
    * @param isOpen  whether a watch is open, which an idle cluster gives no other sign of
    * @returns whether a failure was cleared
    */
-  tryClearFault(isOpen: boolean): boolean {
+  tryClearProblem(isOpen: boolean): boolean {
     this.#failedMs = Math.min(this.#failedMs, this.#clock.wall());
-    if (this.#fault === undefined || !isOpen || this.coveredMs <= this.#failedMs) return false;
-    this.#fault = undefined;
+    if (this.#problem === undefined || !isOpen || this.coveredMs <= this.#failedMs) return false;
+    this.#problem = undefined;
     this.#failed.clear();
     return true;
   }

@@ -40,14 +40,14 @@ export interface ResumableChain {
  * that this is a different cluster
  */
 export async function countNonRevisionEntries(client: Client, timeoutMs: number, before = 0): Promise<number> {
-  const ask = async (): Promise<number> => {
+  const fetchRevision = async (): Promise<number> => {
     const { header, raftAppliedIndex, raftIndex } = await client.call(Maintenance.status, {}, { timeoutMs });
     return (raftAppliedIndex || raftIndex) - Math.max(1, header?.revision ?? 1);
   };
-  const idle = await ask();
+  const idle = await fetchRevision();
   if (!hasFewerNonRevisionEntries(idle, before)) return idle;
   // Concurrent calls go to different members.
-  const all = await Promise.allSettled(client.endpoints.map(ask));
+  const all = await Promise.allSettled(client.endpoints.map(fetchRevision));
   return Math.max(idle, ...all.map((one) => (one.status === 'fulfilled' ? one.value : idle)));
 }
 
@@ -79,11 +79,16 @@ export async function fetchAuthRevision(client: Client, timeoutMs: number): Prom
 export async function usesSameEncryptionKey(
   { state, base, last }: ResumableChain,
   {
-    place,
+    storage,
     disk,
     key,
     note,
-  }: { place: BackupStorage; disk: Disk; key: BackupEncryption | undefined; note: BackupEncryptor['note'] | undefined },
+  }: {
+    storage: BackupStorage;
+    disk: Disk;
+    key: BackupEncryption | undefined;
+    note: BackupEncryptor['note'] | undefined;
+  },
 ): Promise<boolean> {
   if ([state, base].some((of) => formatKeyIds(of) !== formatKeyIds(note))) return false;
   if (key?.isOf === undefined) return true;
@@ -91,7 +96,7 @@ export async function usesSameEncryptionKey(
   const scratch = new SegmentScratchFile(disk);
   try {
     return await key.isOf(
-      scratch.add(parseSegmentFile(await readWholeStorageFile(place, last.name), last.name).body, last.name),
+      scratch.add(parseSegmentFile(await readWholeStorageFile(storage, last.name), last.name).body, last.name),
     );
   } catch (error) {
     // The segment is corrupt, so a new base backup is needed anyway.
@@ -103,7 +108,7 @@ export async function usesSameEncryptionKey(
 }
 
 export interface ResumeChainOptions {
-  readonly place: BackupStorage;
+  readonly storage: BackupStorage;
   readonly client: Client;
   readonly timeoutMs: number;
   readonly clusterId: string;
@@ -126,7 +131,7 @@ interface ChainSearchResult {
 }
 
 export async function findResumableChain({
-  place,
+  storage,
   client,
   timeoutMs,
   clusterId,
@@ -134,15 +139,15 @@ export async function findResumableChain({
   ended,
   compacted,
 }: ResumeChainOptions): Promise<ChainSearchResult> {
-  const files = await place.list();
-  const lines = groupSegmentsByChain(files);
-  const states = [...(await readChainStates(place, files))]
+  const files = await storage.list();
+  const chains = groupSegmentsByChain(files);
+  const states = [...(await readChainStates(storage, files))]
     .filter(([, s]) => s.clusterId === clusterId)
     .sort(([, a], [, b]) => b.timeMs - a.timeMs);
   const [newest] = states;
   if (newest === undefined) return {};
   const [{ entries }, idle] = await Promise.all([
-    readBackupCatalog(place, files),
+    readBackupCatalog(storage, files),
     countNonRevisionEntries(client, timeoutMs, Math.max(...states.map(([, state]) => state.idle))),
   ]);
   const graph = new RestoreGraph(entries, files);
@@ -150,22 +155,22 @@ export async function findResumableChain({
     state.revision > revision || hasFewerNonRevisionEntries(idle, state.idle);
   /** Histories of newer chains whose changes the cluster has lost. */
   const lostHistories = new Set<string>();
-  for (const [line, state] of states) {
-    const ofLine = entries.filter((e) => e.line === line);
-    if (goesFurther(state)) for (const one of ofLine) lostHistories.add(backupHistoryId(one));
-    if (ended.has(line) || goesFurther(state) || state.revision < compacted) continue;
+  for (const [chainId, state] of states) {
+    const chainBases = entries.filter((e) => e.line === chainId);
+    if (goesFurther(state)) for (const one of chainBases) lostHistories.add(backupHistoryId(one));
+    if (ended.has(chainId) || goesFurther(state) || state.revision < compacted) continue;
     // Resuming this chain would give one revision two different states in the same history.
-    if (ofLine.some((e) => lostHistories.has(backupHistoryId(e)))) continue;
-    const base = ofLine.find((e) => e.corrupt !== true) ?? ofLine[0];
+    if (chainBases.some((e) => lostHistories.has(backupHistoryId(e)))) continue;
+    const base = chainBases.find((e) => e.corrupt !== true) ?? chainBases[0];
     // Nothing proves that the chain belongs to this cluster: another cluster with the same id may not have completed
     // its first backup yet.
     if (base === undefined && state.tail.length === 0) continue;
     if (!(await hasMarkerLease(client, timeoutMs, entries, base))) continue;
     const joined = {
-      line,
+      line: chainId,
       state,
-      bases: [...new Set([...(state.bases ?? []), ...ofLine.map(({ name }) => name)])].sort(),
-      last: lines.get(line)?.at(-1),
+      bases: [...new Set([...(state.bases ?? []), ...chainBases.map(({ name }) => name)])].sort(),
+      last: chains.get(chainId)?.at(-1),
       base:
         base !== undefined && base.corrupt !== true && graph.pathFrom(base).revision >= state.revision
           ? base
@@ -184,11 +189,11 @@ export async function findResumableChain({
 export async function hasMarkerLease(
   client: Client,
   timeoutMs: number,
-  entries: readonly Manifest[],
+  manifests: readonly Manifest[],
   base: Manifest | undefined,
 ): Promise<boolean> {
   if (base === undefined) return true;
-  const marked = entries.filter(
+  const marked = manifests.filter(
     (e) => e.clusterId === base.clusterId && e.revision >= base.revision && e.mark !== undefined && e.unmarked !== true,
   );
   for (const { mark = '' } of marked) {

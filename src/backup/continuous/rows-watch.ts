@@ -110,15 +110,15 @@ export class AllKeysRowWatch {
     this.#quiet?.cancel();
     if (this.#options.connection.endpoints.length < 2) return;
     let { bytesRead } = slot.channel;
-    let isAsked = false;
+    let isRequested = false;
     this.#quiet = this.#options.clock.every(quietMs, () => {
       const before = bytesRead;
       ({ bytesRead } = slot.channel);
       // Without a connection there is no byte count, and the stream ends by itself.
-      if (isAsked || bytesRead === undefined || bytesRead !== before) return;
-      isAsked = true;
+      if (isRequested || bytesRead === undefined || bytesRead !== before) return;
+      isRequested = true;
       void probeEndpointLiveness(slot).then((alive) => {
-        isAsked = false;
+        isRequested = false;
         if (!alive && !this.#hasEnded && this.#slot === slot) this.#onConnectionLost(silence, true);
       });
     });

@@ -68,7 +68,7 @@ export type ChainClusterState = { -readonly [K in 'idle' | 'access' | 'compactio
 
 export interface SegmentWriterOptions {
   readonly clock: Clock;
-  readonly place: BackupStorage;
+  readonly storage: BackupStorage;
   /**
    * Shared by all segments of a run, each with its own nonce, since deriving a key from a passphrase takes a second.
    * Undefined = no encryption.
@@ -239,19 +239,19 @@ export class SegmentWriter {
   /**
    * Records that the chain has all changes up to this time. If changes are still queued, records the state of the last
    * stored segment instead.
-   * @param fault  see `BackupChainState`
+   * @param problem  see `BackupChainState`
    * @throws storage errors
    */
-  async cover(timeMs: number, fault?: string): Promise<void> {
-    const { place, line, tail, seal } = this.#options;
+  async cover(timeMs: number, problem?: string): Promise<void> {
+    const { storage, line, tail, seal } = this.#options;
     const { bases, sums } = await this.#allBases();
     // The last change may be newer than the cluster's last response.
     const state = this.#written === tail.last ? this.#state(Math.max(timeMs, this.#note?.timeMs ?? 0)) : this.#note;
     if (state === undefined) return;
     await this.checkStorage();
-    await place.write(
+    await storage.write(
       chainStateFileName(line),
-      Buffer.from(`${JSON.stringify({ ...state, ...seal?.note, bases, sums, fault })}\n`, 'utf8'),
+      Buffer.from(`${JSON.stringify({ ...state, ...seal?.note, bases, sums, fault: problem })}\n`, 'utf8'),
     );
     this.#newest ??= chainStateFileName(line);
     this.#options.stored?.({ revision: state.revision, untilMs: state.timeMs, bytes: 0 });
@@ -259,14 +259,14 @@ export class SegmentWriter {
 
   /** Checks that the storage still has the file written last. @throws StorageReplaced; storage errors */
   async checkStorage(): Promise<void> {
-    const { place, line } = this.#options;
-    if (this.#newest === undefined || (await place.stat(this.#newest)) !== undefined) return;
+    const { storage, line } = this.#options;
+    if (this.#newest === undefined || (await storage.stat(this.#newest)) !== undefined) return;
     // Throws if the directory itself is missing.
-    const files = await place.list();
+    const files = await storage.list();
     // Another run may have removed the segment after a later backup (`--keep`).
     const covering =
       (groupSegmentsByChain(files).get(line) ?? []).find(({ to }) => to >= this.#written) ??
-      (await readBackupCatalog(place, files)).entries.find(
+      (await readBackupCatalog(storage, files)).entries.find(
         (e) => e.line === line && backupRevision(e) >= this.#written,
       );
     if (covering !== undefined) {
@@ -275,17 +275,17 @@ export class SegmentWriter {
       return;
     }
     throw new StorageReplaced(
-      `${place.name} does not have the newest changes any more`,
+      `${storage.name} does not have the newest changes any more`,
       `if its disk is not mounted, mount it; otherwise the job starts over from the stored files in ${replacedMsMax / 60_000} minutes`,
     );
   }
 
   /** The latest base backups of this run, and those that another machine has added to the same chain. */
   async #allBases(): Promise<Required<Pick<BackupChainState, 'bases' | 'sums'>>> {
-    const { place, line, bases } = this.#options;
+    const { storage, line, bases } = this.#options;
     let others: Pick<BackupChainState, 'bases' | 'sums'> = {};
     try {
-      const there = await place.read(chainStateFileName(line));
+      const there = await storage.read(chainStateFileName(line));
       if (there !== undefined) others = parseChainState(there, chainStateFileName(line));
     } catch (error) {
       // A corrupt file is replaced.
@@ -298,7 +298,7 @@ export class SegmentWriter {
 
   /** Retries until the segment is stored. After `end`, tries only once. */
   async #write({ from, to, timeMs, records }: PendingSegment, note: BackupChainState): Promise<void> {
-    const { clock, place, line, seal, beside, failed } = this.#options;
+    const { clock, storage, line, seal, beside, failed } = this.#options;
     for (const record of await beside()) records.add(record);
     const content = records.take();
     const name = formatSegmentName({ line, from, to, timeMs });
@@ -309,7 +309,7 @@ export class SegmentWriter {
     for (let pauseMs = retryMs; ; pauseMs = Math.min(retryMsMax, pauseMs * 2))
       try {
         await this.checkStorage();
-        await place.write(name, bytes);
+        await storage.write(name, bytes);
         this.#written = to;
         if (this.#hasFailed) this.#options.recovered?.(to);
         this.#options.stored?.({ revision: to, untilMs: timeMs, bytes: bytes.length });
@@ -324,13 +324,13 @@ export class SegmentWriter {
         if (error instanceof StorageReplaced && clock.mono() - beganMs > replacedMsMax) {
           this.#options.replaced?.();
           throw new BackupError(
-            `${place.name} still does not have the newest changes: starting over from the stored files`,
+            `${storage.name} still does not have the newest changes: starting over from the stored files`,
           );
         }
         await sleep(clock, pauseMs, this.#hurry.signal);
       }
     this.#together.push({ name, line, from, to, timeMs, packed, contentBytes, note });
-    const togetherBytes = this.#together.reduce((sum, piece) => sum + piece.contentBytes, 0);
+    const togetherBytes = this.#together.reduce((sum, segment) => sum + segment.contentBytes, 0);
     if (this.#together.length < mergeSegmentsMax && togetherBytes < mergeBytesMax) return;
     await this.#merging;
     // New changes do not wait for the merge, which takes half a minute over a slow connection.
@@ -344,21 +344,21 @@ export class SegmentWriter {
    * restore still reads only the merged one.
    */
   async #mergeSegments(): Promise<void> {
-    const { place, line, seal } = this.#options;
-    const pieces = this.#together;
+    const { storage, line, seal } = this.#options;
+    const segments = this.#together;
     this.#together = [];
-    const [first, last] = [pieces[0], pieces.at(-1)];
+    const [first, last] = [segments[0], segments.at(-1)];
     if (first === undefined || last === undefined || first === last) return;
     let isWritten = false;
     try {
       await this.checkStorage();
-      const records = pieces.map((piece) => piece.packed);
+      const records = segments.map((segment) => segment.packed);
       const merged = formatSegmentName({ ...last, line, from: first.from });
-      await place.write(merged, encodeSegmentFile(records, last.note, seal));
+      await storage.write(merged, encodeSegmentFile(records, last.note, seal));
       isWritten = true;
-      if (pieces.some(({ name }) => name === this.#newest)) this.#newest = merged;
-      for (let i = 0; i < pieces.length; i += concurrentRemovalsMax)
-        await Promise.all(pieces.slice(i, i + concurrentRemovalsMax).map(({ name }) => place.remove(name)));
+      if (segments.some(({ name }) => name === this.#newest)) this.#newest = merged;
+      for (let i = 0; i < segments.length; i += concurrentRemovalsMax)
+        await Promise.all(segments.slice(i, i + concurrentRemovalsMax).map(({ name }) => storage.remove(name)));
       this.#canRemove = true;
     } catch (error) {
       // This call rethrows programming errors.

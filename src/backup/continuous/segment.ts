@@ -69,15 +69,15 @@ export function formatSegmentName({ line, from, to, timeMs }: Omit<ParsedSegment
 
 /** Returns undefined for other files. */
 export function parseSegmentName(name: string): ParsedSegmentName | undefined {
-  const [, y, mo, d, h, mi, s, line = '', from, to] = segmentNamePattern.exec(name) ?? [];
-  const piece = {
+  const [, y, mo, d, h, mi, s, chainId = '', from, to] = segmentNamePattern.exec(name) ?? [];
+  const segment = {
     name,
-    line,
+    line: chainId,
     from: Number(from),
     to: Number(to),
     timeMs: Date.parse(`${y}-${mo}-${d}T${h}:${mi}:${s}Z`),
   };
-  return piece.from <= piece.to && !Number.isNaN(piece.timeMs) ? piece : undefined;
+  return segment.from <= segment.to && !Number.isNaN(segment.timeMs) ? segment : undefined;
 }
 
 /** Compresses records into one part. Parts can be concatenated. */

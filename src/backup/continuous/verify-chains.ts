@@ -19,13 +19,13 @@ export interface BackupChainCheck {
  * Describes changes that do not follow any listed backup: the run was killed before its first backup was complete, or
  * the manifest was lost.
  */
-export function describeOrphanedChains(files: readonly StorageFileInfo[], entries: readonly Manifest[]): string[] {
-  const known = new Set(entries.map((e) => e.line));
-  return [...groupSegmentsByChain(files)].flatMap(([line, pieces]) => {
-    const [first] = pieces;
-    if (first === undefined || known.has(line)) return [];
-    const last = lastChangeSegment(pieces)?.to;
-    const remedy = `if one lost its .json, add "line": "${line}" to the new one`;
+export function describeOrphanedChains(files: readonly StorageFileInfo[], manifests: readonly Manifest[]): string[] {
+  const known = new Set(manifests.map((e) => e.line));
+  return [...groupSegmentsByChain(files)].flatMap(([chainId, segments]) => {
+    const [first] = segments;
+    if (first === undefined || known.has(chainId)) return [];
+    const last = lastChangeSegment(segments)?.to;
+    const remedy = `if one lost its .json, add "line": "${chainId}" to the new one`;
     return [
       `changes from revision ${first.from} to ${last} cannot be restored: no listed backup leads to them; ${remedy}`,
     ];
@@ -43,15 +43,15 @@ const jobSilenceMsMax = 120_000;
 export function findStalledChains(
   states: ReadonlyMap<string, BackupChainState>,
   files: readonly StorageFileInfo[],
-  entries: readonly Manifest[],
+  manifests: readonly Manifest[],
 ): Map<string, BackupChainState> {
   // These times are all from the storage's clock.
   const storedMs = (name: string): number => files.find((file) => file.name === name)?.changedMs ?? 0;
   const isStalled = ([id, { clusterId, timeMs, fault }]: readonly [string, BackupChainState]): boolean => {
-    if (fault === undefined || !entries.some((e) => e.line === id)) return false;
+    if (fault === undefined || !manifests.some((e) => e.line === id)) return false;
     const endedMs = storedMs(chainStateFileName(id)) + jobSilenceMsMax;
-    const older = new Set(entries.filter((e) => e.timeMs <= timeMs).map((e) => e.clusterId));
-    return !entries.some((e) => {
+    const older = new Set(manifests.filter((e) => e.timeMs <= timeMs).map((e) => e.clusterId));
+    return !manifests.some((e) => {
       const chain = states.get(e.line ?? '');
       if (e.line === id || Math.max(e.timeMs, chain?.timeMs ?? 0) <= timeMs) return false;
       if (e.clusterId === clusterId && e.line !== undefined) return true;
@@ -67,39 +67,39 @@ export function findStalledChains(
  * been removed by `--keep`.
  */
 export async function* verifyBackupChains(
-  place: BackupStorage,
+  storage: BackupStorage,
   files: readonly StorageFileInfo[],
-  entries: readonly Manifest[],
+  manifests: readonly Manifest[],
 ): AsyncGenerator<BackupChainCheck, void> {
-  const graph = new RestoreGraph(entries, files);
-  const states = await readChainStates(place, files);
-  const stalled = findStalledChains(states, files, entries);
+  const graph = new RestoreGraph(manifests, files);
+  const states = await readChainStates(storage, files);
+  const stalled = findStalledChains(states, files, manifests);
   for (const chain of graph.chains) {
-    const { bases, segments: pieces } = chain;
+    const { bases, segments } = chain;
     const state = states.get(chain.id);
     const stall = state && describeRecorderStall(state);
     if (stall !== undefined) yield { isSound: !stalled.has(chain.id), text: stall };
-    const missing = await warnOfMissingChainEnd(place, files, chain.id, state);
+    const missing = await warnOfMissingChainEnd(storage, files, chain.id, state);
     // A copy of a location that is being written to always lacks some changes, but can still be restored.
     if (missing !== undefined) yield { isSound: true, text: missing };
     const windows = graph.windows(chain);
-    const [[first], last] = [windows, lastChangeSegment(pieces)?.to];
+    const [[first], last] = [windows, lastChangeSegment(segments)?.to];
     if (first === undefined || last === undefined) continue;
-    const faults: string[] = [];
+    const problems: string[] = [];
     for (const { base, revision: reached } of windows) {
-      const next = pieces.find(({ from }) => from > reached + 1);
+      const next = segments.find(({ from }) => from > reached + 1);
       if (next === undefined || areSegmentsPruned(base, reached, bases)) continue;
       const to = Math.min(next.from - 1, ...bases.map(backupRevision).filter((revision) => revision > reached));
-      faults.push(`changes from revision ${reached + 1} to ${to} are missing`);
+      problems.push(`changes from revision ${reached + 1} to ${to} are missing`);
     }
-    for (const { name } of pieces)
+    for (const { name } of segments)
       try {
-        parseSegmentFile(await readWholeStorageFile(place, name), name);
+        parseSegmentFile(await readWholeStorageFile(storage, name), name);
       } catch (error) {
-        if ((await place.stat(name)) !== undefined) faults.push(describeStorageError(error as BackupError));
+        if ((await storage.stat(name)) !== undefined) problems.push(describeStorageError(error as BackupError));
       }
-    const from = areSegmentsPruned(first.base, first.revision, bases) ? (pieces[0]?.from ?? 0) : 0;
+    const from = areSegmentsPruned(first.base, first.revision, bases) ? (segments[0]?.from ?? 0) : 0;
     const text = `changes from revision ${Math.max(from, backupRevision(first.base) + 1)} to ${last}`;
-    yield { isSound: faults.length === 0, text: `${text}: ${faults.length === 0 ? 'sound' : faults.join('; ')}` };
+    yield { isSound: problems.length === 0, text: `${text}: ${problems.length === 0 ? 'sound' : problems.join('; ')}` };
   }
 }

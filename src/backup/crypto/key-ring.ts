@@ -33,14 +33,14 @@ export class DecryptionKeyRing {
   }
 
   /** Whether the backup is encrypted and the user gave no key at all. */
-  lacksKeyFor(entry: Pick<Manifest, 'keyId'>): boolean {
-    return entry.keyId !== undefined && this.#empty;
+  lacksKeyFor(manifest: Pick<Manifest, 'keyId'>): boolean {
+    return manifest.keyId !== undefined && this.#empty;
   }
 
   /** Whether `check` accepts the backup. */
-  fits(entry: Manifest): boolean {
+  fits(manifest: Manifest): boolean {
     try {
-      this.check(entry);
+      this.check(manifest);
       return true;
     } catch (error) {
       if (error instanceof BackupError) return false;
@@ -85,12 +85,12 @@ export class DecryptionKeyRing {
    * Returns the snapshot in a backup file. Closing the snapshot closes the file; if this call
    * fails, the file stays open. @throws BackupError
    */
-  async open(file: DiskFile, entry: Pick<Manifest, 'name' | 'keyId' | 'recipients'>): Promise<DiskFile> {
-    this.check(entry);
-    if (entry.keyId === undefined) return file;
-    if (entry.keyId === ageKeyId) return openAgeFile(file, this.#options);
-    const key = this.#keyWithId(entry.keyId);
-    if (key === undefined) throw new BackupError(`${entry.name} is encrypted`);
+  async open(file: DiskFile, manifest: Pick<Manifest, 'name' | 'keyId' | 'recipients'>): Promise<DiskFile> {
+    this.check(manifest);
+    if (manifest.keyId === undefined) return file;
+    if (manifest.keyId === ageKeyId) return openAgeFile(file, this.#options);
+    const key = this.#keyWithId(manifest.keyId);
+    if (key === undefined) throw new BackupError(`${manifest.name} is encrypted`);
     return new SecretKeyDecryptingFile(file, key);
   }
 

@@ -15,7 +15,7 @@ import type { OfflineTools } from '../offline-tools.ts';
 /** The decrypted snapshot file of a full backup or, for a differential backup, of its full backup. */
 export interface DecryptedBackup extends DiskFile {
   /** For a differential backup: what it adds to this file. */
-  readonly difference?: DifferentialBackup;
+  readonly differential?: DifferentialBackup;
 }
 
 /** A backup together with its file as stored, which may be encrypted. */
@@ -52,22 +52,22 @@ export class FullBackupCache {
     file: DecryptedBackup,
     see?: ContentVisitor,
   ): Promise<{ readonly revision: number }> {
-    const { difference } = file;
-    if (difference === undefined || this.#last === undefined) return verifyBackupContent(tools, file, see);
+    const { differential } = file;
+    if (differential === undefined || this.#last === undefined) return verifyBackupContent(tools, file, see);
     const { offline, tool } = tools;
-    const { revision } = await offline.checkSnapshotRestorable(tool, difference.snapshot, see);
+    const { revision } = await offline.checkSnapshotRestorable(tool, differential.snapshot, see);
     const last = this.#last;
     try {
-      last.rows ??= await withFullBackupErrors(offline, difference, async () => {
-        await verifyFullBackupChecksum(file, difference);
+      last.rows ??= await withFullBackupErrors(offline, differential, async () => {
+        await verifyFullBackupChecksum(file, differential);
         return readPackedRows(tools, file);
       });
     } catch (error) {
       if (!(error instanceof TooManyRetainedRowsError)) throw error;
       return verifyBackupContent(tools, file);
     }
-    difference.checkRows(last.rows);
-    return { revision: Math.max(revision, difference.since.revision) };
+    differential.checkRows(last.rows);
+    return { revision: Math.max(revision, differential.since.revision) };
   }
 
   close(): void {
@@ -82,47 +82,47 @@ export class FullBackupCache {
  * @throws BackupError
  */
 export async function openBackup(
-  place: BackupStorage,
-  entry: Pick<Manifest, 'name' | 'keyId' | 'recipients'>,
+  storage: BackupStorage,
+  manifest: Pick<Manifest, 'name' | 'keyId' | 'recipients'>,
   keys: DecryptionKeyRing,
   last?: FullBackupCache,
 ): Promise<OpenedBackup> {
-  const stored = await openStoredFile(place, entry);
+  const stored = await openStoredFile(storage, manifest);
   try {
-    const file = await attachFullBackup(place, await keys.open(stored, entry), keys, last);
-    const { difference } = file;
-    return { ...withDisplayPath(file, file.path), ...(difference && { difference }), stored };
+    const file = await attachFullBackup(storage, await keys.open(stored, manifest), keys, last);
+    const { differential } = file;
+    return { ...withDisplayPath(file, file.path), ...(differential && { differential }), stored };
   } catch (error) {
     stored.close();
     throw error;
   }
 }
 
-const openStoredFile = async (place: BackupStorage, { name }: Pick<Manifest, 'name'>): Promise<DiskFile> =>
-  withDisplayPath(await place.open(name), `${place.name}/${name}`);
+const openStoredFile = async (storage: BackupStorage, { name }: Pick<Manifest, 'name'>): Promise<DiskFile> =>
+  withDisplayPath(await storage.open(name), `${storage.name}/${name}`);
 
 /** Attaches the full backup if the decrypted file is a differential one. @throws BackupError if it is missing */
 export async function attachFullBackup(
-  place: BackupStorage,
+  storage: BackupStorage,
   file: DiskFile,
   keys: DecryptionKeyRing,
   last?: FullBackupCache,
 ): Promise<DecryptedBackup> {
-  const difference = DifferentialBackup.in(file);
-  if (difference === undefined) return file;
-  const { since } = difference;
-  const found = await place.stat(since.name);
+  const differential = DifferentialBackup.in(file);
+  if (differential === undefined) return file;
+  const { since } = differential;
+  const found = await storage.stat(since.name);
   if (found?.bytes !== since.bytes)
     throw new BackupError(
       `${file.path} needs ${since.name}, which is ${found === undefined ? 'missing' : 'not the original file'}`,
     );
-  const open = async (): Promise<DiskFile> => openFullBackup(place, since, keys, since.sha256);
+  const open = async (): Promise<DiskFile> => openFullBackup(storage, since, keys, since.sha256);
   const whole = await (last?.open(since, open) ?? open());
   const close = (): void => {
     whole.close();
     file.close();
   };
-  return { ...withDisplayPath(whole, whole.path), close, difference };
+  return { ...withDisplayPath(whole, whole.path), close, differential };
 }
 
 /**
@@ -131,16 +131,16 @@ export async function attachFullBackup(
  * @throws BackupError
  */
 async function openFullBackup(
-  place: BackupStorage,
-  entry: Pick<Manifest, 'name' | 'keyId' | 'recipients'>,
+  storage: BackupStorage,
+  manifest: Pick<Manifest, 'name' | 'keyId' | 'recipients'>,
   keys: DecryptionKeyRing,
   sha256: string,
 ): Promise<DiskFile> {
-  const file = await openStoredFile(place, entry);
+  const file = await openStoredFile(storage, manifest);
   try {
-    if (entry.keyId !== undefined && (await hashBackupFile(file)).sha256 !== sha256)
+    if (manifest.keyId !== undefined && (await hashBackupFile(file)).sha256 !== sha256)
       throw new BackupError(`${file.path} is corrupt, or was altered or replaced`);
-    return await keys.open(file, entry);
+    return await keys.open(file, manifest);
   } catch (error) {
     file.close();
     throw error;
@@ -148,8 +148,8 @@ async function openFullBackup(
 }
 
 /** The content of a backup, given the content of its snapshot file. */
-export const mergeBackupContent = ({ difference }: DecryptedBackup, snapshot: StoreContent): StoreContent =>
-  difference?.over(snapshot) ?? snapshot;
+export const mergeBackupContent = ({ differential }: DecryptedBackup, snapshot: StoreContent): StoreContent =>
+  differential?.over(snapshot) ?? snapshot;
 
 /**
  * Reads a backup completely, as a restore would.
@@ -161,12 +161,12 @@ export async function verifyBackupContent(
   file: DecryptedBackup,
   see?: ContentVisitor,
 ): Promise<{ readonly revision: number }> {
-  const { difference } = file;
-  if (difference === undefined) return offline.checkSnapshotRestorable(tool, file, see);
-  await offline.checkSnapshotRestorable(tool, difference.snapshot);
-  return withFullBackupErrors(offline, difference, async () => {
-    await verifyFullBackupChecksum(file, difference);
-    return offline.checkSnapshotRestorable(tool, file, see, (whole) => difference.over(whole));
+  const { differential } = file;
+  if (differential === undefined) return offline.checkSnapshotRestorable(tool, file, see);
+  await offline.checkSnapshotRestorable(tool, differential.snapshot);
+  return withFullBackupErrors(offline, differential, async () => {
+    await verifyFullBackupChecksum(file, differential);
+    return offline.checkSnapshotRestorable(tool, file, see, (whole) => differential.over(whole));
   });
 }
 

@@ -54,60 +54,60 @@ export function chooseBaseFullBackup(
     e.clusterId === clusterId && e.corrupt !== true && formatKeyIds(e) === formatKeyIds(note);
   // Ignore backups dated in the future.
   const last = entries.find((e) => mayBe(e) && e.timeMs <= nowMs);
-  const whole = last?.since === undefined ? last : entries.find((e) => e.name === last.since);
+  const full = last?.since === undefined ? last : entries.find((e) => e.name === last.since);
   if (
     last === undefined ||
-    whole?.trace === undefined ||
-    nowMs - whole.timeMs >= everyMs - Math.min(earlyMsMax, everyMs / 10)
+    full?.trace === undefined ||
+    nowMs - full.timeMs >= everyMs - Math.min(earlyMsMax, everyMs / 10)
   )
     return undefined;
   // With a wrong revision in the manifest, the differential backup would lack rows; with a wrong checksum, it could not
   // be restored. In manifests from early releases, only a wrong revision can be detected.
-  if (whole.isAltered === true || fingerprintRevision(whole.trace) !== Math.max(1, whole.revision)) return undefined;
-  return last === whole || last.bytes < Math.max(smallBytes, shareMax * whole.bytes) ? whole : undefined;
+  if (full.isAltered === true || fingerprintRevision(full.trace) !== Math.max(1, full.revision)) return undefined;
+  return last === full || last.bytes < Math.max(smallBytes, shareMax * full.bytes) ? full : undefined;
 }
 
 /** Like `chooseBaseFullBackup`, and protects the backup from removal until the run ends. */
 export async function pinBaseFullBackup(
-  place: BackupStorage,
+  storage: BackupStorage,
   hold: BackupRunHeartbeat,
   options: ChooseFullBackupOptions,
 ): Promise<Manifest | undefined> {
-  const whole = chooseBaseFullBackup(await readBackupCatalog(place), options);
-  if (whole === undefined) return undefined;
-  await hold.need(whole.name);
-  const stem = parseBackupFileName(whole.name)?.stem ?? '';
+  const full = chooseBaseFullBackup(await readBackupCatalog(storage), options);
+  if (full === undefined) return undefined;
+  await hold.need(full.name);
+  const backupId = parseBackupFileName(full.name)?.backupId ?? '';
   const isGoing =
-    (await place.read(heartbeatFileName(stem))) !== undefined &&
-    !(await isBackupRunComplete(place, heartbeatFileName(stem)));
-  return isGoing || (await place.stat(manifestFileName(stem))) === undefined ? undefined : whole;
+    (await storage.read(heartbeatFileName(backupId))) !== undefined &&
+    !(await isBackupRunComplete(storage, heartbeatFileName(backupId)));
+  return isGoing || (await storage.stat(manifestFileName(backupId))) === undefined ? undefined : full;
 }
 
 /**
  * Filters out full backups that retained backups depend on. Differential backups come first in the result, so that none
  * is left without its full backup.
- * @param gone  backups that the retention rules do not keep
- * @param tell  called if backups are kept only because a file's dependency is unknown
+ * @param expired  backups that the retention rules do not keep
+ * @param report  called if backups are kept only because a file's dependency is unknown
  */
 export function filterRemovableBackups(
-  gone: readonly Manifest[],
-  entries: readonly Manifest[],
+  expired: readonly Manifest[],
+  manifests: readonly Manifest[],
   files: readonly StorageFileInfo[],
-  tell: (line: string) => void = () => undefined,
+  report: (line: string) => void = () => undefined,
 ): Manifest[] {
-  const names = new Set(gone.map((e) => e.name));
-  const needed = new Set(entries.flatMap((e) => (e.since === undefined || names.has(e.name) ? [] : [e.since])));
-  const listed = new Set(entries.map((e) => e.name));
+  const names = new Set(expired.map((e) => e.name));
+  const needed = new Set(manifests.flatMap((e) => (e.since === undefined || names.has(e.name) ? [] : [e.since])));
+  const listed = new Set(manifests.map((e) => e.name));
   // A backup without a manifest may depend on any earlier full backup.
   const lone = files.filter(({ name }) => parseBackupFileName(name)?.kind === 'db' && !listed.has(name));
   const mayNeed = (e: Manifest): StorageFileInfo | undefined =>
     lone.find(({ name }) => timeFromBackupId(e.name) <= timeFromBackupId(name));
-  const held = gone.filter((e) => e.since === undefined && !needed.has(e.name) && mayNeed(e) !== undefined);
+  const held = expired.filter((e) => e.since === undefined && !needed.has(e.name) && mayNeed(e) !== undefined);
   for (const e of held) needed.add(e.name);
   const [first] = held;
   if (first !== undefined)
-    tell(`kept ${pluralizeCount(held.length, 'old backup')}: ${mayNeed(first)?.name} may need one of them\n`);
-  const free = gone.filter((e) => !needed.has(e.name));
+    report(`kept ${pluralizeCount(held.length, 'old backup')}: ${mayNeed(first)?.name} may need one of them\n`);
+  const free = expired.filter((e) => !needed.has(e.name));
   return [...free.filter((e) => e.since !== undefined), ...free.filter((e) => e.since === undefined)];
 }
 
@@ -117,16 +117,16 @@ export function filterRemovableBackups(
  * @param known  the manifests that existed when the removal was decided
  */
 export async function isFullBackupNeeded(
-  place: BackupStorage,
+  storage: BackupStorage,
   { name }: Manifest,
   known: readonly Manifest[],
 ): Promise<boolean> {
-  const before = new Set(known.map((e) => manifestFileName(parseBackupFileName(e.name)?.stem ?? '')));
-  for (const file of await place.list()) {
-    const { stem = '', kind } = parseBackupFileName(file.name) ?? {};
-    if ((kind !== 'run' && kind !== 'json') || before.has(file.name) || name.startsWith(stem)) continue;
+  const before = new Set(known.map((e) => manifestFileName(parseBackupFileName(e.name)?.backupId ?? '')));
+  for (const file of await storage.list()) {
+    const { backupId = '', kind } = parseBackupFileName(file.name) ?? {};
+    if ((kind !== 'run' && kind !== 'json') || before.has(file.name) || name.startsWith(backupId)) continue;
     try {
-      const text = await place.read(file.name);
+      const text = await storage.read(file.name);
       // A run that has just ended may have written its manifest after the files were listed.
       if (text === undefined) return true;
       if (

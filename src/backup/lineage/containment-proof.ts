@@ -60,7 +60,7 @@ export function deriveMarkerId(name: string): string {
   return id.toString(16).padStart(idDigits, '0');
 }
 
-export const markerToLeaseId = (mark: string): bigint => BigInt(`0x${mark}`);
+export const markerToLeaseId = (marker: string): bigint => BigInt(`0x${marker}`);
 
 /** The set of backups that given backups contain. */
 export class ContainedBackupSet {

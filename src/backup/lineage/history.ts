@@ -16,7 +16,7 @@ export class BaseMismatch extends BackupError {
 }
 
 export interface BackupHistoryOptions {
-  readonly place: BackupStorage;
+  readonly storage: BackupStorage;
   readonly clusterId: string;
   /**
    * The snapshot is from a corrupt member. It can then replace only earlier backups of corrupt
@@ -29,52 +29,52 @@ export interface BackupHistoryOptions {
    * Backup chains whose last changes the cluster has lost. The cluster does not continue their histories, even if the
    * snapshot contains all their backups.
    */
-  readonly lostLines?: ReadonlySet<string> | undefined;
+  readonly lostChains?: ReadonlySet<string> | undefined;
   /** The snapshot has only the rows written after this full backup. */
   readonly since?: Manifest | undefined;
   /** Encryption of the new backup. */
   readonly key: BackupEncryption | undefined;
   check(snapshot: DiskFile, tracer: Fingerprinter): Promise<{ readonly revision: number }>;
   /** Called with messages for the user. */
-  tell(line: string): void;
+  report(line: string): void;
 }
 
 type HistoryMatch = Pick<Manifest, 'revision' | 'history' | 'contains' | 'containsNeeded' | 'trace'> & {
-  readonly marksServed: readonly bigint[];
+  readonly markersServed: readonly bigint[];
 };
 
 /** Reads a snapshot completely. @throws errors of `check`; BaseMismatch */
 export async function identifyBackupHistory(snapshot: DiskFile, options: BackupHistoryOptions): Promise<HistoryMatch> {
-  const { place, clusterId, corrupt = false, unmarked = false, lostLines, since, check, tell } = options;
-  const catalogue = await readBackupCatalog(place);
-  const entries = catalogue.entries.filter((e) => e.clusterId === clusterId && (corrupt || e.corrupt !== true));
-  const earlier = entries.flatMap((e) => (e.trace === undefined ? [] : [{ ...e, trace: e.trace }]));
-  const known = earlier.length > 0 ? earlier : await fingerprintLegacyBackup(entries, options);
+  const { storage, clusterId, corrupt = false, unmarked = false, lostChains, since, check, report } = options;
+  const catalogue = await readBackupCatalog(storage);
+  const manifests = catalogue.entries.filter((e) => e.clusterId === clusterId && (corrupt || e.corrupt !== true));
+  const earlier = manifests.flatMap((e) => (e.trace === undefined ? [] : [{ ...e, trace: e.trace }]));
+  const known = earlier.length > 0 ? earlier : await fingerprintLegacyBackup(manifests, options);
   const tracer = new Fingerprinter(known);
   // A compaction may have removed the row of the newest revision.
   const revision = Math.max((await check(snapshot, tracer)).revision, tracer.revision, since?.revision ?? 0);
   const trace = tracer.trace(options.key !== undefined || since !== undefined);
   if (tracer.hasMarkerLease && catalogue.entries.length + catalogue.problems.length === 0)
-    tell(
-      `${place.name} had no backup, though this cluster was backed up before: if this is the same location, its disk is not mounted, or the name is wrong`,
+    report(
+      `${storage.name} had no backup, though this cluster was backed up before: if this is the same location, its disk is not mounted, or the name is wrong`,
     );
   const proven = tracer.contained().filter((e) => !corrupt || e.corrupt === true);
   // If this backup has no marker lease, keep the earlier ones as proof for the next backup.
   const proof = {
-    ...buildContainmentFields(proven, entries, since?.name),
-    marksServed: corrupt || unmarked ? [] : tracer.foundMarkerLeases,
+    ...buildContainmentFields(proven, manifests, since?.name),
+    markersServed: corrupt || unmarked ? [] : tracer.foundMarkerLeases,
   };
   const nearest = tracer.findPredecessor(revision);
-  const isLost = entries.some(
+  const isLost = manifests.some(
     (e) =>
       e.line !== undefined &&
-      lostLines?.has(e.line) === true &&
+      lostChains?.has(e.line) === true &&
       nearest !== undefined &&
       backupHistoryId(e) === backupHistoryId(nearest),
   );
   const from = isLost ? undefined : nearest;
   if (since !== undefined) {
-    const contained = new ContainedBackupSet(entries);
+    const contained = new ContainedBackupSet(manifests);
     contained.addContentOf(proof);
     if (!contained.has(since) || from === undefined || backupHistoryId(from) !== backupHistoryId(since))
       throw new BaseMismatch(since);
@@ -90,7 +90,7 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
     const why = unclear
       ? `there is no proof that this cluster continues the history of ${last.name}, revision ${last.revision}: its marker lease was not granted, has expired, or was lost with later writes`
       : `this cluster does not continue the history of ${last.name}, revision ${last.revision}: it has since been recreated or restored`;
-    tell(`${why}; the earlier backups form a separate history, whose newest backup is always kept`);
+    report(`${why}; the earlier backups form a separate history, whose newest backup is always kept`);
   }
   return { revision, history: randomBytes(8).toString('hex'), ...proof, trace };
 }
@@ -100,13 +100,13 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
  * highest revision.
  */
 async function fingerprintLegacyBackup(
-  entries: readonly Manifest[],
-  { place, key, check, tell }: BackupHistoryOptions,
+  manifests: readonly Manifest[],
+  { storage, key, check, report }: BackupHistoryOptions,
 ): Promise<(FingerprintedBackup & Manifest)[]> {
-  const [furthest] = [...entries].sort((a, b) => b.revision - a.revision);
+  const [furthest] = [...manifests].sort((a, b) => b.revision - a.revision);
   if (furthest === undefined) return [];
   try {
-    const file = await place.open(furthest.name);
+    const file = await storage.open(furthest.name);
     try {
       const tracer = new Fingerprinter();
       await check(furthest.keyId === undefined || key?.open === undefined ? file : key.open(file), tracer);
@@ -115,7 +115,7 @@ async function fingerprintLegacyBackup(
       file.close();
     }
   } catch (error) {
-    tell(
+    report(
       `${furthest.name} cannot be compared with this backup, and is kept as a separate history: ${describeStorageError(error)}`,
     );
     return [];

@@ -4,7 +4,7 @@ import { contiguousSegmentsAfter } from '../continuous/chain.ts';
 import type { ParsedSegmentName } from '../continuous/segment.ts';
 
 /** An empty store is at revision 1 and has no rows. */
-export const backupRevision = (entry: Pick<Manifest, 'revision'>): number => Math.max(1, entry.revision);
+export const backupRevision = (manifest: Pick<Manifest, 'revision'>): number => Math.max(1, manifest.revision);
 
 /** Times in segment names have a resolution of one second. */
 export const segmentNameResolutionMs = 1000;
@@ -28,25 +28,25 @@ export function indexOfSegmentAfterTime(
  * @param inexact  see `contiguousSegmentsAfter`
  */
 export const segmentsAfter = (
-  entry: Manifest,
-  pieces: readonly ParsedSegmentName[],
+  manifest: Manifest,
+  segments: readonly ParsedSegmentName[],
   inexact?: ReadonlySet<string>,
 ): ParsedSegmentName[] =>
-  contiguousSegmentsAfter(pieces, backupRevision(entry), entry.timeMs - segmentNameResolutionMs, inexact);
+  contiguousSegmentsAfter(segments, backupRevision(manifest), manifest.timeMs - segmentNameResolutionMs, inexact);
 
 /**
  * Returns the next segment if changes before it are missing. Changes contained in a later base backup do not count as
  * missing, since `--keep` removes the changes before a retained base.
- * @param pieces  segments of one chain, sorted as in `groupSegmentsByChain`
+ * @param segments  segments of one chain, sorted as in `groupSegmentsByChain`
  * @param reached  the last reachable revision
  * @param bases  base backups of the chain, sorted by revision
  */
 export function findSegmentAfterGap(
-  pieces: readonly ParsedSegmentName[],
+  segments: readonly ParsedSegmentName[],
   reached: number,
   bases: readonly Manifest[],
 ): ParsedSegmentName | undefined {
-  const next = pieces.find(({ from }) => from > reached + 1);
+  const next = segments.find(({ from }) => from > reached + 1);
   const later = bases.find((base) => backupRevision(base) > reached);
   return next === undefined || (later !== undefined && next.from > backupRevision(later)) ? undefined : next;
 }

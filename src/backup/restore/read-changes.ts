@@ -23,12 +23,13 @@ import type { SegmentScratchFile } from './scratch-file.ts';
  */
 function selectNeededSegments(
   way: readonly ParsedSegmentName[],
-  entry: Manifest,
+  manifest: Manifest,
   { revision, atMs }: ReplayTarget,
 ): readonly ParsedSegmentName[] {
-  if (revision !== undefined) return revision > entry.revision ? way.filter((piece) => piece.from <= revision) : [];
+  if (revision !== undefined)
+    return revision > manifest.revision ? way.filter((segment) => segment.from <= revision) : [];
   if (atMs === undefined) return way;
-  const next = indexOfSegmentAfterTime(way, entry, atMs);
+  const next = indexOfSegmentAfterTime(way, manifest, atMs);
   // A segment's name contains the time of its last change. Read one more segment, since the clock may have been set
   // back after the next change.
   return next < 0 ? way : way.slice(0, next + 2);
@@ -40,20 +41,20 @@ function selectNeededSegments(
  * @param others  other base backups of the chain
  */
 function findUnreachableSegment(
-  entry: Manifest,
-  pieces: readonly ParsedSegmentName[],
+  manifest: Manifest,
+  segments: readonly ParsedSegmentName[],
   reached: number,
   others: readonly Manifest[],
   { atMs }: ReplayTarget,
 ): ParsedSegmentName | undefined {
-  const beyond = pieces.find((piece) => piece.to > reached);
+  const beyond = segments.find((segment) => segment.to > reached);
   const later = others.map(backupRevision).filter((revision) => revision > reached);
   if (beyond === undefined || (atMs === undefined && later.length > 0)) return undefined;
   // Segments removed by `--keep` are not a gap: a later base backup contains their changes, and the next segment
   // follows it.
   const continues =
     beyond.from > reached + 1 && later.some((revision) => revision >= beyond.from - 1 && revision < beyond.to);
-  return continues && areSegmentsPruned(entry, reached, others) ? undefined : beyond;
+  return continues && areSegmentsPruned(manifest, reached, others) ? undefined : beyond;
 }
 
 /** How many segments after the target are searched for lease TTLs and compactions. */
@@ -66,14 +67,14 @@ const lookaheadSegmentsMax = 3;
 const exactAttempts = 3;
 
 /** Names of the segments that a run wrote while catching up after a gap in its watch. */
-function findLateSegments(pieces: readonly ParsedSegmentName[], all: readonly LateRecordedChanges[]): Set<string> {
+function findLateSegments(segments: readonly ParsedSegmentName[], all: readonly LateRecordedChanges[]): Set<string> {
   const names = new Set<string>();
-  for (const { piece, until } of all) {
-    let next = pieces.find(({ name }) => name === piece);
+  for (const { segment, until } of all) {
+    let next = segments.find(({ name }) => name === segment);
     while (next !== undefined) {
       const { name, to, timeMs } = next;
       names.add(name);
-      next = to < until ? pieces.find((one) => one.from === to + 1 && one.timeMs >= timeMs) : undefined;
+      next = to < until ? segments.find((one) => one.from === to + 1 && one.timeMs >= timeMs) : undefined;
     }
   }
   return names;
@@ -85,8 +86,8 @@ export class BrokenChainError extends BackupError {
   /** The last restorable revision before the gap. */
   readonly reached: number;
 
-  constructor(what: string, entry: Manifest, reached: number) {
-    super(what, `the last restorable point before that is --backup=${entry.name} --revision=${reached}`);
+  constructor(what: string, manifest: Manifest, reached: number) {
+    super(what, `the last restorable point before that is --backup=${manifest.name} --revision=${reached}`);
     this.what = what;
     this.reached = reached;
   }
@@ -96,11 +97,11 @@ export class BrokenChainError extends BackupError {
 export class SegmentsNotListedError extends BrokenChainError {}
 
 export interface ReadChangesOptions {
-  readonly place: BackupStorage;
+  readonly storage: BackupStorage;
   readonly files: readonly StorageFileInfo[];
   readonly keys: DecryptionKeyRing;
   readonly scratch: SegmentScratchFile;
-  readonly moment: ReplayTarget;
+  readonly target: ReplayTarget;
 }
 
 /**
@@ -111,12 +112,12 @@ const listingsMax = 5;
 
 /** Like `readChangesToTarget`. Also returns the final file listing. */
 export async function readChangesWithRelisting(
-  entry: Manifest,
+  manifest: Manifest,
   options: ReadChangesOptions,
 ): Promise<{ readonly changes: BackupChangeLog; readonly files: readonly StorageFileInfo[] }> {
-  for (let { files } = options, attempt = 1; ; attempt++, files = await options.place.list())
+  for (let { files } = options, attempt = 1; ; attempt++, files = await options.storage.list())
     try {
-      return { changes: await readChangesToTarget(entry, { ...options, files }), files };
+      return { changes: await readChangesToTarget(manifest, { ...options, files }), files };
     } catch (error) {
       if (!(error instanceof SegmentRemovedError || error instanceof SegmentsNotListedError) || attempt === listingsMax)
         throw error;
@@ -128,36 +129,36 @@ export async function readChangesWithRelisting(
  * @throws BackupError if the target cannot be restored from this backup
  */
 export async function readChangesToTarget(
-  entry: Manifest,
-  { files, moment, ...rest }: ReadChangesOptions,
+  manifest: Manifest,
+  { files, target, ...rest }: ReadChangesOptions,
 ): Promise<BackupChangeLog> {
-  const { revision } = moment;
-  const base = backupRevision(entry);
-  if (revision !== undefined && revision < base && !backupContainsRevision(entry, revision))
+  const { revision } = target;
+  const base = backupRevision(manifest);
+  if (revision !== undefined && revision < base && !backupContainsRevision(manifest, revision))
     throw new BackupError(
-      `${entry.name} does not have revision ${revision} any more: it was compacted`,
+      `${manifest.name} does not have revision ${revision} any more: it was compacted`,
       '--revision without --backup looks for another one that has it',
     );
-  const pieces = entry.line === undefined ? [] : (groupSegmentsByChain(files).get(entry.line) ?? []);
-  const damaged = new Map<string, SegmentCorruptError>();
+  const segments = manifest.line === undefined ? [] : (groupSegmentsByChain(files).get(manifest.line) ?? []);
+  const corrupt = new Map<string, SegmentCorruptError>();
   let inexact: ReadonlySet<string> = new Set();
   const wayNow = (): ParsedSegmentName[] =>
     segmentsAfter(
-      entry,
-      pieces.filter(({ name }) => !damaged.has(name)),
+      manifest,
+      segments.filter(({ name }) => !corrupt.has(name)),
       inexact,
     );
   for (let attempt = 1; ;) {
     const way = wayNow();
     const reached = way.at(-1)?.to ?? base;
-    const needed = selectNeededSegments(way, entry, moment);
+    const needed = selectNeededSegments(way, manifest, target);
     const further = way.slice(needed.length, needed.length + lookaheadSegmentsMax);
     const changes = await readChangeLog({
       ...rest,
-      moment,
+      target,
       base,
-      sinceMs: entry.timeMs,
-      pieces: needed,
+      sinceMs: manifest.timeMs,
+      segments: needed,
       further,
       inexact,
     }).catch((error: unknown) => {
@@ -166,28 +167,28 @@ export async function readChangesToTarget(
     });
     if (changes instanceof SegmentCorruptError) {
       // Retry without this segment, since another run may have written the same changes.
-      damaged.set(changes.piece, changes);
+      corrupt.set(changes.segment, changes);
       continue;
     }
     // The revision alone decides what to restore, so times do not matter.
     if (revision === undefined && changes.late.length > 0 && attempt++ < exactAttempts) {
-      inexact = new Set([...inexact, ...findLateSegments(pieces, changes.late)]);
+      inexact = new Set([...inexact, ...findLateSegments(segments, changes.late)]);
       if (wayNow().some(({ name }, i) => name !== way[i]?.name)) continue;
     }
     if (revision === undefined ? changes.next !== undefined : changes.revision === revision) return changes;
-    const [fault] = damaged.values();
+    const [problem] = corrupt.values();
     if (revision !== undefined)
-      throw fault === undefined
-        ? new BackupError(`${entry.name} and the changes after it lead to revision ${changes.revision} only`)
-        : new BrokenChainError(fault.message, entry, reached);
-    if (pieces.every((piece) => piece.to <= reached)) return changes;
-    const others = (await readBackupCatalog(rest.place, files)).entries.filter((e) => e.line === entry.line);
-    const beyond = findUnreachableSegment(entry, pieces, reached, others, moment);
+      throw problem === undefined
+        ? new BackupError(`${manifest.name} and the changes after it lead to revision ${changes.revision} only`)
+        : new BrokenChainError(problem.message, manifest, reached);
+    if (segments.every((segment) => segment.to <= reached)) return changes;
+    const others = (await readBackupCatalog(rest.storage, files)).entries.filter((e) => e.line === manifest.line);
+    const beyond = findUnreachableSegment(manifest, segments, reached, others, target);
     if (beyond === undefined) return changes;
-    if (fault !== undefined) throw new BrokenChainError(fault.message, entry, reached);
+    if (problem !== undefined) throw new BrokenChainError(problem.message, manifest, reached);
     throw new SegmentsNotListedError(
-      `changes from revision ${reached + 1} to ${beyond.from - 1} are missing in ${rest.place.name}`,
-      entry,
+      `changes from revision ${reached + 1} to ${beyond.from - 1} are missing in ${rest.storage.name}`,
+      manifest,
       reached,
     );
   }

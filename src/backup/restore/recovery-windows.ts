@@ -18,14 +18,14 @@ export interface RecoveryWindow {
   readonly fault?: string;
 }
 
-/** Sorted from oldest to newest. @param entries  the manifests in the catalog */
+/** Sorted from oldest to newest. @param manifests  the manifests in the catalog */
 export async function findRecoveryWindows(
-  place: BackupStorage,
+  storage: BackupStorage,
   files: readonly StorageFileInfo[],
-  entries: readonly Manifest[],
+  manifests: readonly Manifest[],
 ): Promise<RecoveryWindow[]> {
-  const graph = new RestoreGraph(entries, files);
-  const states = await readChainStates(place, files);
+  const graph = new RestoreGraph(manifests, files);
+  const states = await readChainStates(storage, files);
   const spans = graph.chains.flatMap((chain) => {
     const state = states.get(chain.id);
     if (state === undefined) return [];

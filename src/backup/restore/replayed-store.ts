@@ -41,7 +41,7 @@ export interface ReplayTarget {
 }
 
 export interface ChangeLogOptions {
-  readonly place: BackupStorage;
+  readonly storage: BackupStorage;
   readonly keys: DecryptionKeyRing;
   readonly scratch: SegmentScratchFile;
   /** Revision of the base. */
@@ -52,18 +52,18 @@ export interface ChangeLogOptions {
    */
   readonly sinceMs: number;
   /** Consecutive segments that follow the base backup. */
-  readonly pieces: readonly ParsedSegmentName[];
-  /** The segments after `pieces`. They may hold lease TTLs and compactions that were recorded late. */
+  readonly segments: readonly ParsedSegmentName[];
+  /** The segments after `segments`. They may hold lease TTLs and compactions that were recorded late. */
   readonly further?: readonly ParsedSegmentName[];
   /** See `contiguousSegmentsAfter`. */
   readonly inexact?: ReadonlySet<string>;
-  readonly moment: ReplayTarget;
+  readonly target: ReplayTarget;
 }
 
 /** Changes that a run recorded while catching up after a gap in its watch. Another run may have their exact times. */
 export interface LateRecordedChanges {
   /** The first segment with these changes; more may follow. */
-  readonly piece: string;
+  readonly segment: string;
   /** The last of these revisions. */
   readonly until: number;
 }
@@ -126,9 +126,9 @@ export interface BackupChangeLog {
 
 /** @throws BackupError if a segment is corrupt, missing, or encrypted with another key */
 export async function readChangeLog(options: ChangeLogOptions): Promise<BackupChangeLog> {
-  const { place, keys, scratch, base, sinceMs, pieces, inexact = new Set(), moment } = options;
+  const { storage, keys, scratch, base, sinceMs, segments, inexact = new Set(), target } = options;
   const files: DiskFile[] = [];
-  const { atMs = Infinity, revision: wanted = Infinity } = moment;
+  const { atMs = Infinity, revision: wanted = Infinity } = target;
   const after = Math.min(base, wanted);
   /** The last revision that had arrived by the target time, even if earlier revisions have later timestamps. */
   let found: { readonly main: number; readonly timeMs: number } | undefined;
@@ -141,9 +141,9 @@ export async function readChangeLog(options: ChangeLogOptions): Promise<BackupCh
   let knownMs = sinceMs;
   let read = after;
   const nowMs = Date.now();
-  for (const { name, from, timeMs: endMs } of pieces) {
-    const piece = await readVerifiedSegment(place, name);
-    const file = await decryptSegment(piece, name, keys, scratch).catch((error: unknown) => {
+  for (const { name, from, timeMs: endMs } of segments) {
+    const segment = await readVerifiedSegment(storage, name);
+    const file = await decryptSegment(segment, name, keys, scratch).catch((error: unknown) => {
       if (!(error instanceof BackupError)) throw error;
       // The segment was encrypted with another key, but may begin after the target.
       if (endMs > atMs) next ??= { revision: from, timeMs: endMs, sinceMs: knownMs, isSealed: true };
@@ -155,7 +155,7 @@ export async function readChangeLog(options: ChangeLogOptions): Promise<BackupCh
     for (const record of decodeSegmentRecords(decompressSegmentRecords(file), name)) {
       if (record.type === SegmentRecordType.late) {
         late = record;
-        allLate.push({ piece: name, until: late.until });
+        allLate.push({ segment: name, until: late.until });
       }
       if (record.type !== SegmentRecordType.revision || record.main <= read) continue;
       const { main } = record;
@@ -216,16 +216,16 @@ export class SegmentRemovedError extends BackupError {}
 
 /** The segment is modified, corrupt or truncated, or was encrypted with another key. */
 export class SegmentCorruptError extends BackupError {
-  readonly piece: string;
+  readonly segment: string;
 
-  constructor(piece: string, cause: BackupError) {
+  constructor(segment: string, cause: BackupError) {
     super(cause.message, undefined, { cause });
-    this.piece = piece;
+    this.segment = segment;
   }
 }
 
-async function readVerifiedSegment(place: BackupStorage, name: string): Promise<VerifiedSegment> {
-  const bytes = await readWholeStorageFile(place, name);
+async function readVerifiedSegment(storage: BackupStorage, name: string): Promise<VerifiedSegment> {
+  const bytes = await readWholeStorageFile(storage, name);
   try {
     return parseSegmentFile(bytes, name);
   } catch (error) {
@@ -233,10 +233,10 @@ async function readVerifiedSegment(place: BackupStorage, name: string): Promise<
   }
 }
 
-export async function readWholeStorageFile(place: BackupStorage, name: string): Promise<Buffer> {
-  const file = await place.open(name).catch(async (error: unknown) => {
-    throw (await place.stat(name)) === undefined
-      ? new SegmentRemovedError(`${name} is not in ${place.name} any more`)
+export async function readWholeStorageFile(storage: BackupStorage, name: string): Promise<Buffer> {
+  const file = await storage.open(name).catch(async (error: unknown) => {
+    throw (await storage.stat(name)) === undefined
+      ? new SegmentRemovedError(`${name} is not in ${storage.name} any more`)
       : error;
   });
   try {
@@ -247,11 +247,11 @@ export async function readWholeStorageFile(place: BackupStorage, name: string): 
 }
 
 /** Leaves out unreadable segments, since the changes are complete without them. */
-async function openFurtherSegments({ place, keys, scratch, further = [] }: ChangeLogOptions): Promise<DiskFile[]> {
+async function openFurtherSegments({ storage, keys, scratch, further = [] }: ChangeLogOptions): Promise<DiskFile[]> {
   const files: DiskFile[] = [];
   for (const { name } of further)
     try {
-      files.push(await decryptSegment(await readVerifiedSegment(place, name), name, keys, scratch));
+      files.push(await decryptSegment(await readVerifiedSegment(storage, name), name, keys, scratch));
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
     }

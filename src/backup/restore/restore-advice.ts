@@ -118,11 +118,11 @@ export function findDivergedBackup(
   const older = others
     .map((plan) => plan.base)
     .filter((e) => e.timeMs < base.timeMs && e.corrupt !== true && !isContinued(e));
-  const [entry] = sortMisdatedBackupsLast(older);
-  if (entry === undefined) return undefined;
-  const isUnclear = entry.trace === undefined || base.trace === undefined || canPositionPrecede(entry, base);
+  const [manifest] = sortMisdatedBackupsLast(older);
+  if (manifest === undefined) return undefined;
+  const isUnclear = manifest.trace === undefined || base.trace === undefined || canPositionPrecede(manifest, base);
   return {
-    entry,
+    entry: manifest,
     text: isUnclear
       ? 'there is no proof that this cluster continues the history of'
       : 'this cluster was recreated or restored after',

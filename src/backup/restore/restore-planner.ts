@@ -45,8 +45,8 @@ export class RestoreGraph {
   readonly nowMs: number;
   readonly #segments: ReadonlyMap<string, readonly ParsedSegmentName[]>;
 
-  constructor(entries: readonly Manifest[], files: readonly StorageFileInfo[], nowMs = Infinity) {
-    this.entries = entries;
+  constructor(manifests: readonly Manifest[], files: readonly StorageFileInfo[], nowMs = Infinity) {
+    this.entries = manifests;
     this.nowMs = nowMs;
     this.#segments = groupSegmentsByChain(files);
   }
@@ -91,16 +91,18 @@ export function planRestore(
   location: string,
 ): [RestorePlan, ...RestorePlan[]] {
   const { atMs, revision, clusterId } = target;
-  const entries = graph.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
+  const manifests = graph.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
   const [best, ...others] =
-    revision === undefined ? rankByTime(graph, entries, atMs) : rankRestorePlansByRevision(graph, entries, revision);
+    revision === undefined
+      ? rankByTime(graph, manifests, atMs)
+      : rankRestorePlansByRevision(graph, manifests, revision);
   if (best === undefined) {
     if (revision !== undefined)
       throw new BackupError(
         `no backup leads to revision ${revision}`,
         '`backup list` shows which revisions can be restored',
       );
-    const oldest = entries.at(-1);
+    const oldest = manifests.at(-1);
     if (oldest !== undefined)
       throw new BackupError(`no backup in ${location} is that old: the oldest is from ${oldest.time}`);
     throw new BackupError(
@@ -109,7 +111,7 @@ export function planRestore(
   }
   const bases = [best, ...others].map(({ base }) => base);
   // The user may also mean a cluster whose backups do not lead to the target.
-  const clusters = new Set(entries.map((e) => e.clusterId)).size;
+  const clusters = new Set(manifests.map((e) => e.clusterId)).size;
   if (clusters > 1) {
     const firsts = bases.filter((e, i) => bases.findIndex((one) => one.clusterId === e.clusterId) === i);
     const flags = firsts.map((e) => `--cluster-id=${e.clusterId} (${e.name} by ${e.host})`).join(' or ');
@@ -121,7 +123,7 @@ export function planRestore(
           : '';
     throw new BackupError(`${location} has backups of ${clusters} clusters`, `choose one${which}: ${flags}`);
   }
-  const twin = revision === undefined ? findSameIdClusterBackup(best.base, entries, atMs) : undefined;
+  const twin = revision === undefined ? findSameIdClusterBackup(best.base, manifests, atMs) : undefined;
   if (twin !== undefined)
     throw new BackupError(
       `${location} has backups of several clusters with the id ${twin.clusterId}`,
@@ -140,12 +142,12 @@ export const backupContainsRevision = (e: Manifest, revision: number): boolean =
  */
 export function rankRestorePlansByRevision(
   graph: RestoreGraph,
-  entries: readonly Manifest[],
+  manifests: readonly Manifest[],
   revision: number,
 ): RestorePlan[] {
-  const histories = [...new Set(entries.map(backupHistoryId))];
-  const before = entries.filter((e) => backupRevision(e) <= revision && revision <= graph.pathFrom(e).revision);
-  const after = entries.filter((e) => backupRevision(e) > revision && backupContainsRevision(e, revision)).reverse();
+  const histories = [...new Set(manifests.map(backupHistoryId))];
+  const before = manifests.filter((e) => backupRevision(e) <= revision && revision <= graph.pathFrom(e).revision);
+  const after = manifests.filter((e) => backupRevision(e) > revision && backupContainsRevision(e, revision)).reverse();
   const rank = (e: Manifest): number => 2 * histories.indexOf(backupHistoryId(e)) + Number(e.corrupt === true);
   return [...before, ...after]
     .sort((a, b) => rank(a) - rank(b))
@@ -153,9 +155,9 @@ export function rankRestorePlansByRevision(
 }
 
 /** The newest backup comes first, unless the changes after another base lead further. */
-function rankByTime(graph: RestoreGraph, entries: readonly Manifest[], atMs: number | undefined): RestorePlan[] {
+function rankByTime(graph: RestoreGraph, manifests: readonly Manifest[], atMs: number | undefined): RestorePlan[] {
   const bases =
-    atMs === undefined ? sortMisdatedBackupsLast(entries, graph.nowMs) : entries.filter((e) => e.timeMs <= atMs);
+    atMs === undefined ? sortMisdatedBackupsLast(manifests, graph.nowMs) : manifests.filter((e) => e.timeMs <= atMs);
   const plans = bases.map((base) => graph.pathFrom(base, atMs));
   const [newest] = plans;
   if (newest === undefined) return [];
@@ -193,23 +195,23 @@ export const isCorruptVersusSound = (one: Manifest, than: Manifest): boolean =>
  * Sorts backups with a provably wrong time last: those that an older backup contains, and those dated in the future
  * when another backup of the same history has a higher revision.
  */
-export function sortMisdatedBackupsLast(entries: readonly Manifest[], nowMs = Infinity): Manifest[] {
+export function sortMisdatedBackupsLast(manifests: readonly Manifest[], nowMs = Infinity): Manifest[] {
   // Early releases wrote no fingerprint and did not distinguish histories.
-  const past = entries.filter((e) => e.timeMs <= nowMs && e.trace !== undefined);
+  const past = manifests.filter((e) => e.timeMs <= nowMs && e.trace !== undefined);
   const isAhead = (one: Manifest): boolean =>
     one.timeMs > nowMs &&
     past.some(
       (e) => backupHistoryId(e) === backupHistoryId(one) && e.revision > one.revision && !isCorruptVersusSound(e, one),
     );
-  const inOlder = new ContainedBackupSet(entries);
+  const inOlder = new ContainedBackupSet(manifests);
   /** Keyed by checksum: identical backups appear to contain one another, so the result for the oldest is used. */
   const isContained = new Map<string, boolean>();
-  for (const one of entries.toReversed()) {
+  for (const one of manifests.toReversed()) {
     if (!isContained.has(one.sha256)) isContained.set(one.sha256, inOlder.has(one));
     inOlder.addContentOf(one);
   }
   const isMisdated = (one: Manifest): boolean => isContained.get(one.sha256) === true || isAhead(one);
-  return [...entries.filter((one) => !isMisdated(one)), ...entries.filter(isMisdated)];
+  return [...manifests.filter((one) => !isMisdated(one)), ...manifests.filter(isMisdated)];
 }
 
 /** If backups of two clusters alternate this many times, a wrong clock is not the cause. */
@@ -222,11 +224,11 @@ const alternationsMin = 3;
  */
 function findSameIdClusterBackup(
   backup: Manifest,
-  entries: readonly Manifest[],
+  manifests: readonly Manifest[],
   atMs = Infinity,
 ): Manifest | undefined {
   if (backup.corrupt === true) return undefined;
-  const sound = entries.filter((e) => e.corrupt !== true);
+  const sound = manifests.filter((e) => e.corrupt !== true);
   const turns = new Map<string, Set<number>>();
   // Two machines that make their first backups at the same time each start a history.
   const contained = new ContainedBackupSet(sound);

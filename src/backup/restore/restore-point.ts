@@ -40,23 +40,23 @@ export interface RestoreSelection {
  */
 export async function openRestorePoint(
   { target, backupName: name, keys }: RestoreSelection,
-  { backups, place, tool, reporter, quiet }: StorageContext,
+  { backups, storage, tool, reporter, quiet }: StorageContext,
   prepare?: (longest: RestorePlan) => Promise<void>,
 ): Promise<RestorePoint> {
-  const named = name === '' ? undefined : await backups.readManifestByName(place, name);
+  const named = name === '' ? undefined : await backups.readManifestByName(storage, name);
   // A backup without a chain needs no other files, so skip the listing, which may be large.
-  const files = named !== undefined && named.line === undefined ? [] : await place.list();
+  const files = named !== undefined && named.line === undefined ? [] : await storage.list();
   const catalogue =
-    named === undefined ? await backups.readBackupCatalog(place, files) : { entries: [named], problems: [] };
+    named === undefined ? await backups.readBackupCatalog(storage, files) : { entries: [named], problems: [] };
   for (const problem of catalogue.problems) reporter.log(`left out: ${problem}`);
   if (named === undefined)
     for (const text of backups.describeOrphanedChains(files, catalogue.entries)) reporter.log(text);
   const graph = new RestoreGraph(catalogue.entries, files, tool.clock.wall() + backups.clockSkewWarningMs);
-  let [plan, ...others] = named === undefined ? planRestore(graph, target, place.name) : [graph.pathFrom(named)];
-  const moment = { atMs: target.atMs, revision: target.revision ?? (named && backupRevision(named)) };
+  let [plan, ...others] = named === undefined ? planRestore(graph, target, storage.name) : [graph.pathFrom(named)];
+  const replayTarget = { atMs: target.atMs, revision: target.revision ?? (named && backupRevision(named)) };
   const scratch = new SegmentScratchFile(tool.disk);
   const read = (): ReturnType<typeof readChangesWithRelisting> =>
-    readChangesWithRelisting(plan.base, { place, files, keys, scratch, moment });
+    readChangesWithRelisting(plan.base, { storage, files, keys, scratch, target: replayTarget });
   const announce = (): void => {
     const { base } = plan;
     const newer = target.revision === undefined ? warnOfSkippedNewerBackups(catalogue, base, target.atMs) : [];
@@ -86,10 +86,11 @@ export async function openRestorePoint(
       found = await read();
     }
     announce();
-    const { base: entry } = plan;
+    const { base: manifest } = plan;
     const { changes } = found;
-    const state = entry.line === undefined ? undefined : await readChainState(place, found.files, entry.line);
-    for (const line of await describeChanges(place, { entry, state, ...found }, moment)) reporter.log(line);
+    const state = manifest.line === undefined ? undefined : await readChainState(storage, found.files, manifest.line);
+    for (const line of await describeChanges(storage, { entry: manifest, state, ...found }, replayTarget))
+      reporter.log(line);
     if (named !== undefined && target.revision === undefined && plan.revision > changes.revision)
       reporter.log(`the changes after it reach revision ${plan.revision}: --revision=${plan.revision} includes them`);
     // A compaction adds no revision, so it may follow the base directly. Only a backup's name alone excludes it.
@@ -97,8 +98,8 @@ export async function openRestorePoint(
       named !== undefined && target.revision === undefined
         ? 0
         : Math.max(changes.compacted, compactRevisionForRestore(state?.compaction, changes.revision));
-    const seenRevision = highestSeenRevision(graph, entry, state, changes.revision);
-    return { entry, changes, compacted, seenRevision, close: () => scratch.close() };
+    const seenRevision = highestSeenRevision(graph, manifest, state, changes.revision);
+    return { entry: manifest, changes, compacted, seenRevision, close: () => scratch.close() };
   } catch (error) {
     scratch.close();
     throw suggestOtherBase(error, graph, { target, keys }, [plan, ...others]);
@@ -108,11 +109,13 @@ export async function openRestorePoint(
 /** See `RestorePoint.seenRevision`. */
 function highestSeenRevision(
   graph: RestoreGraph,
-  entry: Manifest,
+  manifest: Manifest,
   state: BackupChainState | undefined,
   restored: number,
 ): number | undefined {
-  const reached = graph.entries.filter((e) => e.clusterId === entry.clusterId).map((e) => graph.pathFrom(e).revision);
+  const reached = graph.entries
+    .filter((e) => e.clusterId === manifest.clusterId)
+    .map((e) => graph.pathFrom(e).revision);
   const seen = Math.max(state?.revision ?? 0, ...reached);
   return seen > restored || (state !== undefined && state.fault === undefined) ? seen : undefined;
 }
@@ -155,7 +158,7 @@ const isLaterState = (
 
 /** Says which changes are applied, and why they may not be exactly those that the user wants. */
 async function describeChanges(
-  place: BackupStorage,
+  storage: BackupStorage,
   {
     entry,
     changes,
@@ -183,7 +186,7 @@ async function describeChanges(
   const stall = state !== undefined && changes.revision >= state.revision ? describeRecorderStall(state) : undefined;
   if (stall !== undefined) lines.push(`warning: ${stall}`);
   if (entry.line === undefined || next !== undefined || revision !== undefined) return lines;
-  const missing = await warnOfMissingChainEnd(place, files, entry.line, state);
+  const missing = await warnOfMissingChainEnd(storage, files, entry.line, state);
   if (missing !== undefined || state === undefined) return [...lines, missing ?? ''];
   // The chain state does not apply to changes that end earlier, as after `--keep`. Also, a killed run may have last
   // written its state before it made the backup.

@@ -12,26 +12,28 @@ import { segmentNameResolutionMs, backupRevision, segmentsAfter } from './chain-
  * about what had been changed by the chosen time.
  */
 export function clockSkewWarnings(
-  entry: Manifest,
+  manifest: Manifest,
   files: readonly StorageFileInfo[],
   changes: BackupChangeLog,
   atMs: number,
 ): string[] {
   const { revision, doubtfulFrom = Infinity } = changes;
-  const base = backupRevision(entry);
-  const pieces = groupSegmentsByChain(files).get(entry.line ?? '') ?? [];
-  const way = new Set(segmentsAfter(entry, pieces, changes.inexact));
+  const base = backupRevision(manifest);
+  const segments = groupSegmentsByChain(files).get(manifest.line ?? '') ?? [];
+  const way = new Set(segmentsAfter(manifest, segments, changes.inexact));
   const nowMs = Date.now();
-  const others = pieces.filter((piece) => !way.has(piece) && !changes.inexact.has(piece.name) && piece.timeMs <= nowMs);
+  const others = segments.filter(
+    (segment) => !way.has(segment) && !changes.inexact.has(segment.name) && segment.timeMs <= nowMs,
+  );
   const from = Math.min(
     doubtfulFrom,
     others.find(({ to, timeMs }) => to <= revision && timeMs > atMs)?.from ?? Infinity,
   );
   const isLeftOut = ({ to, timeMs }: ParsedSegmentName): boolean =>
-    to > revision && timeMs > entry.timeMs && timeMs + segmentNameResolutionMs <= atMs;
+    to > revision && timeMs > manifest.timeMs && timeMs + segmentNameResolutionMs <= atMs;
   const to = others.findLast(isLeftOut)?.to;
   // Another backup may lead to a revision before this one.
-  const flags = (last: number): string => `${last < base ? '' : `--backup=${entry.name} `}--revision=${last}`;
+  const flags = (last: number): string => `${last < base ? '' : `--backup=${manifest.name} `}--revision=${last}`;
   return [
     ...(from === Infinity
       ? []
@@ -50,23 +52,23 @@ export function clockSkewWarnings(
  * @param state  undefined if the location has neither the chain state file nor any segment
  */
 export async function warnOfMissingChainEnd(
-  place: BackupStorage,
+  storage: BackupStorage,
   listed: readonly StorageFileInfo[],
-  line: string,
+  chainId: string,
   state: BackupChainState | undefined,
 ): Promise<string | undefined> {
   if (state === undefined)
-    return `the changes of a continuous backup (${chainStateFileName(line)}, *.changes) are missing in ${place.name}: they were not copied, or somebody removed them`;
+    return `the changes of a continuous backup (${chainStateFileName(chainId)}, *.changes) are missing in ${storage.name}: they were not copied, or somebody removed them`;
   const { revision } = state;
   const lastIn = (files: readonly StorageFileInfo[]): number =>
-    lastChangeSegment(groupSegmentsByChain(files).get(line) ?? [])?.to ?? 0;
+    lastChangeSegment(groupSegmentsByChain(files).get(chainId) ?? [])?.to ?? 0;
   if (lastIn(listed) >= revision) return undefined;
   // List the files again, since a run may have written more before it updated the state.
-  const files = await place.list();
-  const bases = (await readBackupCatalog(place, files)).entries.filter((e) => e.line === line).map(backupRevision);
+  const files = await storage.list();
+  const bases = (await readBackupCatalog(storage, files)).entries.filter((e) => e.line === chainId).map(backupRevision);
   const last = Math.max(lastIn(files), ...bases);
   if (last >= revision) return undefined;
-  return `changes from revision ${last + 1} to ${revision} were written, but are missing in ${place.name}: it was not copied completely, or somebody removed them`;
+  return `changes from revision ${last + 1} to ${revision} were written, but are missing in ${storage.name}: it was not copied completely, or somebody removed them`;
 }
 
 /** Describes since when and why a continuous backup has been stalled. Undefined if it is not stalled. */

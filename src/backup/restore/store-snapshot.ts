@@ -23,9 +23,9 @@ export async function writeStoreAsSnapshot(
   const snapshot = new BoltSnapshot({ view, clock });
   const hash = createHash('sha256');
   try {
-    for (let piece = await snapshot.next(); piece !== undefined; piece = await snapshot.next()) {
-      hash.update(piece);
-      write(piece);
+    for (let chunk = await snapshot.next(); chunk !== undefined; chunk = await snapshot.next()) {
+      hash.update(chunk);
+      write(chunk);
     }
     write(hash.digest());
   } finally {

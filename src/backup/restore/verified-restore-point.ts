@@ -33,7 +33,7 @@ export async function withVerifiedRestorePoint(
   const { entry, changes } = point;
   let file: OpenedBackup | undefined;
   try {
-    file = await all.backups.openBackup(all.place, entry, selection.keys);
+    file = await all.backups.openBackup(all.storage, entry, selection.keys);
     await verifyBeforeRestore(all, file, entry, changes.revision);
     const isBackup = changes.revision === Math.max(1, entry.revision);
     const past = isBackup ? undefined : new ReplayedStore(openSnapshotAsStore(file), changes);
@@ -58,40 +58,40 @@ export async function withVerifiedRestorePoint(
  * @throws BackupError
  */
 export async function verifyBeforeRestore(
-  { backups, offline, tool, place }: StorageContext,
+  { backups, offline, tool, storage }: StorageContext,
   file: OpenedBackup,
-  entry: Manifest,
-  revision = Math.max(1, entry.revision),
+  manifest: Manifest,
+  revision = Math.max(1, manifest.revision),
   last?: FullBackupCache,
 ): Promise<void> {
   try {
     await (last === undefined
       ? backups.verifyBackupContent({ offline, tool }, file)
       : last.check({ offline, tool }, file));
-    await backups.verifyAgainstManifest(file, entry);
+    await backups.verifyAgainstManifest(file, manifest);
   } catch (error) {
-    const isWhole = error instanceof backups.FullBackupCorruptError;
+    const isFullBackupCorrupt = error instanceof backups.FullBackupCorruptError;
     const isOther = error instanceof backups.ManifestMismatchError;
-    if (!(error instanceof offline.OfflineToolError || isWhole || isOther)) throw error;
+    if (!(error instanceof offline.OfflineToolError || isFullBackupCorrupt || isOther)) throw error;
     const [{ findFallbackBase }, { RestoreGraph }] = await Promise.all([
       import('./restore-advice.ts'),
       import('./restore-planner.ts'),
     ]);
-    const damaged = isWhole ? (entry.since ?? entry.name) : entry.name;
+    const corrupt = isFullBackupCorrupt ? (manifest.since ?? manifest.name) : manifest.name;
     const isUsable = (e: Manifest): boolean =>
-      e.clusterId === entry.clusterId && e.name !== damaged && e.since !== damaged;
-    const files = await place.list();
-    const { entries } = await backups.readBackupCatalog(place, files);
-    const other = findFallbackBase(new RestoreGraph(entries, files), entry, revision, isUsable);
+      e.clusterId === manifest.clusterId && e.name !== corrupt && e.since !== corrupt;
+    const files = await storage.list();
+    const { entries } = await backups.readBackupCatalog(storage, files);
+    const other = findFallbackBase(new RestoreGraph(entries, files), manifest, revision, isUsable);
     // Sorted from newest to oldest.
     const sound = entries.filter(isUsable);
-    const nearest = sound.find((e) => e.timeMs < entry.timeMs) ?? sound.at(-1);
+    const nearest = sound.find((e) => e.timeMs < manifest.timeMs) ?? sound.at(-1);
     const others =
       other !== undefined
         ? `another backup gives the same state: --backup=${other.name} --revision=${revision}`
-        : isWhole && nearest !== undefined
+        : isFullBackupCorrupt && nearest !== undefined
           ? `the nearest backup that does not depend on it: --backup=${nearest.name}`
           : `select another one with --backup: \`backup list\` shows them${isOther ? '; to use this file as it is, copy only it to another directory and run `backup relist` there' : ''}`;
-    throw new backups.BackupError(`${entry.name} cannot be restored: ${error.message}`, others, { cause: error });
+    throw new backups.BackupError(`${manifest.name} cannot be restored: ${error.message}`, others, { cause: error });
   }
 }

@@ -30,7 +30,7 @@ export interface ChainRetentionPlan {
   /** Names of the bases to keep. */
   readonly bases: ReadonlySet<string>;
   /** Segments that can be removed, oldest first. A retained base backup contains their changes. */
-  readonly gone: readonly ParsedSegmentName[];
+  readonly expired: readonly ParsedSegmentName[];
 }
 
 /**
@@ -38,28 +38,29 @@ export interface ChainRetentionPlan {
  * that base may need them
  */
 export function planChainRetention(
-  entries: readonly Manifest[],
+  manifests: readonly Manifest[],
   files: readonly StorageFileInfo[],
   rules: readonly RetentionRule[],
   incomplete: ReadonlySet<string> = new Set(),
 ): ChainRetentionPlan {
   const bases = new Set<string>();
-  const gone: ParsedSegmentName[] = [];
+  const expired: ParsedSegmentName[] = [];
   const reachMs = Math.min(...rules.map(({ unit, count }) => count * unitMs[unit]));
   // Keep segments without a base backup, since they may be needed: their first base may still be in progress.
-  const { chains } = new RestoreGraph(entries, files);
-  for (const { id: line, segments: pieces, bases: ofLine } of chains) {
-    const ofCluster = chains.filter((one) => one.bases[0]?.clusterId === ofLine[0]?.clusterId);
+  const { chains } = new RestoreGraph(manifests, files);
+  for (const { id: chainId, segments, bases: chainBases } of chains) {
+    const ofCluster = chains.filter((one) => one.bases[0]?.clusterId === chainBases[0]?.clusterId);
     const newestMs = newestPlausibleTime(
       ofCluster.flatMap((one) => [...one.bases, ...one.segments].map(({ timeMs }) => timeMs)),
       Math.max(reachMs, aheadMsMin),
     );
-    const start = findOldestNeededBase(ofLine, pieces, { fromMs: newestMs - reachMs, newestMs });
+    const start = findOldestNeededBase(chainBases, segments, { fromMs: newestMs - reachMs, newestMs });
     if (start === undefined) continue;
-    for (const base of ofLine.slice(ofLine.indexOf(start))) bases.add(base.name);
-    if (!incomplete.has(line)) for (const piece of pieces) if (piece.to <= start.revision) gone.push(piece);
+    for (const base of chainBases.slice(chainBases.indexOf(start))) bases.add(base.name);
+    if (!incomplete.has(chainId))
+      for (const segment of segments) if (segment.to <= start.revision) expired.push(segment);
   }
-  return { bases, gone };
+  return { bases, expired };
 }
 
 /**
@@ -69,19 +70,19 @@ export function planChainRetention(
  */
 function findOldestNeededBase(
   bases: readonly Manifest[],
-  pieces: readonly ParsedSegmentName[],
+  segments: readonly ParsedSegmentName[],
   { fromMs, newestMs }: { readonly fromMs: number; readonly newestMs: number },
 ): Manifest | undefined {
   const steps = [
-    ...pieces.map(({ to, timeMs }) => ({ revision: to, timeMs, base: undefined })),
+    ...segments.map(({ to, timeMs }) => ({ revision: to, timeMs, base: undefined })),
     ...bases.map((base) => ({ revision: base.revision, timeMs: base.timeMs, base })),
   ].sort((a, b) => a.revision - b.revision);
-  let isYoung = true;
+  let isRecent = true;
   let first = steps.length;
   for (const [i, { timeMs }] of [...steps.entries()].reverse()) {
     // Ignore an implausible time and use the next one.
-    if (timeMs <= newestMs) isYoung = timeMs > fromMs;
-    if (isYoung) first = i;
+    if (timeMs <= newestMs) isRecent = timeMs > fromMs;
+    if (isRecent) first = i;
   }
   // A corrupt member's backup may lack data that the changes before it contain.
   const sound = steps.slice(0, first).findLast(({ base }) => base !== undefined && base.corrupt !== true);

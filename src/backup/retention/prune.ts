@@ -12,7 +12,7 @@ interface PruneOptions {
   readonly clusterId: string;
   /** The backup that was just made. It is kept regardless of the rules. */
   readonly made?: Manifest;
-  readonly tell: (line: string) => void;
+  readonly report: (line: string) => void;
   /** Stops after the current backup. */
   readonly stop?: AbortSignal;
 }
@@ -23,39 +23,39 @@ interface ExpiredFiles {
   /** Backups that the rules do not keep; the rules apply to each history separately. */
   readonly entries: readonly Manifest[];
   /** Change segments of continuous backups. */
-  readonly pieces: readonly string[];
+  readonly segments: readonly string[];
 }
 
 export async function findExpiredFiles(
   backups: BackupToolsModule,
-  place: BackupStorage,
+  storage: BackupStorage,
   rules: readonly RetentionRule[],
-  { clusterId, made, tell }: PruneOptions,
+  { clusterId, made, report }: PruneOptions,
 ): Promise<ExpiredFiles> {
-  const files = await place.list();
-  const { entries, problems, incomplete = [] } = await backups.readBackupCatalog(place, files);
-  for (const problem of problems) tell(`left alone: ${problem}\n`);
-  const asked = clusterId === '' ? entries : entries.filter((e) => e.clusterId === clusterId);
-  const { bases, gone: pieces } = backups.planChainRetention(
-    asked,
+  const files = await storage.list();
+  const { entries, problems, incomplete = [] } = await backups.readBackupCatalog(storage, files);
+  for (const problem of problems) report(`left alone: ${problem}\n`);
+  const candidates = clusterId === '' ? entries : entries.filter((e) => e.clusterId === clusterId);
+  const { bases, expired: segments } = backups.planChainRetention(
+    candidates,
     files,
     rules,
-    await backups.findChainsMissingManifest(place, files, entries),
+    await backups.findChainsMissingManifest(storage, files, entries),
   );
   const mayGo = (e: Manifest): boolean => e.name !== made?.name && !bases.has(e.name);
-  const doubtful = backups.expiredButUncoveredBackups(asked, rules).filter(mayGo);
+  const doubtful = backups.expiredButUncoveredBackups(candidates, rules).filter(mayGo);
   const [first] = doubtful;
   if (first !== undefined) {
     const which = doubtful.length === 1 ? first.name : `${doubtful.length} old backups, the newest ${first.name}`;
-    tell(`kept ${which}: no newer backup is known to cover ${doubtful.length === 1 ? 'it' : 'them'}\n`);
+    report(`kept ${which}: no newer backup is known to cover ${doubtful.length === 1 ? 'it' : 'them'}\n`);
   }
-  const gone = backups.filterRemovableBackups(
-    backups.expiredBackups(asked, rules).filter(mayGo),
+  const expired = backups.filterRemovableBackups(
+    backups.expiredBackups(candidates, rules).filter(mayGo),
     [...entries, ...incomplete],
     files,
-    tell,
+    report,
   );
-  return { known: entries, entries: gone, pieces: pieces.map((piece) => piece.name) };
+  return { known: entries, entries: expired, segments: segments.map((segment) => segment.name) };
 }
 
 interface RemovalResult {
@@ -66,34 +66,34 @@ interface RemovalResult {
 
 export async function removeExpiredFiles(
   backups: BackupToolsModule,
-  place: BackupStorage,
-  gone: ExpiredFiles,
-  { tell, stop }: Pick<PruneOptions, 'tell' | 'stop'>,
+  storage: BackupStorage,
+  expired: ExpiredFiles,
+  { report, stop }: Pick<PruneOptions, 'report' | 'stop'>,
 ): Promise<RemovalResult> {
   let removed = 0;
   /** Backups that could not be removed still need their full backups. */
   const left = new Set<Manifest>();
-  for (const entry of gone.entries) {
+  for (const manifest of expired.entries) {
     stop?.throwIfAborted();
     try {
       const isNeeded = async (): Promise<boolean> => {
-        const known = gone.known.filter((e) => !left.has(e));
-        return entry.since === undefined && backups.isFullBackupNeeded(place, entry, known);
+        const known = expired.known.filter((e) => !left.has(e));
+        return manifest.since === undefined && backups.isFullBackupNeeded(storage, manifest, known);
       };
-      if (await backups.removeBackup(place, entry, isNeeded)) removed++;
+      if (await backups.removeBackup(storage, manifest, isNeeded)) removed++;
     } catch (error) {
-      tell(`${entry.name} could not be removed: ${backups.describeStorageError(error)}\n`);
-      left.add(entry);
+      report(`${manifest.name} could not be removed: ${backups.describeStorageError(error)}\n`);
+      left.add(manifest);
     }
   }
   try {
-    for (let i = 0; i < gone.pieces.length; i += removalConcurrency) {
+    for (let i = 0; i < expired.segments.length; i += removalConcurrency) {
       stop?.throwIfAborted();
-      await Promise.all(gone.pieces.slice(i, i + removalConcurrency).map((name) => place.remove(name)));
+      await Promise.all(expired.segments.slice(i, i + removalConcurrency).map((name) => storage.remove(name)));
     }
   } catch (error) {
     if (stop?.aborted === true) throw error;
-    tell(`old changes could not be removed: ${backups.describeStorageError(error)}\n`);
+    report(`old changes could not be removed: ${backups.describeStorageError(error)}\n`);
   }
   return { removed, failed: left.size };
 }
@@ -101,23 +101,23 @@ export async function removeExpiredFiles(
 /** Removes what the rules do not keep. @returns the number of backups and change segments */
 export async function pruneBackups(
   backups: BackupToolsModule,
-  place: BackupStorage,
+  storage: BackupStorage,
   rules: readonly RetentionRule[],
   options: PruneOptions,
 ): Promise<number> {
-  const gone = await findExpiredFiles(backups, place, rules, options);
-  const { removed } = await removeExpiredFiles(backups, place, gone, options);
-  if (removed > 0) options.tell(`removed ${pluralizeCount(removed, 'old backup')}\n`);
-  return removed + gone.pieces.length;
+  const expired = await findExpiredFiles(backups, storage, rules, options);
+  const { removed } = await removeExpiredFiles(backups, storage, expired, options);
+  if (removed > 0) options.report(`removed ${pluralizeCount(removed, 'old backup')}\n`);
+  return removed + expired.segments.length;
 }
 
 /** Whether the backup that was just made still exists, or one with at least the same revision. */
 export async function backupStillExists(
   backups: BackupToolsModule,
-  place: BackupStorage,
+  storage: BackupStorage,
   made: Manifest,
 ): Promise<boolean> {
-  const { entries } = await backups.readBackupCatalog(place);
+  const { entries } = await backups.readBackupCatalog(storage);
   // Another machine may have removed it after making a later one.
   return entries.some(
     (e) =>

@@ -99,7 +99,7 @@ interface RetentionDecision<T> {
    * Backups to remove, least advanced first, so that whenever one is removed, the backup that contains its data still
    * exists.
    */
-  readonly gone: readonly T[];
+  readonly expired: readonly T[];
   /** Backups that no rule keeps, but that are retained because no remaining backup provably contains all their data. */
   readonly unproven: readonly T[];
 }
@@ -127,26 +127,26 @@ function applyRetention<T extends BackupWithHistory>(
   const staying = backups.filter((one) => names.has(one.name));
   const contained = new ContainedBackupSet(backups);
   for (const one of staying) contained.addContentOf(one);
-  const gone: T[] = [];
+  const expired: T[] = [];
   const unproven: T[] = [];
   for (const one of sortMostAdvancedFirst(backups)) {
     if (names.has(one.name)) continue;
     if (contained.has(one) || isSupersededLegacyBackup(one, histories.get(groupOf(one)) ?? [], staying))
-      gone.unshift(one);
+      expired.unshift(one);
     else {
       contained.addContentOf(one);
       staying.push(one);
       unproven.push(one);
     }
   }
-  return { gone, unproven };
+  return { expired, unproven };
 }
 
 /** Backups that can be removed. */
 export const expiredBackups = <T extends BackupWithHistory>(
   backups: readonly T[],
   rules: readonly RetentionRule[],
-): readonly T[] => applyRetention(backups, rules).gone;
+): readonly T[] => applyRetention(backups, rules).expired;
 
 /**
  * Backups that no rule keeps, but that stay because nothing proves that a later one contains all

@@ -42,23 +42,23 @@ function parseCharacterClass(inside: readonly string[]): GlobToken {
 }
 
 export function matchesGlob(tokens: readonly GlobToken[], text: string): boolean {
-  let places = expandWildcards(tokens, new Set([0]));
+  let positions = expandWildcards(tokens, new Set([0]));
   for (const character of text) {
     const next = new Set<number>();
-    for (const place of places) {
-      const token = tokens[place];
-      if (token?.takes(character) === true) next.add(token.kind === 'many' ? place : place + 1);
+    for (const position of positions) {
+      const token = tokens[position];
+      if (token?.takes(character) === true) next.add(token.kind === 'many' ? position : position + 1);
     }
     if (next.size === 0) return false;
-    places = expandWildcards(tokens, next);
+    positions = expandWildcards(tokens, next);
   }
-  return places.has(tokens.length);
+  return positions.has(tokens.length);
 }
 
 /** Adds the positions after `*` and `**`, which may also match nothing. */
-function expandWildcards(tokens: readonly GlobToken[], places: Set<number>): Set<number> {
-  for (const place of places) if (tokens[place]?.kind === 'many') places.add(place + 1);
-  return places;
+function expandWildcards(tokens: readonly GlobToken[], positions: Set<number>): Set<number> {
+  for (const position of positions) if (tokens[position]?.kind === 'many') positions.add(position + 1);
+  return positions;
 }
 
 /** The literal prefix of the pattern, which all matches share. */

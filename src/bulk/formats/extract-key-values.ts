@@ -162,19 +162,19 @@ function objectData(o: DocumentMap, kind: string, file: string): KeyValueWithLin
   if (kind !== 'ConfigMap' && kind !== 'Secret')
     throw invalidInputError(`${where}: a ${kind} has no key-value pairs; use a ConfigMap or a Secret`);
   if (o.has('sops')) throw invalidInputError(`${where}: the values are encrypted by sops: decrypt the file first`);
-  const fieldsOf = (name: string): DocumentField[] => {
+  const collectFields = (name: string): DocumentField[] => {
     const fields = o.get(name) ?? null;
     if (fields === null) return [];
     if (!(fields instanceof DocumentMap)) throw invalidInputError(`${where}: ${name} is not a map`);
     return fields.all;
   };
   const isSecret = kind === 'Secret';
-  const coded = fieldsOf(isSecret ? 'data' : 'binaryData').map(({ name, value, line }) => {
+  const coded = collectFields(isSecret ? 'data' : 'binaryData').map(({ name, value, line }) => {
     const bytes = tryDecodeBase64(value ?? '');
     if (bytes === undefined) throw invalidInputError(`${file}:${line}: ${quoteExcerpt(name)} is not valid base64`);
     return withLine(line, keyValueFromStrings(name, bytes));
   });
-  return [...coded, ...fieldsOf(isSecret ? 'stringData' : 'data').map((field) => parseMapKeyValue(field, file))];
+  return [...coded, ...collectFields(isSecret ? 'stringData' : 'data').map((field) => parseMapKeyValue(field, file))];
 }
 
 function parseKeyValue(tree: DocumentTree, file: string, line: number): KeyValueWithLine {

@@ -6,7 +6,7 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { ClientGetResponse } from '../responses.ts';
-import { argumentToBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
+import { toBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
 import { LeaseExpiredError, WatchCanceledError } from '../errors.ts';
 import { LockKeyMonitor } from './lock-key-monitor.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
@@ -44,7 +44,7 @@ export class Election {
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'an Election');
     this.#session = session;
-    this.#prefix = Buffer.concat([argumentToBytes(name, 'name'), utf8Bytes('/')]);
+    this.#prefix = Buffer.concat([toBytes(name, 'name'), utf8Bytes('/')]);
   }
 
   /** This candidate's key while it is elected or waiting, else undefined. */
@@ -71,7 +71,7 @@ export class Election {
   async campaign(value: Bytes, options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'campaign');
     const key = lockWaiterKey(this.#prefix, this.#session.lease);
-    const wanted = argumentToBytes(value, 'value');
+    const wanted = toBytes(value, 'value');
     options.signal?.throwIfAborted();
     const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
     try {
@@ -226,10 +226,10 @@ async function* responses(
   prefix: Uint8Array,
   options: WaitOptions,
 ): AsyncGenerator<LeaderObservation, void, void> {
-  let told: KeyValue | undefined;
+  let lastReported: KeyValue | undefined;
   while (options.signal?.aborted !== true) {
     const read = (): Promise<ClientGetResponse> => getElectionLeader(client, prefix, { signal: options.signal });
-    const response = await (told === undefined ? read() : retryWhileUnreachable(read, options.signal)).catch(
+    const response = await (lastReported === undefined ? read() : retryWhileUnreachable(read, options.signal)).catch(
       (error: unknown) => {
         if (options.signal?.aborted !== true) throw error;
       },
@@ -243,9 +243,10 @@ async function* responses(
           ? await firstPut(client, prefix, seen + 1, options)
           : { kv: leader, header: response.header };
       if (found === undefined) return;
-      const isTold = told?.modRevision === found.kv.modRevision && equalBytes(told.key, found.kv.key);
-      told = found.kv;
-      if (!isTold) yield found;
+      const isReported =
+        lastReported?.modRevision === found.kv.modRevision && equalBytes(lastReported.key, found.kv.key);
+      lastReported = found.kv;
+      if (!isReported) yield found;
       // Continue after the last revision seen rather than after the leader's last change, which may
       // be compacted by now.
       const startRevision = (leader === undefined ? found.kv.modRevision : seen) + 1;
@@ -254,7 +255,7 @@ async function* responses(
         for (const { type, kv } of events) {
           deposed = type === 1;
           if (deposed) break;
-          told = kv;
+          lastReported = kv;
           if (kv !== undefined) yield { kv, header: raw.header };
         }
         if (deposed) break;

@@ -29,7 +29,7 @@ const localLockName = (key: Uint8Array): string => Buffer.from(key).toString('la
 /** Whether another owner with this session holds the local lock. */
 export function isLocalLockTaken(session: Session, key: Uint8Array, owner: object): boolean {
   const turn = sessionLocalLocks(session).get(localLockName(key));
-  return turn !== undefined && turn.owner !== owner && turn.held?.gone !== true;
+  return turn !== undefined && turn.owner !== owner && turn.held?.isDeleted !== true;
 }
 
 /**
@@ -63,7 +63,7 @@ export async function acquireLocalLock(
   const name = localLockName(key);
   for (let turn = all.get(name); turn !== undefined && turn.owner !== owner; turn = all.get(name)) {
     // An owner that lost its lock must not block others, even if it has not noticed yet.
-    if (turn.held?.gone === true) {
+    if (turn.held?.isDeleted === true) {
       releaseLocalLock(session, key, turn.owner);
       continue;
     }
@@ -101,7 +101,7 @@ export function setLocalLockKey(session: Session, key: Uint8Array, held: LockKey
   const turn = sessionLocalLocks(session).get(localLockName(key));
   if (turn === undefined || turn.held === held) return;
   turn.held = held;
-  for (const look of turn.waiting) look();
+  for (const check of turn.waiting) check();
 }
 
 export function releaseLocalLock(session: Session, key: Uint8Array, owner: object): void {
@@ -109,7 +109,7 @@ export function releaseLocalLock(session: Session, key: Uint8Array, owner: objec
   const turn = all.get(localLockName(key));
   if (turn?.owner !== owner) return;
   all.delete(localLockName(key));
-  for (const look of turn.waiting) look();
+  for (const check of turn.waiting) check();
 }
 
 /**
@@ -134,20 +134,20 @@ export function releaseLocalLockAfterDelete(
 /** Resolves when the local lock changes state or a signal fires. */
 function waitForLockChange({ waiting }: LocalLock, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
   return new Promise((resolve) => {
-    const look = (): void => {
-      waiting.delete(look);
-      for (const signal of signals) signal?.removeEventListener('abort', look);
+    const check = (): void => {
+      waiting.delete(check);
+      for (const signal of signals) signal?.removeEventListener('abort', check);
       resolve();
     };
-    waiting.add(look);
+    waiting.add(check);
     for (const signal of signals) {
       if (signal === undefined) continue;
       if (signal.aborted) {
-        look();
+        check();
         return;
       }
       allowManyAbortListeners(signal);
-      signal.addEventListener('abort', look);
+      signal.addEventListener('abort', check);
     }
   });
 }

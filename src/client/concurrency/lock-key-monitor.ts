@@ -36,12 +36,12 @@ export class LockKeyMonitor {
   /** Fires when the key is deleted, for whatever reason. */
   get lost(): AbortSignal {
     // Reading the session's signal checks its deadline, which a paused process may have missed.
-    if (this.#session.lost.aborted && !this.gone) this.#lose();
+    if (this.#session.lost.aborted && !this.isDeleted) this.#lose();
     return this.#lost.signal;
   }
 
   /** Whether the key is known to be lost or released. */
-  get gone(): boolean {
+  get isDeleted(): boolean {
     return this.#lost.signal.aborted;
   }
 
@@ -92,7 +92,7 @@ export class LockKeyMonitor {
 
   #end(reason: unknown): void {
     if (this.#leaving) return this.end();
-    if (!this.gone) this.#lost.abort(reason);
+    if (!this.isDeleted) this.#lost.abort(reason);
     this.#stop();
   }
 

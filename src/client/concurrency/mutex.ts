@@ -7,7 +7,7 @@
  */
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { argumentToBytes, compare, type Bytes } from '../client.ts';
+import { toBytes, compare, type Bytes } from '../client.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { LockKeyMonitor } from './lock-key-monitor.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
@@ -59,7 +59,7 @@ export class Mutex {
   constructor(session: Session, name: Bytes) {
     checkSession(session, 'a Mutex');
     this.#session = session;
-    this.#prefix = Buffer.concat([argumentToBytes(name, 'name'), utf8Bytes('/')]);
+    this.#prefix = Buffer.concat([toBytes(name, 'name'), utf8Bytes('/')]);
     this.key = lockWaiterKey(this.#prefix, session.lease);
   }
 
@@ -99,7 +99,7 @@ export class Mutex {
       if (owner !== undefined && owner.createRevision !== revision) {
         await waitForEarlierWaiters(this.#session.client, this.#prefix, revision, {
           signal,
-          places: waiterSuffixPattern,
+          waiterKeyPattern: waiterSuffixPattern,
         });
         // This waiter's own key may have expired with its lease just before it reached the front of the queue. It then
         // does not hold the lock.
@@ -137,9 +137,9 @@ export class Mutex {
         (
           await findPrecedingWaiter(this.#session.client, this.#prefix, revision, {
             ...options,
-            places: waiterSuffixPattern,
+            waiterKeyPattern: waiterSuffixPattern,
           })
-        ).place === undefined
+        ).waiterKey === undefined
       ) {
         this.#own(revision);
         return true;

@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { asBuffer, equalBytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { argumentToBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
+import { toBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { EtcdError } from '../errors.ts';
 import { responseRevision } from '../revision.ts';
@@ -53,7 +53,7 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
     let compacted = false;
     const nameOf = (key: Uint8Array): string => asBuffer(key).toString('latin1');
     const getBytes = async (wanted: Bytes): Promise<Uint8Array | undefined> => {
-      const key = argumentToBytes(wanted);
+      const key = toBytes(wanted);
       const name = nameOf(key);
       const written = writes.get(name);
       if (written !== undefined) return written.value;
@@ -68,7 +68,7 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
       return reads.get(name)?.kv?.value;
     };
     const write = (wanted: Bytes, value: Uint8Array | undefined): void => {
-      const key = argumentToBytes(wanted);
+      const key = toBytes(wanted);
       writes.set(nameOf(key), { key, value });
     };
     const view: StmView = {
@@ -82,7 +82,7 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
       },
       put(key, value) {
         const known = typeof value === 'string' && garbled.has(value);
-        const put = known ? garbled.get(value) : argumentToBytes(value);
+        const put = known ? garbled.get(value) : toBytes(value);
         if (put === undefined)
           throw new TypeError('several values are not valid UTF-8 and look alike as text: use getBytes');
         write(key, put);

@@ -145,7 +145,7 @@ export interface LockQueueOptions extends WaitOptions {
    * Matches what follows the prefix in this queue's keys, when unrelated keys may have the same
    * prefix.
    */
-  readonly places?: RegExp | undefined;
+  readonly waiterKeyPattern?: RegExp | undefined;
 }
 
 /** Keys read at a time when looking for a predecessor. */
@@ -159,8 +159,8 @@ export async function findPrecedingWaiter(
   client: Client,
   prefix: Uint8Array,
   revision: number,
-  { signal, places }: LockQueueOptions,
-): Promise<{ readonly place: KeyValue | undefined; readonly asOf: number }> {
+  { signal, waiterKeyPattern }: LockQueueOptions,
+): Promise<{ readonly waiterKey: KeyValue | undefined; readonly asOf: number }> {
   for (let newest = revision - 1, limit = 1; ;) {
     const older = await client.call(
       rpc.KV.range,
@@ -175,10 +175,12 @@ export async function findPrecedingWaiter(
       },
       { signal },
     );
-    const place = older.kvs.find((kv) => places?.test(utf8Text(kv.key.subarray(prefix.length))) !== false);
+    const waiterKey = older.kvs.find(
+      (kv) => waiterKeyPattern?.test(utf8Text(kv.key.subarray(prefix.length))) !== false,
+    );
     const last = older.kvs.at(-1);
-    if (place !== undefined || last === undefined || older.kvs.length < limit)
-      return { place, asOf: responseRevision(older) };
+    if (waiterKey !== undefined || last === undefined || older.kvs.length < limit)
+      return { waiterKey, asOf: responseRevision(older) };
     // Further keys may share the last create revision, so read it again: with a larger limit if it
     // filled the page.
     limit = Math.max(pageKeys, last.createRevision === newest ? 2 * limit : 0);
@@ -194,13 +196,13 @@ export async function waitForEarlierWaiters(
   options: LockQueueOptions,
 ): Promise<void> {
   for (;;) {
-    const { place, asOf } = await retryWhileUnreachable(
+    const { waiterKey, asOf } = await retryWhileUnreachable(
       () => findPrecedingWaiter(client, prefix, revision, options),
       options.signal,
     );
-    if (place === undefined) return;
+    if (waiterKey === undefined) return;
     try {
-      await retryWhileUnreachable(() => waitForKeyDeletion(client, place.key, asOf, options), options.signal);
+      await retryWhileUnreachable(() => waitForKeyDeletion(client, waiterKey.key, asOf, options), options.signal);
     } catch (error) {
       // Compacted during a disconnect: read whether the key still exists.
       if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;

@@ -59,7 +59,7 @@ export interface HealthOptions {
    * Also reports missing connections of members that have just started and may connect soon.
    * @internal
    */
-  readonly withYoung?: boolean | undefined;
+  readonly includeJustStarted?: boolean | undefined;
   /** Looks up a host name; default: the system's resolver. @internal */
   readonly lookup?: ProbeOptions['lookup'] | undefined;
 }
@@ -90,42 +90,48 @@ export interface ClusterHealth {
  * @throws EtcdError when `members` is not given and no endpoint lists them
  */
 export async function checkCluster(options: ClientOptions, more: HealthOptions = {}): Promise<ClusterHealth> {
-  const lookMs = more.timeoutMs ?? probeTimeoutMsDefault;
-  const { client } = await loginToAnyMember(options, lookMs);
-  const looking: ProbeOptions = { client, lookMs, lookup: more.lookup ?? lookupName };
+  const probeTimeoutMs = more.timeoutMs ?? probeTimeoutMsDefault;
+  const { client } = await loginToAnyMember(options, probeTimeoutMs);
+  const probeOptions: ProbeOptions = { client, probeTimeoutMs, lookup: more.lookup ?? lookupName };
   const known =
     more.members === undefined
-      ? await fetchMemberList(client, lookMs)
+      ? await fetchMemberList(client, probeTimeoutMs)
       : { members: more.members, clusterId: more.clusterId };
   if (more.members === undefined && isGrpcProxyMemberList(known.members)) throw new RpcError(proxyStatus);
   const early: EndpointProbe[] = [];
   const beganMs = performance.now();
-  const visiting = probeAllMembers(known.members, looking, (v) => early.push(v));
-  await waitAtMost(graceMs, visiting);
+  const pendingProbes = probeAllMembers(known.members, probeOptions, (v) => early.push(v));
+  await waitAtMost(graceMs, pendingProbes);
   const ofCluster = (v: EndpointProbe): boolean => belongsToCluster(known.clusterId, v);
-  const knocking = probeSilentMembersPeerPorts(known.members, early.filter(ofCluster), looking);
+  const pendingPeerProbes = probeSilentMembersPeerPorts(known.members, early.filter(ofCluster), probeOptions);
   const aged = (v: EndpointProbe): EndpointProbe =>
-    more.withYoung === true && v.upMs !== undefined ? { ...v, upMs: Infinity } : v;
-  const visits = (await attachLeaderMemberLists((await visiting).filter(ofCluster), client, lookMs)).map(aged);
+    more.includeJustStarted === true && v.upMs !== undefined ? { ...v, upMs: Infinity } : v;
+  const probes = (await attachLeaderMemberLists((await pendingProbes).filter(ofCluster), client, probeTimeoutMs)).map(
+    aged,
+  );
   const now =
-    more.members === undefined ? await refetchMembersIfPartitioned(client, known.clusterId, visits, lookMs) : undefined;
+    more.members === undefined
+      ? await refetchMembersIfPartitioned(client, known.clusterId, probes, probeTimeoutMs)
+      : undefined;
   if (now !== undefined && memberIdsKey(now.members) !== memberIdsKey(known.members))
     return checkCluster(options, { ...more, ...now });
-  const others = (await visiting).filter((v) => !ofCluster(v));
-  const knocks = await knocking;
-  const lookAgain = async (afterMs: number): Promise<EndpointProbe[]> => {
+  const others = (await pendingProbes).filter((v) => !ofCluster(v));
+  const peerProbes = await pendingPeerProbes;
+  const probeAgain = async (afterMs: number): Promise<EndpointProbe[]> => {
     await sleep(clientClock, afterMs);
-    const shown = visits.filter((v) => v.metrics !== undefined);
-    return (await Promise.all(shown.map((v) => probeEndpoint(v.endpoint, v.given, looking)))).map(aged);
+    const shown = probes.filter((v) => v.metrics !== undefined);
+    return (await Promise.all(shown.map((v) => probeEndpoint(v.endpoint, v.given, probeOptions)))).map(aged);
   };
-  const isApart = computeClusterHealth(known.members, visits, knocks).members.some((m) => m.apartFrom !== undefined);
-  let later = isApart ? await lookAgain(reconnectMs) : visits;
-  while (findSuspectedSilentMembers(known.members, visits, later).length > 0) {
+  const isApart = computeClusterHealth(known.members, probes, peerProbes).members.some(
+    (m) => m.apartFrom !== undefined,
+  );
+  let later = isApart ? await probeAgain(reconnectMs) : probes;
+  while (findSuspectedSilentMembers(known.members, probes, later).length > 0) {
     const isLast = performance.now() - beganMs > memberSilenceMsMax;
-    later = await lookAgain(metricsSampleGapMs);
+    later = await probeAgain(metricsSampleGapMs);
     if (isLast) break;
   }
-  return annotateForeignClusters(computeClusterHealth(known.members, visits, knocks, later), known.members, others);
+  return annotateForeignClusters(computeClusterHealth(known.members, probes, peerProbes, later), known.members, others);
 }
 
 /** For each member that does not respond, notes whether another cluster responds at its address. */
@@ -158,11 +164,11 @@ const memberIdsKey = (members: readonly Member[]): string =>
  */
 export function computeClusterHealth(
   members: readonly Member[],
-  visits: readonly (Observation & Pick<EndpointProbe, 'given'>)[],
-  knocks: readonly PeerPortProbe[],
+  probes: readonly (Observation & Pick<EndpointProbe, 'given'>)[],
+  peerProbes: readonly PeerPortProbe[],
   later?: readonly Observation[],
 ): ClusterHealth {
-  const found = classifyMembers(members, visits, knocks, later);
+  const found = classifyMembers(members, probes, peerProbes, later);
   // When two members claim to be leader, the one with the newer term is right: the other has not
   // yet learned of its replacement.
   const newest = found
@@ -171,12 +177,12 @@ export function computeClusterHealth(
     )
     .sort((a, b) => b.raftTerm - a.raftTerm);
   const isKnown = (id: bigint | undefined): boolean => members.some((m) => m.ID === id);
-  const unknownEndpoints = visits
+  const unknownEndpoints = probes
     .filter((v) => v.given && didEndpointRespond(v) && !isKnown(observedMemberId(v)))
-    .map(({ endpoint, trouble, status }) => ({
+    .map(({ endpoint, failure, status }) => ({
       endpoint,
       status,
-      why: trouble?.text ?? 'it is none of the known members',
+      why: failure?.text ?? 'it is none of the known members',
     }));
   const tolerance = faultTolerance(found);
   return {
@@ -190,26 +196,26 @@ export function computeClusterHealth(
 }
 
 function belongsToCluster(clusterId: bigint | undefined, { status }: EndpointProbe): boolean {
-  const told = status?.header?.clusterId ?? 0n;
-  return clusterId === undefined || told === 0n || told === clusterId;
+  const reportedClusterId = status?.header?.clusterId ?? 0n;
+  return clusterId === undefined || reportedClusterId === 0n || reportedClusterId === clusterId;
 }
 
 /** @param each  called with each probe result as soon as it is available */
 function probeAllMembers(
   members: readonly Member[],
-  looking: ProbeOptions,
-  each: (visit: EndpointProbe) => void,
+  probeOptions: ProbeOptions,
+  each: (onProbe: EndpointProbe) => void,
 ): Promise<EndpointProbe[]> {
-  const { endpoints, tls } = looking.client;
-  const asked = new Set<string>();
+  const { endpoints, tls } = probeOptions.client;
+  const queried = new Set<string>();
   const isNew = (endpoint: string, secure: boolean): boolean => {
     const address = canonicalEndpointAddress(parseEndpoint(endpoint, secure));
-    return !asked.has(address) && asked.add(address).size <= addressesMax;
+    return !queried.has(address) && queried.add(address).size <= addressesMax;
   };
   const given = endpoints.filter((e) => isNew(e, tls !== undefined));
   const advertised = members.flatMap((m) => m.clientURLs).filter((url) => isNew(url, false));
   const go = async (endpoint: string, isGiven: boolean): Promise<EndpointProbe> => {
-    const found = await probeEndpoint(endpoint, isGiven, looking);
+    const found = await probeEndpoint(endpoint, isGiven, probeOptions);
     each(found);
     return found;
   };
@@ -219,10 +225,10 @@ function probeAllMembers(
 /** Tries the peer URLs of members whose client URLs did not answer. */
 export function probeSilentMembersPeerPorts(
   members: readonly Member[],
-  visits: readonly Observation[],
-  looking: ProbeOptions,
+  probes: readonly Observation[],
+  probeOptions: ProbeOptions,
 ): Promise<PeerPortProbe[]> {
-  const met = new Set(visits.map(observedMemberId));
+  const met = new Set(probes.map(observedMemberId));
   const urls = members.filter((m) => !met.has(m.ID)).flatMap((m) => m.peerURLs);
-  return Promise.all([...new Set(urls)].slice(0, addressesMax).map((url) => probePeerPort(url, looking)));
+  return Promise.all([...new Set(urls)].slice(0, addressesMax).map((url) => probePeerPort(url, probeOptions)));
 }

@@ -87,7 +87,7 @@ export const leadsOwnCluster = <Id>(member: {
 export function diagnoseClusterHealth(members: readonly MemberOverview[], leader: string): readonly HealthFinding[] {
   const findings: HealthFinding[] = [];
   const voters = members.filter((m) => !m.learner);
-  const away = members.filter((m) => m.status === undefined && m.clientUrls.length > 0);
+  const down = members.filter((m) => m.status === undefined && m.clientUrls.length > 0);
   // A member whose state is unknown raises no alarm here; it is reported as unreachable.
   const counted = voters.map(({ id, learner, apartFrom, ...m }) => {
     return {
@@ -98,10 +98,10 @@ export function diagnoseClusterHealth(members: readonly MemberOverview[], leader
     };
   });
   const missing = counted.filter((m) => !m.takesPart).length;
-  const spare = faultTolerance(counted);
+  const faultToleranceCount = faultTolerance(counted);
   if (leader === '') findings.push({ kind: 'no-leader', severe: true });
-  else if (missing > 0 && spare <= 0) findings.push({ kind: 'quorum-at-risk', severe: true });
-  for (const m of away) {
+  else if (missing > 0 && faultToleranceCount <= 0) findings.push({ kind: 'quorum-at-risk', severe: true });
+  for (const m of down) {
     // A learner that is down does not affect the quorum.
     const isMissing = !m.learner && (m.presence === undefined || m.takesPart === false);
     findings.push({ kind: 'unreachable', severe: isMissing, member: m.id, detail: m.unreachable });

@@ -43,8 +43,8 @@ export interface ProbeFailure {
   readonly isCallUnanswered?: boolean | undefined;
 }
 
-export const isProbeUnanswered = (trouble: ProbeFailure | undefined): boolean =>
-  trouble?.hangs === true || trouble?.isCallUnanswered === true;
+export const isProbeUnanswered = (failure: ProbeFailure | undefined): boolean =>
+  failure?.hangs === true || failure?.isCallUnanswered === true;
 
 export interface CertValidityPeriod {
   readonly fromMs: number;
@@ -61,7 +61,7 @@ export interface EndpointProbe {
   readonly secure: boolean;
   /** Given by the user, rather than advertised by a member. */
   readonly given: boolean;
-  readonly trouble?: ProbeFailure | undefined;
+  readonly failure?: ProbeFailure | undefined;
   readonly status?: StatusResponse | undefined;
   /** The smallest possible skew between the member's clock and this machine's; absent if the member sent no time. */
   readonly clockAheadMs?: number | undefined;
@@ -80,7 +80,7 @@ const bodyBytesMax = 16 * 1024 * 1024;
 export interface ProbeOptions {
   readonly client: ClientOptions;
   /** Timeout of one probe, ms. */
-  readonly lookMs: number;
+  readonly probeTimeoutMs: number;
   /** Looks up a host name; rejects when it has no address. */
   readonly lookup: (host: string) => Promise<unknown>;
 }
@@ -90,36 +90,41 @@ export interface HttpProbe {
   readonly clockAheadMs?: number | undefined;
   readonly code?: number | undefined;
   readonly body?: string | undefined;
-  readonly trouble?: ProbeFailure | undefined;
+  readonly failure?: ProbeFailure | undefined;
 }
 
 export function certValidityPeriod(certificate: X509Certificate): CertValidityPeriod {
   return { fromMs: Date.parse(certificate.validFrom), untilMs: Date.parse(certificate.validTo) };
 }
 
-export async function probeEndpoint(endpoint: string, given: boolean, looking: ProbeOptions): Promise<EndpointProbe> {
-  const target = parseEndpoint(endpoint, looking.client.tls !== undefined);
+export async function probeEndpoint(
+  endpoint: string,
+  given: boolean,
+  probeOptions: ProbeOptions,
+): Promise<EndpointProbe> {
+  const target = parseEndpoint(endpoint, probeOptions.client.tls !== undefined);
   const host = target.unix ? '' : splitTcpAddress(target.address).host;
   const about = { endpoint, address: canonicalEndpointAddress(target), host, secure: target.secure, given };
-  if (host !== '' && isIP(host) === 0 && !(await isHostResolvable(host, looking)))
-    return { ...about, trouble: { kind: 'unknown-name', text: `the name ${host} does not resolve` } };
+  if (host !== '' && isIP(host) === 0 && !(await isHostResolvable(host, probeOptions)))
+    return { ...about, failure: { kind: 'unknown-name', text: `the name ${host} does not resolve` } };
   const stop = new AbortController();
-  const status = fetchStatus(endpoint, looking, stop.signal);
-  const first = await probeHttp(target, '/metrics', looking);
+  const status = fetchStatus(endpoint, probeOptions, stop.signal);
+  const first = await probeHttp(target, '/metrics', probeOptions);
   // Nothing listens there. Without this, the call would retry until its timeout.
-  if (first.trouble?.kind === 'refused') stop.abort();
+  if (first.failure?.kind === 'refused') stop.abort();
   const answer = await status;
   // A member that has just lost its peers blocks calls, and the metrics scraped earlier do not show that yet. Scrape
   // them again.
   const isOld = first.code === 200 && answer instanceof RpcError && answer.code === Code.DeadlineExceeded;
-  const http = isOld ? await probeHttp(target, '/metrics', looking) : first;
+  const http = isOld ? await probeHttp(target, '/metrics', probeOptions) : first;
   const { certificate, clockAheadMs } = http;
   const read = http.code === 200 ? new ScrapedMetrics(http.body ?? '') : undefined;
   const metrics = read?.size === 0 ? undefined : read;
   const startedSeconds = metrics?.sum('process_start_time_seconds');
   const upMs = startedSeconds === undefined ? undefined : Date.now() + (clockAheadMs ?? 0) - startedSeconds * 1000;
   const seen = { ...about, certificate, clockAheadMs, metrics, upMs };
-  if (answer instanceof Error) return { ...seen, trouble: await diagnoseProbeFailure(target, http, answer, looking) };
+  if (answer instanceof Error)
+    return { ...seen, failure: await diagnoseProbeFailure(target, http, answer, probeOptions) };
   return { ...seen, status: answer };
 }
 
@@ -129,22 +134,22 @@ export function canonicalEndpointAddress({ secure, address }: ChannelTarget): st
 }
 
 /** Returns false only when the name certainly has no address; a slow resolver proves nothing. */
-export async function isHostResolvable(host: string, { lookup, lookMs }: ProbeOptions): Promise<boolean> {
+export async function isHostResolvable(host: string, { lookup, probeTimeoutMs }: ProbeOptions): Promise<boolean> {
   const found = lookup(host).then(
     () => true,
     (error: NodeJS.ErrnoException) => error.code !== 'ENOTFOUND' && error.code !== 'ENODATA',
   );
-  return (await waitAtMost(lookMs, found)) ?? true;
+  return (await waitAtMost(probeTimeoutMs, found)) ?? true;
 }
 
 async function fetchStatus(
   endpoint: string,
-  { client: options, lookMs }: ProbeOptions,
+  { client: options, probeTimeoutMs }: ProbeOptions,
   signal: AbortSignal,
 ): Promise<StatusResponse | RpcError> {
-  const client = new Client({ ...options, endpoints: [endpoint], connectTimeoutMs: lookMs, failFast: true });
+  const client = new Client({ ...options, endpoints: [endpoint], connectTimeoutMs: probeTimeoutMs, failFast: true });
   try {
-    return await client.call(Maintenance.status, {}, { timeoutMs: lookMs, signal });
+    return await client.call(Maintenance.status, {}, { timeoutMs: probeTimeoutMs, signal });
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;
     return error;
@@ -157,20 +162,20 @@ async function diagnoseProbeFailure(
   target: ChannelTarget,
   http: HttpProbe,
   error: RpcError,
-  looking: ProbeOptions,
+  probeOptions: ProbeOptions,
 ): Promise<ProbeFailure> {
   const reason = etcdErrorName(error.status);
   if (reason === 'userEmpty' || reason === 'permissionDenied' || reason === 'invalidAuthToken')
     return { kind: 'login', text: error.message };
-  if (http.trouble?.kind === 'failing' || (!target.secure && http.trouble === undefined)) {
-    const other = await probeHttp({ ...target, secure: !target.secure }, '/version', looking);
+  if (http.failure?.kind === 'failing' || (!target.secure && http.failure === undefined)) {
+    const other = await probeHttp({ ...target, secure: !target.secure }, '/version', probeOptions);
     if (!target.secure && other.certificate !== undefined)
       return { kind: 'needs-tls', text: 'it requires TLS, but the endpoint does not use it' };
     if (target.secure && other.code !== undefined)
       return { kind: 'speaks-plain', text: 'it does not support TLS, but the endpoint uses it' };
   }
-  if (http.trouble !== undefined) return http.trouble;
-  const { body = '' } = await probeHttp(target, '/members', looking);
+  if (http.failure !== undefined) return http.failure;
+  const { body = '' } = await probeHttp(target, '/members', probeOptions);
   if (body.includes('"peerURLs"'))
     return { kind: 'peer-port', text: 'this is the peer port', instead: findClientUrl(target, body) };
   if (http.code !== 200 || !(http.body ?? '').includes('etcd_'))
@@ -184,9 +189,9 @@ async function diagnoseProbeFailure(
  */
 function findClientUrl(target: ChannelTarget, list: string): string | undefined {
   const members = [...list.matchAll(/"peerURLs":\[([^\]]*)\][^\]]*"clientURLs":\["([^"\\]+)"/g)];
-  const urlsOf = (text = ''): string[] =>
+  const parseUrls = (text = ''): string[] =>
     text.split(',').map((url) => canonicalEndpointAddress(parseEndpoint(url.replaceAll('"', ''), false)));
-  return (members.find(([, peerUrls]) => urlsOf(peerUrls).includes(canonicalEndpointAddress(target))) ??
+  return (members.find(([, peerUrls]) => parseUrls(peerUrls).includes(canonicalEndpointAddress(target))) ??
     members[0])?.[2];
 }
 
@@ -198,26 +203,26 @@ function describeProbeError(error: RpcError): string {
 export function probeHttp(
   target: ChannelTarget,
   path: string,
-  { client, lookMs }: Pick<ProbeOptions, 'client' | 'lookMs'>,
+  { client, probeTimeoutMs }: Pick<ProbeOptions, 'client' | 'probeTimeoutMs'>,
 ): Promise<HttpProbe> {
   let tls: ClientTlsContext | undefined;
   try {
     tls = target.secure ? new ClientTlsContext(client.tls) : undefined;
   } catch (error) {
-    return Promise.resolve({ trouble: classifyConnectionError(error as Error, target.secure, lookMs) });
+    return Promise.resolve({ failure: classifyConnectionError(error as Error, target.secure, probeTimeoutMs) });
   }
   const where = target.unix ? { socketPath: target.address } : splitTcpAddress(target.address);
   // Start the timeout after loading the system's CA certificates, which is slow on a busy machine.
-  const options: RequestOptions = { ...where, path, agent: false, signal: AbortSignal.timeout(lookMs) };
+  const options: RequestOptions = { ...where, path, agent: false, signal: AbortSignal.timeout(probeTimeoutMs) };
   const beganMs = Date.now();
   let certificate: CertValidityPeriod | undefined;
   let isConnected = false;
   return new Promise((resolve) => {
     const failed = (error: Error): void => {
-      const trouble = classifyConnectionError(error, target.secure, lookMs);
+      const failure = classifyConnectionError(error, target.secure, probeTimeoutMs);
       resolve({
         certificate,
-        trouble: trouble.kind === 'silent' && isConnected ? { ...trouble, hangs: true } : trouble,
+        failure: failure.kind === 'silent' && isConnected ? { ...failure, hangs: true } : failure,
       });
     };
     // The certificate is verified below, by the same rules as for calls.
@@ -230,14 +235,14 @@ export function probeHttp(
         // The legacy form of the certificate: Node returns the X509Certificate only once.
         const shown = (socket as TLSSocket).getPeerCertificate();
         certificate = { fromMs: Date.parse(shown.valid_from), untilMs: Date.parse(shown.valid_to) };
-        const fault =
+        const problem =
           client.tls?.insecureSkipVerify === true
             ? undefined
-            : tls?.fault(socket as TLSSocket, expectedServerName(target));
-        if (fault === undefined) return;
+            : tls?.findCertificateProblem(socket as TLSSocket, expectedServerName(target));
+        if (problem === undefined) return;
         resolve({
           certificate,
-          trouble: { kind: 'certificate', text: fault.replace(/^tls: failed to verify certificate: /, '') },
+          failure: { kind: 'certificate', text: problem.replace(/^tls: failed to verify certificate: /, '') },
         });
         request.destroy();
       });
@@ -275,14 +280,14 @@ function estimateClockSkewMs({ headers }: IncomingMessage, beganMs: number, ende
   return date + 1000 < beganMs ? date + 1000 - beganMs : 0;
 }
 
-function classifyConnectionError(error: NodeJS.ErrnoException, secure: boolean, lookMs: number): ProbeFailure {
+function classifyConnectionError(error: NodeJS.ErrnoException, secure: boolean, probeTimeoutMs: number): ProbeFailure {
   const code = error.code ?? '';
   // For a name with several addresses, the error contains one error for each address.
   const [first] = error instanceof AggregateError ? (error.errors as NodeJS.ErrnoException[]) : [];
   if (code === 'ECONNREFUSED' || code === 'ENOENT' || first?.code === 'ECONNREFUSED')
     return { kind: 'refused', text: 'nothing listens there (connection refused)' };
   if (error.name === 'AbortError' || error.name === 'TimeoutError')
-    return { kind: 'silent', text: `no answer within ${lookMs / 1000} s` };
+    return { kind: 'silent', text: `no answer within ${probeTimeoutMs / 1000} s` };
   if (code === 'ETIMEDOUT' || code === 'EHOSTUNREACH' || code === 'ENETUNREACH')
     return { kind: 'silent', text: `unreachable (${code})` };
   if (secure && /alert/i.test(`${code} ${error.message}`))

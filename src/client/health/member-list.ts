@@ -71,11 +71,11 @@ export async function fetchMemberList(options: ClientOptions, timeoutMs: number)
 export async function refetchMembersIfPartitioned(
   options: ClientOptions,
   clusterId: bigint | undefined,
-  visits: readonly Pick<Observation, 'endpoint' | 'status' | 'metrics'>[],
+  probes: readonly Pick<Observation, 'endpoint' | 'status' | 'metrics'>[],
   timeoutMs: number,
 ): Promise<ClusterMemberList | undefined> {
-  const informed = visits.filter((v) => reportsHavingLeader(v) === true);
-  if (informed.length === 0 || !visits.some((v) => reportsHavingLeader(v) === false)) return undefined;
+  const informed = probes.filter((v) => reportsHavingLeader(v) === true);
+  if (informed.length === 0 || !probes.some((v) => reportsHavingLeader(v) === false)) return undefined;
   try {
     const now = await fetchMemberList({ ...options, endpoints: informed.map((v) => v.endpoint) }, timeoutMs);
     return now.clusterId === clusterId ? now : undefined;
@@ -87,20 +87,20 @@ export async function refetchMembersIfPartitioned(
 
 /** Asks each leader for the members that it knows, if there are several leaders: they may lead different clusters. */
 export async function attachLeaderMemberLists<T extends Pick<Observation, 'endpoint' | 'status'>>(
-  visits: readonly T[],
+  probes: readonly T[],
   options: ClientOptions,
   timeoutMs: number,
 ): Promise<readonly (T & Pick<Observation, 'knownMembers'>)[]> {
-  if (new Set(visits.filter(claimsLeadership).map(({ status }) => status?.leader)).size < 2) return visits;
-  const ask = async (visit: T): Promise<T & Pick<Observation, 'knownMembers'>> => {
-    if (!claimsLeadership(visit)) return visit;
+  if (new Set(probes.filter(claimsLeadership).map(({ status }) => status?.leader)).size < 2) return probes;
+  const attachMemberList = async (probe: T): Promise<T & Pick<Observation, 'knownMembers'>> => {
+    if (!claimsLeadership(probe)) return probe;
     try {
-      const { members } = await fetchMemberList({ ...options, endpoints: [visit.endpoint] }, timeoutMs);
-      return { ...visit, knownMembers: members.map((m) => m.ID) };
+      const { members } = await fetchMemberList({ ...options, endpoints: [probe.endpoint] }, timeoutMs);
+      return { ...probe, knownMembers: members.map((m) => m.ID) };
     } catch (error) {
-      if (error instanceof RpcError) return visit;
+      if (error instanceof RpcError) return probe;
       throw error;
     }
   };
-  return Promise.all(visits.map(ask));
+  return Promise.all(probes.map(attachMemberList));
 }

@@ -4,13 +4,13 @@ import type { EndpointProbe } from './endpoint-probe.ts';
 
 export type Observation = Pick<
   EndpointProbe,
-  'endpoint' | 'address' | 'status' | 'metrics' | 'trouble' | 'upMs' | 'knownMembers'
+  'endpoint' | 'address' | 'status' | 'metrics' | 'failure' | 'upMs' | 'knownMembers'
 >;
 
 /** Failures without any response. All other failures were reported by a running member. */
 const noResponseKinds: ReadonlySet<string> = new Set(['refused', 'silent', 'unknown-name']);
-export const didEndpointRespond = ({ status, trouble }: Pick<EndpointProbe, 'status' | 'trouble'>): boolean =>
-  status !== undefined || (trouble !== undefined && !noResponseKinds.has(trouble.kind));
+export const didEndpointRespond = ({ status, failure }: Pick<EndpointProbe, 'status' | 'failure'>): boolean =>
+  status !== undefined || (failure !== undefined && !noResponseKinds.has(failure.kind));
 
 /** The id of the member at an endpoint. Its metrics show it even when the login is refused. */
 export function observedMemberId({ status, metrics }: Pick<EndpointProbe, 'status' | 'metrics'>): bigint | undefined {

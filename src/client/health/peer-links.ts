@@ -3,8 +3,8 @@ import type { MetricSample } from './metrics-text.ts';
 import { hadTimeToConnectPeers, observedMemberId, type Observation, memberIdFromMetrics } from './observation.ts';
 
 /** The observations that include this member's metrics. */
-const observationsWithMetrics = (id: bigint, sightings: readonly Observation[]): readonly Observation[] =>
-  sightings.filter((s) => s.metrics !== undefined && (memberIdFromMetrics(s.metrics) ?? observedMemberId(s)) === id);
+const observationsWithMetrics = (id: bigint, observations: readonly Observation[]): readonly Observation[] =>
+  observations.filter((s) => s.metrics !== undefined && (memberIdFromMetrics(s.metrics) ?? observedMemberId(s)) === id);
 
 const peerConnectionSamples = (seen: readonly Observation[]): readonly MetricSample[] =>
   seen.flatMap((s) => s.metrics?.all('etcd_network_active_peers') ?? []);
@@ -13,8 +13,12 @@ const peerConnectionSamples = (seen: readonly Observation[]): readonly MetricSam
  * Whether one member reports a connection to another; undefined if it reports nothing. A peer appears in a member's
  * metrics only after their first connection.
  */
-function reportsConnection(from: bigint, to: bigint, sightings: readonly Observation[]): boolean | 'never' | undefined {
-  const own = observationsWithMetrics(from, sightings);
+function reportsConnection(
+  from: bigint,
+  to: bigint,
+  observations: readonly Observation[],
+): boolean | 'never' | undefined {
+  const own = observationsWithMetrics(from, observations);
   const series = peerConnectionSamples(own);
   const about = series.filter((m) => m.labels.includes(`Remote="${to.toString(16)}"`));
   if (about.length > 0) return about.some((m) => m.value > 0);
@@ -25,35 +29,35 @@ function reportsConnection(from: bigint, to: bigint, sightings: readonly Observa
  * Whether two members are disconnected. A connection that only one side can open serves both, and only that side
  * reports it as active. So they count as disconnected only if neither reports a connection.
  */
-function areDisconnected(a: bigint, b: bigint, sightings: readonly Observation[]): boolean {
+function areDisconnected(a: bigint, b: bigint, observations: readonly Observation[]): boolean {
   // A member that has a leader is receiving messages from it.
   if (
-    sightings.some(
+    observations.some(
       (s) =>
         (observedMemberId(s) === a && s.status?.leader === b) || (observedMemberId(s) === b && s.status?.leader === a),
     )
   )
     return false;
-  const told = [reportsConnection(a, b, sightings), reportsConnection(b, a, sightings)];
-  return !told.includes(true) && (told.includes(false) || told.every((t) => t === 'never'));
+  const reported = [reportsConnection(a, b, observations), reportsConnection(b, a, observations)];
+  return !reported.includes(true) && (reported.includes(false) || reported.every((t) => t === 'never'));
 }
 
 /**
  * Sets the leader to 0 for learners that have lost it. A learner never starts an election, so it reports its last
  * leader forever, even after the quorum is lost.
  */
-export function clearStaleLearnerLeaders(sightings: readonly Observation[]): readonly Observation[] {
+export function clearStaleLearnerLeaders(observations: readonly Observation[]): readonly Observation[] {
   const hasLost = (learner: bigint, leader: bigint): boolean => {
-    if (sightings.some((s) => observedMemberId(s) === leader && s.status?.leader === 0n)) return true;
+    if (observations.some((s) => observedMemberId(s) === leader && s.status?.leader === 0n)) return true;
     // The leader may have opened the only connection, which only its own metrics show.
-    const connections = peerConnectionSamples(observationsWithMetrics(learner, sightings));
+    const connections = peerConnectionSamples(observationsWithMetrics(learner, observations));
     return (
       connections.length > 0 &&
       connections.every((m) => m.value === 0) &&
-      reportsConnection(leader, learner, sightings) !== true
+      reportsConnection(leader, learner, observations) !== true
     );
   };
-  return sightings.map((s) => {
+  return observations.map((s) => {
     const id = observedMemberId(s);
     if (id === undefined || s.status?.isLearner !== true || s.status.leader === 0n || !hasLost(id, s.status.leader))
       return s;
@@ -67,12 +71,13 @@ export function clearStaleLearnerLeaders(sightings: readonly Observation[]): rea
  */
 export function findBrokenPeerLinks(
   ids: readonly bigint[],
-  sightings: readonly Observation[],
+  observations: readonly Observation[],
 ): ReadonlyMap<bigint, readonly bigint[]> {
   const isLinked = (a: bigint): boolean =>
     ids.some(
-      (b) => a !== b && (reportsConnection(a, b, sightings) === true || reportsConnection(b, a, sightings) === true),
+      (b) =>
+        a !== b && (reportsConnection(a, b, observations) === true || reportsConnection(b, a, observations) === true),
     );
   const linked = ids.filter(isLinked);
-  return new Map(linked.map((a) => [a, linked.filter((b) => a !== b && areDisconnected(a, b, sightings))]));
+  return new Map(linked.map((a) => [a, linked.filter((b) => a !== b && areDisconnected(a, b, observations))]));
 }

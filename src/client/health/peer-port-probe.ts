@@ -17,7 +17,7 @@ export interface PeerPortProbe {
    * could not be tried, because the name has no address here, or because this machine itself has no
    * network.
    */
-  readonly door: 'open' | 'closed' | 'silent' | 'unclear';
+  readonly portState: 'open' | 'closed' | 'silent' | 'unclear';
   /** Why the port is not open. */
   readonly why: string;
   /** The certificate that the member presented, with TLS. */
@@ -39,38 +39,41 @@ const inconclusiveErrorCodes: Readonly<Record<string, string>> = {
  * Interprets a connection error. If a name has several addresses and this machine has no network for some of them, the
  * other addresses decide.
  */
-export function portStateFromError(error: NodeJS.ErrnoException): Pick<PeerPortProbe, 'door' | 'why'> {
+export function portStateFromError(error: NodeJS.ErrnoException): Pick<PeerPortProbe, 'portState' | 'why'> {
   const errors = error instanceof AggregateError ? (error.errors as NodeJS.ErrnoException[]) : [error];
-  for (const [door, reasons] of [
+  for (const [portState, reasons] of [
     ['closed', closed],
     ['silent', inconclusiveErrorCodes],
   ] as const) {
     const why = errors.flatMap(({ code = '' }) => reasons[code] ?? [])[0];
-    if (why !== undefined) return { door, why };
+    if (why !== undefined) return { portState, why };
   }
   const [first = error] = errors;
   return {
-    door: 'unclear',
+    portState: 'unclear',
     why: first.code === 'ENETUNREACH' ? 'the network is unreachable from this machine' : first.message,
   };
 }
 
-export async function probePeerPort(url: string, looking: ProbeOptions): Promise<PeerPortProbe> {
+export async function probePeerPort(url: string, probeOptions: ProbeOptions): Promise<PeerPortProbe> {
   const target = parseEndpoint(url, false);
   const where = target.unix ? { path: target.address } : splitTcpAddress(target.address);
-  if ('host' in where && isIP(where.host) === 0 && !(await isHostResolvable(where.host, looking)))
-    return { url, door: 'unclear', why: `the name ${where.host} does not resolve on this machine` };
+  if ('host' in where && isIP(where.host) === 0 && !(await isHostResolvable(where.host, probeOptions)))
+    return { url, portState: 'unclear', why: `the name ${where.host} does not resolve on this machine` };
   return new Promise((resolve) => {
     let isOpen = false;
     let certificate: CertValidityPeriod | undefined;
-    const finish = (door: PeerPortProbe['door'], why: string): void => {
+    const finish = (portState: PeerPortProbe['portState'], why: string): void => {
       clearTimeout(timer);
       socket.destroy();
-      resolve({ url, door, why, certificate });
+      resolve({ url, portState, why, certificate });
     };
-    const timer = setTimeout(() => finish(isOpen ? 'open' : 'silent', isOpen ? '' : 'no answer'), looking.lookMs);
+    const timer = setTimeout(
+      () => finish(isOpen ? 'open' : 'silent', isOpen ? '' : 'no answer'),
+      probeOptions.probeTimeoutMs,
+    );
     const socket = target.secure
-      ? connectTls({ ...where, rejectUnauthorized: false, ...probeTlsContext(looking) }, () => {
+      ? connectTls({ ...where, rejectUnauthorized: false, ...probeTlsContext(probeOptions) }, () => {
           // The legacy form of the certificate: Node returns the X509Certificate only once.
           const shown = (socket as ReturnType<typeof connectTls>).getPeerCertificate();
           certificate = { fromMs: Date.parse(shown.valid_from), untilMs: Date.parse(shown.valid_to) };
@@ -84,8 +87,8 @@ export async function probePeerPort(url: string, looking: ProbeOptions): Promise
       if (!target.secure) finish('open', '');
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      const { door, why } = isOpen ? ({ door: 'open', why: '' } as const) : portStateFromError(error);
-      finish(door, why);
+      const { portState, why } = isOpen ? ({ portState: 'open', why: '' } as const) : portStateFromError(error);
+      finish(portState, why);
     });
   });
 }

@@ -60,8 +60,8 @@ export interface MemberHealth {
 }
 
 /** Whether peers report a connection with the member; undefined when no peer reports anything. */
-function isConnectedToPeers(id: bigint, sightings: readonly Observation[]): boolean | undefined {
-  const views = sightings.flatMap((s) => {
+function isConnectedToPeers(id: bigint, observations: readonly Observation[]): boolean | undefined {
+  const views = observations.flatMap((s) => {
     const source = memberIdFromMetrics(s.metrics) ?? observedMemberId(s);
     // Status and metrics may come from different members, of which only one is partitioned.
     const leads = reportsHavingLeader(metricsIfSameMember(s) === undefined ? { metrics: s.metrics } : s) === true;
@@ -73,7 +73,7 @@ function isConnectedToPeers(id: bigint, sightings: readonly Observation[]): bool
   // A partitioned member has no connection to the others, whether they are running or not. So only members that have a
   // leader can show that another one is down.
   const informed = views.filter((v) => v.leads);
-  const others = sightings.some((s) => reportsHavingLeader(s) === true) ? [] : views.filter((v) => v.active);
+  const others = observations.some((s) => reportsHavingLeader(s) === true) ? [] : views.filter((v) => v.active);
   return informed.length + others.length === 0 ? undefined : [...informed, ...others].some((v) => v.active);
 }
 
@@ -81,12 +81,12 @@ function isConnectedToPeers(id: bigint, sightings: readonly Observation[]): bool
  * Whether a member leads a separate cluster, because it was rescued or forced to form a new cluster while the others
  * were down or unreachable. It no longer lists them, and they have a different leader.
  */
-function hasDiverged(leader: Observation, members: readonly Member[], sightings: readonly Observation[]): boolean {
+function hasDiverged(leader: Observation, members: readonly Member[], observations: readonly Observation[]): boolean {
   const { knownMembers } = leader;
   if (!claimsLeadership(leader) || knownMembers === undefined) return false;
   const lost = members.filter(({ ID }) => !knownMembers.includes(ID));
   return lost.some(({ ID }) =>
-    sightings.some(
+    observations.some(
       (s) =>
         observedMemberId(s) === ID && reportsHavingLeader(s) === true && s.status?.leader !== observedMemberId(leader),
     ),
@@ -100,23 +100,23 @@ function hasDiverged(leader: Observation, members: readonly Member[], sightings:
 export function classifyMembers(
   members: readonly Member[],
   seenFirst: readonly Observation[],
-  knocks: readonly PeerPortProbe[],
+  peerProbes: readonly PeerPortProbe[],
   later: readonly Observation[] = seenFirst,
 ): MemberHealth[] {
   const unheard = findSilentMembers(members, seenFirst, later);
   const ids = members.map((m) => m.ID).filter((id) => !unheard.includes(id));
-  const sightings = clearStaleLearnerLeaders(seenFirst);
+  const observations = clearStaleLearnerLeaders(seenFirst);
   const [links, linksLater] = [
-    findBrokenPeerLinks(ids, sightings),
+    findBrokenPeerLinks(ids, observations),
     findBrokenPeerLinks(ids, clearStaleLearnerLeaders(later)),
   ];
   const isSpread = members.some((m) => m.peerURLs.some((url) => !isLoopback(urlHostname(url))));
   return members.map((m) => {
     const addresses = new Set(m.clientURLs.map((url) => canonicalEndpointAddress(parseEndpoint(url, false))));
-    const met = sightings.filter((s) => observedMemberId(s) === m.ID);
-    const perhaps = sightings.filter((s) => observedMemberId(s) === undefined && addresses.has(s.address));
+    const met = observations.filter((s) => observedMemberId(s) === m.ID);
+    const perhaps = observations.filter((s) => observedMemberId(s) === undefined && addresses.has(s.address));
     const at = met.find((s) => s.status !== undefined) ?? met[0] ?? perhaps.find(didEndpointRespond);
-    const seen = isConnectedToPeers(m.ID, sightings);
+    const seen = isConnectedToPeers(m.ID, observations);
     const apartFrom = links.get(m.ID)?.filter((id) => linksLater.get(m.ID)?.includes(id) === true) ?? [];
     const about = { id: m.ID, name: m.name, learner: m.isLearner, ...(apartFrom.length > 0 ? { apartFrom } : {}) };
     const as = (presence: MemberState, takesPart: boolean | undefined, why: string): MemberHealth => ({
@@ -131,13 +131,13 @@ export function classifyMembers(
     if (at !== undefined && didEndpointRespond(at)) {
       const leads = reportsHavingLeader(at);
       if (leads === false) return as('cut-off', false, 'it knows no leader');
-      if (hasDiverged(at, members, sightings)) return as('cut-off', false, 'it leads a cluster of its own');
+      if (hasDiverged(at, members, observations)) return as('cut-off', false, 'it leads a cluster of its own');
       if (at.status !== undefined) return as('serves', true, '');
-      return as('refuses', leads ?? seen, at.trouble?.text ?? '');
+      return as('refuses', leads ?? seen, at.failure?.text ?? '');
     }
     const isUnheard = unheard.includes(m.ID);
     // etcd peers report a hung process as connected, since its OS still accepts connections.
-    if (seen !== false && perhaps.some((s) => s.trouble?.hangs === true))
+    if (seen !== false && perhaps.some((s) => s.failure?.hangs === true))
       return {
         ...as('unknown', isUnheard ? false : undefined, 'it accepts connections, but does not answer'),
         hangs: true,
@@ -146,12 +146,12 @@ export function classifyMembers(
       return as('unknown', false, 'it does not answer, and the leader hears nothing from it');
     if (seen === true)
       return as('unreachable', true, 'it cannot be reached from here, but its peers are connected with it');
-    return classifyByPeerPort(m, { knocks, isSpread, seen, clientFailure: perhaps[0]?.trouble?.text }, as);
+    return classifyByPeerPort(m, { peerProbes, isSpread, seen, clientFailure: perhaps[0]?.failure?.text }, as);
   });
 }
 
 interface PeerPortEvidence {
-  readonly knocks: readonly PeerPortProbe[];
+  readonly peerProbes: readonly PeerPortProbe[];
   /** The members run on several machines. */
   readonly isSpread: boolean;
   /** False if its peers report no connection with it; undefined if they report nothing. */
@@ -162,14 +162,14 @@ interface PeerPortEvidence {
 /** Classifies a member that does not answer clients, and with which no peer reports a connection. */
 function classifyByPeerPort(
   m: Member,
-  { knocks, isSpread, seen, clientFailure }: PeerPortEvidence,
+  { peerProbes, isSpread, seen, clientFailure }: PeerPortEvidence,
   as: (presence: MemberState, takesPart: boolean | undefined, why: string) => MemberHealth,
 ): MemberHealth {
-  const doors = knocks.filter((k) => m.peerURLs.includes(k.url));
+  const doors = peerProbes.filter((k) => m.peerURLs.includes(k.url));
   // When the members run on several machines, a loopback address leads to this machine, and says
   // nothing about the member.
   const tried = doors.filter((k) => !(isSpread && isLoopback(urlHostname(k.url))));
-  const open = tried.find((k) => k.door === 'open');
+  const open = tried.find((k) => k.portState === 'open');
   if (open !== undefined) {
     const why = `it does not answer clients, but ${open.url} accepts connections`;
     return as(
@@ -181,8 +181,8 @@ function classifyByPeerPort(
   if (m.name === '' && m.clientURLs.length === 0) return as('unstarted', false, 'it has never started');
   const why = clientFailure ?? tried[0]?.why ?? 'no answer';
   if (seen === false) return as('gone', false, why);
-  const silent = tried.find((k) => k.door === 'silent');
-  if (silent === undefined && tried.some((k) => k.door === 'closed')) return as('gone', false, why);
+  const silent = tried.find((k) => k.portState === 'silent');
+  if (silent === undefined && tried.some((k) => k.portState === 'closed')) return as('gone', false, why);
   // The member may serve on the other side of a broken network.
   if (silent !== undefined)
     return as('unknown', undefined, `${silent.url}: ${silent.why}; its machine is off, or cannot be reached from here`);

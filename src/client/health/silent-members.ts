@@ -13,8 +13,8 @@ export const memberSilenceMsMax = 3_000;
 const peerReceivedBytesMetric = 'etcd_network_peer_received_bytes_total';
 
 /** The leader's metrics; undefined if there are none, or several members claim leadership. */
-function findLeaderMetrics(sightings: readonly Observation[]): ScrapedMetrics | undefined {
-  const leading = sightings.flatMap(({ metrics }) => (metrics?.sum('etcd_server_is_leader') === 1 ? [metrics] : []));
+function findLeaderMetrics(observations: readonly Observation[]): ScrapedMetrics | undefined {
+  const leading = observations.flatMap(({ metrics }) => (metrics?.sum('etcd_server_is_leader') === 1 ? [metrics] : []));
   return new Set(leading.map(memberIdFromMetrics)).size === 1 ? leading[0] : undefined;
 }
 

@@ -27,7 +27,7 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { copyBytes, emptyBytes, isUnboundedRangeEnd, bytesToLatin1, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { argumentToBytes, checkClient, Client, type Bytes } from '../client.ts';
+import { toBytes, checkClient, Client, type Bytes } from '../client.ts';
 import { Session } from '../concurrency/session.ts';
 import { EtcdError } from '../errors.ts';
 import { type CallLayer, PassThroughLayer } from './layer.ts';
@@ -87,7 +87,7 @@ export class LeasingLayer extends PassThroughLayer {
 
   constructor(below: CallLayer, prefix: Bytes) {
     super(below);
-    this.#prefix = argumentToBytes(prefix, 'prefix');
+    this.#prefix = toBytes(prefix, 'prefix');
     this.#client = new Client(below);
   }
 
@@ -382,7 +382,7 @@ export class LeasingLayer extends PassThroughLayer {
           this.#lose(id, owned);
           this.#cooldowns.set(id, performance.now() + reacquireCooldownMs);
         }
-        const asked = await this.below.call(
+        const response = await this.below.call(
           KV.txn,
           {
             compare: [
@@ -399,7 +399,7 @@ export class LeasingLayer extends PassThroughLayer {
           },
           left(),
         );
-        if (asked.succeeded && !own) await this.#waitDeleted(leasingKey, responseRevision(asked) + 1, left());
+        if (response.succeeded && !own) await this.#waitDeleted(leasingKey, responseRevision(response) + 1, left());
       }
     }
   }
@@ -464,12 +464,12 @@ export class LeasingLayer extends PassThroughLayer {
     this.#session ??= Session.create(this.#client, { ttlSeconds: sessionTtlSeconds }).then(
       (session) => {
         this.#owner = session;
-        const gone = (): void => {
+        const onEnded = (): void => {
           this.#session = undefined;
           this.#forgetAll();
         };
-        if (session.lost.aborted) gone();
-        else session.lost.addEventListener('abort', gone);
+        if (session.lost.aborted) onEnded();
+        else session.lost.addEventListener('abort', onEnded);
         return session;
       },
       (error: unknown) => {

@@ -35,7 +35,7 @@ import { errors, RpcError } from '../../api/status.ts';
 import { emptyBytes, hasPrefix, isUnboundedRangeEnd, prefixEnd } from '../../base/bytes.ts';
 import type { CallOptions, ClientStream } from '../../wire/channel.ts';
 import type { BalancerEndpoint } from '../balancer.ts';
-import { argumentToBytes, checkClient, Client, type Bytes } from '../client.ts';
+import { toBytes, checkClient, Client, type Bytes } from '../client.ts';
 import { EtcdError } from '../errors.ts';
 import { type CallLayer, PassThroughLayer } from './layer.ts';
 
@@ -289,7 +289,7 @@ class NamespaceStream<Req, Res> implements ClientStream<Req, Res> {
  */
 export function withNamespace(client: Client, prefix: Bytes): Client {
   checkClient(client, 'withNamespace');
-  const before = argumentToBytes(prefix, 'prefix');
+  const before = toBytes(prefix, 'prefix');
   return before.length === 0
     ? client
     : new Client(new NamespaceLayer(client.connection, new NamespaceTranslator(before)));

@@ -1,6 +1,6 @@
 /** A barrier: processes wait for as long as its key exists, as in etcd's Go recipe. */
 import type { CallOptions } from '../../wire/channel.ts';
-import { argumentToBytes, checkClient, type Bytes, type Client } from '../client.ts';
+import { toBytes, checkClient, type Bytes, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import type { Session, WaitOptions } from '../concurrency/session.ts';
 import { waitForKeyEvent, createKeyIfAbsent, withAbortReason } from './keys.ts';
@@ -20,7 +20,7 @@ export class Barrier {
   constructor(client: Client, name: Bytes) {
     checkClient(client, 'a Barrier');
     this.#client = client;
-    this.#key = argumentToBytes(name, 'name');
+    this.#key = toBytes(name, 'name');
   }
 
   /**

@@ -88,9 +88,9 @@ export class DoubleBarrier {
       const { waiters, ready, revision: at } = await this.#readWaiters(signal);
       // An older key was left by an earlier round.
       if (ready !== undefined && ready.modRevision > revision) return;
-      const place = waiters.findIndex((kv) => equalBytes(kv.key, key));
-      if (place < 0) throw new LeaseExpiredError('barrier: session is expired');
-      if (place >= this.#count) throw new BarrierFullError('barrier: enough have entered');
+      const position = waiters.findIndex((kv) => equalBytes(kv.key, key));
+      if (position < 0) throw new LeaseExpiredError('barrier: session is expired');
+      if (position >= this.#count) throw new BarrierFullError('barrier: enough have entered');
       if (waiters.length >= this.#count) {
         // Every process writes the key, since the last one to arrive may have died before it could.
         await this.#session.client.put(this.#ready, '', { signal });

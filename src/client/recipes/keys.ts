@@ -5,7 +5,7 @@
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { argumentToBytes, compare, op, type Bytes, type Client, type KeyRangeOptions } from '../client.ts';
+import { toBytes, compare, op, type Bytes, type Client, type KeyRangeOptions } from '../client.ts';
 import { rethrowAsLeaseExpired, type WaitOptions } from '../concurrency/session.ts';
 import { WatchCanceledError } from '../errors.ts';
 import { retryWhileUnreachable, isClusterOutageError } from '../outage.ts';
@@ -16,7 +16,7 @@ import { sleepOrCancel } from '../timers.ts';
 const pauseMsMax = 50;
 
 export const keyWithPrefix = (prefix: Bytes, text: string): Uint8Array =>
-  Buffer.concat([argumentToBytes(prefix, 'name'), utf8Bytes(text)]);
+  Buffer.concat([toBytes(prefix, 'name'), utf8Bytes(text)]);
 
 /** The current time in nanoseconds. The names only need to be unique, not accurate. */
 export function uniqueTimestampName(): string {

@@ -1,6 +1,6 @@
 /** A job that runs in one of several processes, and moves to another one when that process fails. */
 import { hostname } from 'node:os';
-import { argumentToBytes, checkClient, type Bytes, type Client } from '../client.ts';
+import { toBytes, checkClient, type Bytes, type Client } from '../client.ts';
 import { Election } from '../concurrency/election.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import { isClusterOutageError } from '../outage.ts';
@@ -45,8 +45,8 @@ export async function runAsLeader(
   validateOptions(options, knownOptions, 'runAsLeader');
   if (typeof job !== 'function')
     throw new TypeError('runAsLeader needs a job: runAsLeader(client, name, async (signal) => { … })');
-  const prefix = argumentToBytes(name, 'name');
-  const value = argumentToBytes(options.value ?? `${hostname()}:${process.pid}`, 'value');
+  const prefix = toBytes(name, 'name');
+  const value = toBytes(options.value ?? `${hostname()}:${process.pid}`, 'value');
   await runSessionLoop(client, options, async (session) => {
     const election = new Election(session, prefix);
     await election.campaign(value, { signal: options.signal });

@@ -4,7 +4,7 @@
  * that the next process neither repeats nor skips a run.
  */
 import { utf8Text } from '../../base/bytes.ts';
-import { argumentToBytes, checkClient, op, type Bytes, type Client } from '../client.ts';
+import { toBytes, checkClient, op, type Bytes, type Client } from '../client.ts';
 import { Mutex } from '../concurrency/mutex.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import type { WaitOptions } from '../concurrency/session.ts';
@@ -64,7 +64,7 @@ export async function runPeriodically(
   if (typeof task !== 'function')
     throw new TypeError('runPeriodically needs a task: runPeriodically(client, name, { everyMs }, async () => { … })');
   if (!(options.everyMs > 0)) throw new TypeError(`everyMs must be a number above 0, not ${String(options.everyMs)}`);
-  const key = argumentToBytes(name, 'name');
+  const key = toBytes(name, 'name');
   await runSessionLoop(client, options, async (session) => {
     const mutex = new Mutex(session, key);
     await mutex.lock({ signal: options.signal });

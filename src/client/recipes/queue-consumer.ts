@@ -10,7 +10,7 @@
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { bytesToLatin1, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { ClientTxnResponse } from '../responses.ts';
-import { argumentToBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
+import { toBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
 import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, rethrowAsLeaseExpired, type Session, type WaitOptions } from '../concurrency/session.ts';
 import { LeaseExpiredError } from '../errors.ts';
@@ -63,8 +63,8 @@ export abstract class QueueConsumer {
     checkClient(client, sort === 'MOD' ? 'a Queue' : 'a PriorityQueue');
     this.client = client;
     this.prefix = keyWithPrefix(name, '/');
-    this.#taken = Buffer.concat([utf8Bytes('__'), argumentToBytes(name), utf8Bytes('/taken/')]);
-    this.#taker = Buffer.concat([utf8Bytes('__'), argumentToBytes(name), utf8Bytes('/taker/')]);
+    this.#taken = Buffer.concat([utf8Bytes('__'), toBytes(name), utf8Bytes('/taken/')]);
+    this.#taker = Buffer.concat([utf8Bytes('__'), toBytes(name), utf8Bytes('/taker/')]);
     this.#sort = sort;
   }
 

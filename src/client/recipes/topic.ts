@@ -16,7 +16,7 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import * as rpc from '../../api/gen/methods.ts';
 import { prefixEnd, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { argumentToBytes, checkClient, checkTtl, compare, op, type Bytes, type Client } from '../client.ts';
+import { toBytes, checkClient, checkTtl, compare, op, type Bytes, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import type { WaitOptions } from '../concurrency/session.ts';
 import { WatchCanceledError } from '../errors.ts';
@@ -167,7 +167,7 @@ export class Topic {
    * message.
    */
   async #position(subscriber: string, from: 'now' | 'oldest', signal: AbortSignal): Promise<SubscriberPosition> {
-    const key = argumentToBytes(keyWithPrefix(this.#positions, subscriber));
+    const key = toBytes(keyWithPrefix(this.#positions, subscriber));
     for (;;) {
       const { kvs, header } = await this.#client.get(key, { signal });
       const start = from === 'oldest' ? 0 : responseRevision({ header });

@@ -30,7 +30,9 @@ export const authCommand: CommandSpec = {
       flags: [...confirmationFlags],
       async run(inv) {
         requireNoArguments('disable', inv.args);
-        if (!(await confirmWithPreview(inv, () => Promise.resolve({ deed: 'let everyone read and write every key' }))))
+        if (
+          !(await confirmWithPreview(inv, () => Promise.resolve({ action: 'let everyone read and write every key' })))
+        )
           return;
         await inv.call(Auth.authDisable, {});
         writeStdout('Authentication Disabled\n');
@@ -48,7 +50,7 @@ export const authCommand: CommandSpec = {
       flags: [...confirmationFlags],
       async run(inv) {
         requireNoArguments('enable', inv.args);
-        if (!(await confirmWithPreview(inv, () => Promise.resolve({ deed: 'reject every request without a user' }))))
+        if (!(await confirmWithPreview(inv, () => Promise.resolve({ action: 'reject every request without a user' }))))
           return;
         try {
           await inv.call(Auth.authEnable, {});

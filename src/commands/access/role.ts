@@ -80,11 +80,11 @@ const remove: CommandSpec = {
   complete: ['roles'],
   async run(inv) {
     const role = inv.onlyArg('role delete command requires role name as its argument');
-    const look = async (): Promise<ActionPreview> => {
+    const preview = async (): Promise<ActionPreview> => {
       const { perm } = await inv.call(Auth.roleGet, { role });
-      return { deed: `delete role ${role} with its ${perm.length} permissions` };
+      return { action: `delete role ${role} with its ${perm.length} permissions` };
     };
-    if (!(await confirmWithPreview(inv, look))) return;
+    if (!(await confirmWithPreview(inv, preview))) return;
     inv.print(
       'authChange',
       responseWithMessage(`Role ${role} deleted`, await inv.call(Auth.roleDelete, { role }), 'AuthRoleDeleteResponse'),

@@ -88,11 +88,11 @@ const remove: CommandSpec = {
   complete: ['users'],
   async run(inv) {
     const user = inv.onlyArg('user delete command requires user name as its argument');
-    const look = async (): Promise<ActionPreview> => {
+    const preview = async (): Promise<ActionPreview> => {
       const { roles } = await inv.call(Auth.userGet, { name: user });
-      return { deed: `delete user ${user}${roles.length === 0 ? '' : `, who has the roles ${roles.join(', ')}`}` };
+      return { action: `delete user ${user}${roles.length === 0 ? '' : `, who has the roles ${roles.join(', ')}`}` };
     };
-    if (!(await confirmWithPreview(inv, look))) return;
+    if (!(await confirmWithPreview(inv, preview))) return;
     inv.print(
       'authChange',
       responseWithMessage(

@@ -37,21 +37,21 @@ export interface BackupKeyHistory {
 /** @throws CommandError */
 export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Array): Promise<BackupKeyHistory> {
   return withStorage(inv, 'from', async (all) => {
-    const { backups, place, quiet } = all;
-    const files = await place.list();
-    const catalogue = await backups.readBackupCatalog(place, files);
+    const { backups, storage, quiet } = all;
+    const files = await storage.list();
+    const catalogue = await backups.readBackupCatalog(storage, files);
     const graph = new RestoreGraph(catalogue.entries, files, Date.now() + backups.clockSkewWarningMs);
     const name = inv.flags.string('backup');
     const newest =
       name === ''
-        ? planRestore(graph, { clusterId: inv.flags.string('cluster-id') }, place.name)[0].base
-        : await backups.readManifestByName(place, name);
+        ? planRestore(graph, { clusterId: inv.flags.string('cluster-id') }, storage.name)[0].base
+        : await backups.readManifestByName(storage, name);
     const keys = await loadDecryptionKeyRing(inv, backups);
     const reader = new KeyHistoryReader(all, keys, key);
     const isOwn = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(newest);
     // The first base backup of a chain may have its own history: see `restore-planner.ts`.
-    const lines = new Set(catalogue.entries.filter(isOwn).flatMap((e) => e.line ?? []));
-    const same = catalogue.entries.filter((e) => isOwn(e) || lines.has(e.line ?? ''));
+    const chains = new Set(catalogue.entries.filter(isOwn).flatMap((e) => e.line ?? []));
+    const same = catalogue.entries.filter((e) => isOwn(e) || chains.has(e.line ?? ''));
     const sound = same.filter((e) => e.corrupt !== true);
     let hasRead = false;
     let first: unknown;
@@ -64,20 +64,20 @@ export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Arra
         // A backup that is corrupt or encrypted with another key must not hide the others.
         if (!(error instanceof BackupError)) throw error;
         first ??= error;
-        reader.faults.push(error.message);
+        reader.problems.push(error.message);
       }
     reader.close();
     if (!hasRead) throw first;
     reader.changes.sort((a, b) => a.kv.modRevision - b.kv.modRevision);
-    const states = await readChainStates(place, files);
-    for (const line of new Set(used.flatMap((e) => e.line ?? []))) {
-      const state = states.get(line);
+    const states = await readChainStates(storage, files);
+    for (const chainId of new Set(used.flatMap((e) => e.line ?? []))) {
+      const state = states.get(chainId);
       const isUnread = state === undefined || state.revision > reader.reached;
-      const missing = isUnread ? await warnOfMissingChainEnd(place, files, line, state) : undefined;
-      if (missing !== undefined) reader.faults.push(missing);
+      const missing = isUnread ? await warnOfMissingChainEnd(storage, files, chainId, state) : undefined;
+      if (missing !== undefined) reader.problems.push(missing);
     }
     quiet();
-    for (const fault of reader.faults) writeStderr(`${fault}\n`);
+    for (const problem of reader.problems) writeStderr(`${problem}\n`);
     const before = findDivergedBackup(
       newest,
       catalogue.entries.filter((e) => e.clusterId === newest.clusterId).map((e) => graph.pathFrom(e)),
@@ -108,7 +108,7 @@ class KeyHistoryReader implements BackupKeyHistory {
   readonly changes: KeyChange[] = [];
   readonly known = new Map<number, RevisionTimeAndUser>();
   /** Why some changes could not be read. */
-  readonly faults: string[] = [];
+  readonly problems: string[] = [];
   /** The highest revision of a backup that has no row of the key; 0 if there is none. */
   absentAt = 0;
   readonly #all: BackupContext;
@@ -150,16 +150,16 @@ class KeyHistoryReader implements BackupKeyHistory {
    * @returns if there is a gap of missing or corrupt changes, the revision after which changes resume
    */
   async #readChanges(from: Manifest, all: readonly Manifest[]): Promise<number | undefined> {
-    const { place, tool } = this.#all;
+    const { storage, tool } = this.#all;
     const scratch = new SegmentScratchFile(tool.disk);
     try {
-      const listed = await place.list();
-      const read = (moment: ReplayTarget): ReturnType<typeof readChangesWithRelisting> =>
-        readChangesWithRelisting(from, { place, files: listed, keys: this.#keys, scratch, moment });
-      let fault: string | undefined;
+      const listed = await storage.list();
+      const read = (target: ReplayTarget): ReturnType<typeof readChangesWithRelisting> =>
+        readChangesWithRelisting(from, { storage, files: listed, keys: this.#keys, scratch, target });
+      let problem: string | undefined;
       const { changes, files } = await read({}).catch((error: unknown) => {
         if (!(error instanceof BrokenChainError)) throw error;
-        fault = error.what;
+        problem = error.what;
         return read({ revision: error.reached });
       });
       for (const change of changes.records())
@@ -171,10 +171,10 @@ class KeyHistoryReader implements BackupKeyHistory {
       const next = findSegmentAfterGap(groupSegmentsByChain(files).get(from.line ?? '') ?? [], this.#reached, bases);
       if (next !== undefined) {
         if (!areSegmentsPruned(from, this.#reached, bases))
-          fault ??= `changes from revision ${this.#reached + 1} to ${next.from - 1} are missing in ${place.name}, or corrupt`;
+          problem ??= `changes from revision ${this.#reached + 1} to ${next.from - 1} are missing in ${storage.name}, or corrupt`;
         this.#gaps.push({ from: this.#reached + 1, to: next.from - 1 });
       }
-      if (fault !== undefined) this.faults.push(fault);
+      if (problem !== undefined) this.problems.push(problem);
       return next === undefined ? undefined : next.from - 1;
     } finally {
       scratch.close();
@@ -182,18 +182,21 @@ class KeyHistoryReader implements BackupKeyHistory {
   }
 
   async #readRows(backup: Manifest, all: readonly Manifest[]): Promise<void> {
-    const { place } = this.#all;
+    const { storage } = this.#all;
     this.#keys.check(backup);
-    const file = await openBackup(place, backup, this.#keys, this.#last);
+    const file = await openBackup(storage, backup, this.#keys, this.#last);
     try {
       await verifyBeforeRestore(this.#all, file, backup, undefined, this.#last);
-      const { difference } = file;
+      const { differential } = file;
       // The rows of the full backup were already read, unless it was removed or is corrupt. But only the complete set
       // of rows shows that the key no longer exists, so read them if this may be the last backup read.
       const isLast = backup.line !== undefined || all.every((e) => e.revision <= backup.revision);
       const hasOlder =
-        difference !== undefined && difference.since.revision <= this.#reached && this.#gaps.length === 0 && !isLast;
-      const rows = openSnapshotAsStore(hasOlder ? difference.snapshot : file).rows();
+        differential !== undefined &&
+        differential.since.revision <= this.#reached &&
+        this.#gaps.length === 0 &&
+        !isLast;
+      const rows = openSnapshotAsStore(hasOlder ? differential.snapshot : file).rows();
       let hasKey = false;
       for (let row = rows.next(); row !== undefined; row = rows.next()) {
         if (!equalBytes(KeyValue.decode(row.value).key, this.#key)) continue;

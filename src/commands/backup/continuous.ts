@@ -38,14 +38,14 @@ export async function runContinuousBackup(
     withStorage(
       inv,
       'to',
-      async ({ place, tool, backups, offline }) => {
+      async ({ storage, tool, backups, offline }) => {
         make = false;
         const leaseClient = new Client(new RequireLeaderLayer((await inv.client()).connection));
         // The backup covers the whole cluster, even if the user's commands are limited to a namespace.
         const watchOptions = await clientOptionsFromFlags(inv.flags, batchIntervalMs);
         const watching = new Client(watchOptions);
         await work({
-          place,
+          storage,
           disk: tool.disk,
           client: new Client(new HedgedReadLayer(leaseClient.connection)),
           leaseClient,
@@ -81,8 +81,8 @@ class HedgedReadLayer extends PassThroughLayer {
     options: CallOptions = {},
   ): Promise<Res> {
     const given = options.signal === undefined ? [] : [options.signal];
-    const ask = (_: number, signal: AbortSignal): Promise<Res> =>
+    const query = (_: number, signal: AbortSignal): Promise<Res> =>
       this.below.call(method, request, { ...options, signal: AbortSignal.any([signal, ...given]) });
-    return (await hedgeAttempts(this.endpoints.length, hedgeDelayMs, ask)) as Res;
+    return (await hedgeAttempts(this.endpoints.length, hedgeDelayMs, query)) as Res;
   }
 }

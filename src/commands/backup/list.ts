@@ -25,14 +25,14 @@ export const backupListCommand: CommandSpec = {
     if (inv.args.length > 0)
       throw badArgsError('backup list takes no arguments: specify the backup location with --from');
     const format = await parseBackupOutputFormat(inv);
-    return withStorage(inv, 'from', async ({ backups, place }) => {
-      const files = await place.list();
-      const { entries, problems } = await backups.readBackupCatalog(place, files);
-      const spans = await backups.findRecoveryWindows(place, files, entries);
+    return withStorage(inv, 'from', async ({ backups, storage }) => {
+      const files = await storage.list();
+      const { entries, problems } = await backups.readBackupCatalog(storage, files);
+      const spans = await backups.findRecoveryWindows(storage, files, entries);
       for (const problem of problems) writeStderr(`left out: ${problem}\n`);
       if (format !== 'json') for (const span of spans) writeStderr(`${backups.formatRecoveryWindow(span)}\n`);
       if (format !== 'json') for (const note of describeDifferentialBackups(entries)) writeStderr(`${note}\n`);
-      if (entries.length === 0) writeStderr(`no backup in ${place.name}\n`);
+      if (entries.length === 0) writeStderr(`no backup in ${storage.name}\n`);
       inv.page(
         format === 'json'
           ? `${JSON.stringify({ backups: entries.map(manifestToJsonObject), ...(spans.length > 0 ? { continuous: spans } : {}) })}\n`

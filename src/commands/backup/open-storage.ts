@@ -138,7 +138,7 @@ export async function withStorage<T>(
       (p) => meter.update(p.what, p.bytes, p.totalBytes),
       dataDirFromFlags(inv),
     );
-    const place = await backups.openBackupStorage(name, {
+    const storage = await backups.openBackupStorage(name, {
       disk: tool.disk,
       make,
       s3Endpoint: inv.flags.string('s3-endpoint'),
@@ -150,7 +150,7 @@ export async function withStorage<T>(
       backups,
       offline,
       tool: { ...tool, log: tool.storageLog },
-      place,
+      storage,
       reporter: createReporter(inv),
       quiet: () => meter.end(),
     });

@@ -25,8 +25,8 @@ const row = (e: Manifest): string[] => [
 ];
 
 /** A line for each differential backup. It goes to standard error, since scripts parse the rows. */
-export const describeDifferentialBackups = (entries: readonly Manifest[]): string[] =>
-  entries.flatMap(({ name, since }) =>
+export const describeDifferentialBackups = (manifests: readonly Manifest[]): string[] =>
+  manifests.flatMap(({ name, since }) =>
     since === undefined ? [] : `${name} is a differential backup: it needs ${since}`,
   );
 
@@ -43,8 +43,8 @@ export function manifestToJsonObject({
   return rest;
 }
 
-export async function formatManifests(entries: readonly Manifest[], format: 'simple' | 'table'): Promise<string> {
-  if (format === 'simple') return entries.map((e) => `${row(e).join(', ')}\n`).join('');
+export async function formatManifests(manifests: readonly Manifest[], format: 'simple' | 'table'): Promise<string> {
+  if (format === 'simple') return manifests.map((e) => `${row(e).join(', ')}\n`).join('');
   const { renderFittedBoxTable } = await import('../printers/box-table.ts');
-  return renderFittedBoxTable(header, entries.map(row), process.stdout.columns);
+  return renderFittedBoxTable(header, manifests.map(row), process.stdout.columns);
 }

@@ -24,32 +24,33 @@ export const pruneCommand: CommandSpec = {
   ],
   required: ['from', 'keep'],
   run: (inv) =>
-    withStorage(inv, 'from', async ({ backups, place }) => {
+    withStorage(inv, 'from', async ({ backups, storage }) => {
       if (inv.args.length > 0) throw badArgsError('backup prune takes no arguments');
       const rules = backups.parseRetentionRules(inv.flags.strings('keep'));
       if (rules.length === 0) throw badArgsError('--keep is empty: such as 24h,7d,4w');
       const clusterId = inv.flags.string('cluster-id');
-      const gone = await findExpiredFiles(backups, place, rules, { clusterId, tell: writeStderr });
+      const expired = await findExpiredFiles(backups, storage, rules, { clusterId, report: writeStderr });
       const shown = 20;
-      const isNothing = gone.entries.length + gone.pieces.length === 0;
-      const changes = gone.pieces.length === 0 ? '' : ` and ${pluralizeCount(gone.pieces.length, 'file')} of changes`;
-      const look = async (): Promise<{ deed: string; items: string[]; more: number }> => ({
-        deed: `remove ${pluralizeCount(gone.entries.length, 'backup')}${changes}`,
-        items: gone.entries.slice(0, shown).map((e) => e.name),
-        more: Math.max(0, gone.entries.length - shown),
+      const isNothing = expired.entries.length + expired.segments.length === 0;
+      const changes =
+        expired.segments.length === 0 ? '' : ` and ${pluralizeCount(expired.segments.length, 'file')} of changes`;
+      const preview = async (): Promise<{ action: string; items: string[]; more: number }> => ({
+        action: `remove ${pluralizeCount(expired.entries.length, 'backup')}${changes}`,
+        items: expired.entries.slice(0, shown).map((e) => e.name),
+        more: Math.max(0, expired.entries.length - shown),
       });
-      if (!(await confirmWithPreview(inv, look, { offline: true }))) return 0;
+      if (!(await confirmWithPreview(inv, preview, { offline: true }))) return 0;
       // Check again: while the prompt was open, a backup that supersedes these may have been removed.
       const now = isNothing
-        ? gone
-        : await findExpiredFiles(backups, place, rules, { clusterId, tell: () => undefined });
-      const agreed = gone.entries.filter(({ name }) => now.entries.some((e) => e.name === name));
-      const pieces = gone.pieces.filter((name) => now.pieces.includes(name));
+        ? expired
+        : await findExpiredFiles(backups, storage, rules, { clusterId, report: () => undefined });
+      const agreed = expired.entries.filter(({ name }) => now.entries.some((e) => e.name === name));
+      const segments = expired.segments.filter((name) => now.segments.includes(name));
       const { removed, failed } = await removeExpiredFiles(
         backups,
-        place,
-        { ...now, entries: agreed, pieces },
-        { tell: writeStderr },
+        storage,
+        { ...now, entries: agreed, segments },
+        { report: writeStderr },
       );
       writeStdout(`removed ${pluralizeCount(removed, 'backup')}\n`);
       return failed === 0 ? 0 : ExitCode.Error;

@@ -29,34 +29,37 @@ export const backupRelistCommand: CommandSpec = {
   ]),
   required: ['from'],
   run: (inv) =>
-    withStorage(inv, 'from', async ({ backups, offline, tool, place, quiet }) => {
+    withStorage(inv, 'from', async ({ backups, offline, tool, storage, quiet }) => {
       const keys = await loadDecryptionKeyRing(inv, backups);
-      const lone = await backups.findBackupsWithoutManifest(place, await place.list());
+      const lone = await backups.findBackupsWithoutManifest(storage, await storage.list());
       const named = inv.args.map(backups.normalizeBackupName);
       for (const name of named)
         if (!lone.includes(name))
           throw new backups.BackupError(
-            `${name} is not in ${place.name}, or already has a manifest`,
+            `${name} is not in ${storage.name}, or already has a manifest`,
             '`backup list` shows the available backups',
           );
       let failed = 0;
       // Begin with the oldest, so that later ones find the backups that they continue.
       for (const name of (named.length > 0 ? named : lone).sort())
         try {
-          const entry = await backups.rebuildManifest(place, name, {
+          const manifest = await backups.rebuildManifest(storage, name, {
             keys,
             clusterId: inv.flags.string('cluster-id'),
             check: (backup, tracer) => backups.verifyBackupContent({ offline, tool }, backup, tracer),
           });
           quiet();
-          writeStdout(`${entry.name}: listed again, revision ${entry.revision}\n`);
+          writeStdout(`${manifest.name}: listed again, revision ${manifest.revision}\n`);
         } catch (error) {
           quiet();
           writeStderr(`${name}: ${backups.describeStorageError(error)}\n`);
           failed++;
         }
-      const files = await place.list();
-      for (const text of backups.describeOrphanedChains(files, (await backups.readBackupCatalog(place, files)).entries))
+      const files = await storage.list();
+      for (const text of backups.describeOrphanedChains(
+        files,
+        (await backups.readBackupCatalog(storage, files)).entries,
+      ))
         writeStderr(`${text}\n`);
       if (lone.length === 0) writeStderr('every backup has a manifest\n');
       return failed === 0 ? 0 : ExitCode.Error;

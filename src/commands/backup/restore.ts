@@ -162,7 +162,7 @@ export const backupFetchCommand: CommandSpec = {
             part.write(bytes);
             sizeBytes += bytes.length;
           };
-          if (!isBackup || compacted > 0 || file.difference !== undefined)
+          if (!isBackup || compacted > 0 || file.differential !== undefined)
             await writeStoreAsSnapshot(content, all.tool.clock, write);
           else
             for (let bytes = Buffer.allocUnsafe(copyBytes), n = 0; (n = file.read(bytes, sizeBytes)) > 0;)

@@ -24,7 +24,7 @@ import { backupStillExists, pruneBackups } from '../../backup/retention/prune.ts
 import { clusterAccess } from '../cluster/engine-access.ts';
 import { isOutOfSpaceError } from '../../backup/storage/storage.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import { processClock } from '../../host/process-clock.ts';
 
 /** Pause after the first failure, ms. It doubles after each failure, up to `--every`. */
 const retryMs = 60_000;
@@ -49,13 +49,13 @@ interface RunOptions {
   readonly rules: RetentionRules;
   readonly stop: AbortSignal;
   /** See `MakeBackupOptions`. */
-  readonly wholeEveryMs: number;
+  readonly fullEveryMs: number;
   /** Creates the backup directory if it does not exist. */
   readonly make: boolean;
   /** Set if this backup is the base of a continuous backup. */
   readonly line?: ChainBaseOptions;
   /** Called once the manifest is written, before old backups are removed. */
-  readonly made?: (entry: Manifest) => void;
+  readonly made?: (manifest: Manifest) => void;
 }
 
 /**
@@ -64,26 +64,33 @@ interface RunOptions {
  */
 async function backUpOnce(
   inv: CommandInvocation,
-  { key, rules, stop, wholeEveryMs, make, line, made }: RunOptions,
+  { key, rules, stop, fullEveryMs, make, line, made }: RunOptions,
 ): Promise<void> {
   const format = await parseBackupOutputFormat(inv);
   const cluster = clusterAccess(inv);
   await withStorage(
     inv,
     'to',
-    async ({ backups, offline, tool, place, reporter, quiet }) => {
-      const attempt = async (everyMs = wholeEveryMs): Promise<BackupResult> => {
+    async ({ backups, offline, tool, storage, reporter, quiet }) => {
+      const attempt = async (everyMs = fullEveryMs): Promise<BackupResult> => {
         let left: bigint[] = [];
         const making = backups.makeBackup({
-          place,
+          storage,
           key,
           timeMs: Date.now(),
           silenceMs: inv.flags.duration('silence'),
           line,
-          wholeEveryMs: everyMs,
-          take: async (write, restart, mark, wholeOf) => {
-            const taken = await fetchSnapshotFromBestMember({ cluster, reporter }, write, restart, stop, mark, wholeOf);
-            left = [mark];
+          fullEveryMs: everyMs,
+          take: async (write, restart, marker, findFullBackup) => {
+            const taken = await fetchSnapshotFromBestMember(
+              { cluster, reporter },
+              write,
+              restart,
+              stop,
+              marker,
+              findFullBackup,
+            );
+            left = [marker];
             return taken;
           },
           check: (snapshot, tracer) => {
@@ -104,7 +111,7 @@ async function backUpOnce(
       const {
         entry,
         cleared,
-        marksServed = [],
+        markersServed = [],
         notes = [],
       } = await attempt().catch(async (error: unknown) => {
         if (rules.length === 0 || !isOutOfSpaceError(error)) throw error;
@@ -112,9 +119,9 @@ async function backUpOnce(
         // Old backups are normally removed after a new one was made. If there is no space for a new
         // one, remove them first.
         if (
-          (await pruneBackups(backups, place, rules, {
+          (await pruneBackups(backups, storage, rules, {
             clusterId: await fetchClusterIdHex(cluster),
-            tell: writeStderr,
+            report: writeStderr,
             stop,
           })) === 0
         )
@@ -129,29 +136,34 @@ async function backUpOnce(
         format === 'json' ? `${JSON.stringify(manifestToJsonObject(entry))}\n` : await formatManifests([entry], format),
       );
       made?.(entry);
-      await revokeMarkerLeases(cluster, marksServed);
+      await revokeMarkerLeases(cluster, markersServed);
       if (rules.length === 0) return;
       let there: boolean;
       try {
-        await pruneBackups(backups, place, rules, { clusterId: entry.clusterId, made: entry, tell: writeStderr, stop });
-        there = await backupStillExists(backups, place, entry);
+        await pruneBackups(backups, storage, rules, {
+          clusterId: entry.clusterId,
+          made: entry,
+          report: writeStderr,
+          stop,
+        });
+        there = await backupStillExists(backups, storage, entry);
       } catch (error) {
-        const told = toBackupCommandError(error, backups, offline);
+        const failure = toBackupCommandError(error, backups, offline);
         if (stop.aborted)
           throw new PruneFailedError(
             ExitCode.Interrupted,
             `interrupted: ${entry.name} was made, and old backups may be left`,
           );
-        if (!(told instanceof OperationError)) throw told;
+        if (!(failure instanceof OperationError)) throw failure;
         throw new PruneFailedError(
-          exitCodeFor(told),
-          `${entry.name} was made, but old backups could not be removed: ${told.message}`,
-          { cause: told },
+          exitCodeFor(failure),
+          `${entry.name} was made, but old backups could not be removed: ${failure.message}`,
+          { cause: failure },
         );
       }
       if (!there)
         throw new backups.BackupError(
-          `${entry.name} was made, and is not in ${place.name} any more`,
+          `${entry.name} was made, and is not in ${storage.name} any more`,
           'check what else deletes files in the backup location',
         );
     },
@@ -173,7 +185,7 @@ async function backUpPeriodically(
   for (let failures = 0; !stop.aborted;) {
     const began = performance.now();
     try {
-      await backUpOnce(inv, { ...options, make, made: (entry) => status.backupMade(entry) });
+      await backUpOnce(inv, { ...options, make, made: (manifest) => status.backupMade(manifest) });
       failures = 0;
       make = false;
     } catch (error) {
@@ -189,7 +201,7 @@ async function backUpPeriodically(
     }
     const pauseMs =
       failures === 0 ? everyMs - (performance.now() - began) : Math.min(everyMs, retryMs * 2 ** (failures - 1));
-    await sleep(processTimers, Math.max(0, pauseMs), stop);
+    await sleep(processClock, Math.max(0, pauseMs), stop);
   }
 }
 
@@ -205,7 +217,7 @@ async function backUpContinuously(
     import('../cli/report-error.ts'),
     import('../../host/real-clock.ts'),
   ]);
-  const tell = (error: unknown): void => {
+  const report = (error: unknown): void => {
     if (!(error instanceof OperationError)) throw error;
     status.failed();
     writeStderr(`${new Date().toISOString()} `);
@@ -214,16 +226,16 @@ async function backUpContinuously(
   return runContinuousBackup(inv, {
     ...options,
     everyMs,
-    tell,
+    report,
     clock: new RealClock(),
     observe: (event) => status.observe(event),
     makeBase: async (line) => {
       let base: Manifest | undefined;
       // The directory already exists, unless its disk was unmounted.
-      await backUpOnce(inv, { ...options, make: false, line, made: (entry) => (base = entry) }).catch(
+      await backUpOnce(inv, { ...options, make: false, line, made: (manifest) => (base = manifest) }).catch(
         (error: unknown) => {
           if (base === undefined) throw error;
-          tell(error);
+          report(error);
         },
       );
       if (base === undefined) throw new TypeError('no base');
@@ -337,7 +349,7 @@ export const backupRunCommand: CommandSpec = {
     inv.readEnvironment();
     const key = await loadBackupEncryption(inv, backups);
     const stop = createStopSignal();
-    const options = { key, rules, stop, wholeEveryMs: flags.duration('whole-every'), make: true };
+    const options = { key, rules, stop, fullEveryMs: flags.duration('whole-every'), make: true };
     if (isService) return runAsService(inv, options);
     await backUpOnce(inv, options).catch((error: unknown) => {
       throw stop.aborted && !(error instanceof PruneFailedError)

@@ -15,26 +15,26 @@ import { createStopSignal } from '../process/signals.ts';
 
 /** Returns the result for a valid backup. @throws if it is corrupt */
 async function check(
-  { backups, offline, tool, place, quiet }: BackupContext,
+  { backups, offline, tool, storage, quiet }: BackupContext,
   keys: DecryptionKeyRing,
   last: FullBackupCache,
-  entry: Manifest,
+  manifest: Manifest,
 ): Promise<string> {
-  const hidden = keys.lacksKeyFor(entry);
-  if (!hidden) keys.check(entry);
-  const file = backups.withDisplayPath(await place.open(entry.name), entry.name);
+  const hidden = keys.lacksKeyFor(manifest);
+  if (!hidden) keys.check(manifest);
+  const file = backups.withDisplayPath(await storage.open(manifest.name), manifest.name);
   let backup = file;
   try {
     const { sha256 } = await backups.hashBackupFile(file, (bytes) =>
-      tool.progress?.({ what: 'verify', bytes, totalBytes: entry.bytes }),
+      tool.progress?.({ what: 'verify', bytes, totalBytes: manifest.bytes }),
     );
-    if (sha256 !== entry.sha256) throw new backups.BackupError('checksum mismatch: it is corrupt or was altered');
+    if (sha256 !== manifest.sha256) throw new backups.BackupError('checksum mismatch: it is corrupt or was altered');
     if (hidden) return 'its checksum is right; what is in it needs the key';
     const tracer = new backups.Fingerprinter();
-    backup = await backups.attachFullBackup(place, await keys.open(file, entry), keys, last);
+    backup = await backups.attachFullBackup(storage, await keys.open(file, manifest), keys, last);
     const { revision } = await last.check({ offline, tool }, backup, tracer);
-    if (revision !== entry.revision && tracer.revision !== entry.revision)
-      throw new backups.BackupError(`it ends with revision ${tracer.revision} instead of ${entry.revision}`);
+    if (revision !== manifest.revision && tracer.revision !== manifest.revision)
+      throw new backups.BackupError(`it ends with revision ${tracer.revision} instead of ${manifest.revision}`);
     return 'sound';
   } finally {
     quiet();
@@ -43,19 +43,19 @@ async function check(
 }
 
 /** Reads manifests and the state of continuous backups, but no data. */
-async function checkAge(inv: CommandInvocation, { backups, place }: BackupContext): Promise<boolean> {
+async function checkAge(inv: CommandInvocation, { backups, storage }: BackupContext): Promise<boolean> {
   const { describeBackupFreshness, assessBackupFreshness } = await import('../../backup/freshness.ts');
   const clusterId = inv.flags.string('cluster-id');
-  const files = await place.list();
-  const catalogue = await backups.readBackupCatalog(place, files);
+  const files = await storage.list();
+  const catalogue = await backups.readBackupCatalog(storage, files);
   for (const problem of catalogue.problems) writeStderr(`left out: ${problem}\n`);
-  const entries = catalogue.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
-  if (entries.length === 0)
-    throw new backups.BackupError(`no backup${clusterId && ` of the cluster ${clusterId}`} in ${place.name}`);
-  const spans = await backups.findRecoveryWindows(place, files, entries);
+  const manifests = catalogue.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
+  if (manifests.length === 0)
+    throw new backups.BackupError(`no backup${clusterId && ` of the cluster ${clusterId}`} in ${storage.name}`);
+  const spans = await backups.findRecoveryWindows(storage, files, manifests);
   const nowMs = Date.now();
-  const state = assessBackupFreshness(entries, spans, nowMs + backups.clockSkewWarningMs);
-  const [stalled] = backups.findStalledChains(await backups.readChainStates(place, files), files, entries).values();
+  const state = assessBackupFreshness(manifests, spans, nowMs + backups.clockSkewWarningMs);
+  const [stalled] = backups.findStalledChains(await backups.readChainStates(storage, files), files, manifests).values();
   const limit = { nowMs, ageMsMax: inv.flags.duration('max-age') };
   const { isOk, text } = describeBackupFreshness(state, limit, stalled?.fault);
   writeStdout(`${text}\n`);
@@ -130,45 +130,45 @@ export const backupVerifyCommand: CommandSpec = {
         if (inv.flags.bool('restore')) await checkRestore(inv, all);
         return isFresh ? 0 : ExitCode.Error;
       }
-      const { backups, place } = all;
+      const { backups, storage } = all;
       const keys = await loadDecryptionKeyRing(inv, backups);
       const last = new backups.FullBackupCache();
       let bad = 0;
       let removed = 0;
-      let entries: readonly Manifest[];
+      let manifests: readonly Manifest[];
       if (inv.args.length > 0)
-        entries = await Promise.all(inv.args.map((name) => backups.readManifestByName(place, name)));
+        manifests = await Promise.all(inv.args.map((name) => backups.readManifestByName(storage, name)));
       else {
-        const files = await place.list();
-        const catalogue = await backups.readBackupCatalog(place, files);
-        entries = catalogue.entries;
+        const files = await storage.list();
+        const catalogue = await backups.readBackupCatalog(storage, files);
+        manifests = catalogue.entries;
         bad = catalogue.problems.length;
         for (const problem of catalogue.problems) writeStdout(`${problem}\n`);
-        if (entries.length === 0) throw new backups.BackupError(`no backup in ${place.name}`);
-        for await (const { isSound, text } of backups.verifyBackupChains(place, files, entries)) {
+        if (manifests.length === 0) throw new backups.BackupError(`no backup in ${storage.name}`);
+        for await (const { isSound, text } of backups.verifyBackupChains(storage, files, manifests)) {
           writeStdout(`${text}\n`);
           if (!isSound) bad++;
         }
-        for (const text of backups.describeOrphanedChains(files, entries)) writeStdout(`${text}\n`);
+        for (const text of backups.describeOrphanedChains(files, manifests)) writeStdout(`${text}\n`);
       }
-      for (const entry of entries)
+      for (const manifest of manifests)
         try {
-          writeStdout(`${entry.name}: ${await check(all, keys, last, entry)}\n`);
+          writeStdout(`${manifest.name}: ${await check(all, keys, last, manifest)}\n`);
         } catch (error) {
           // While this command reads for hours, old backups may be removed as usual. But if the
           // user named the backup, its absence is an error.
-          if (inv.args.length === 0 && (await backups.wasBackupRemoved(place, entry))) {
-            writeStdout(`${entry.name}: was removed meanwhile\n`);
+          if (inv.args.length === 0 && (await backups.wasBackupRemoved(storage, manifest))) {
+            writeStdout(`${manifest.name}: was removed meanwhile\n`);
             removed++;
             continue;
           }
-          writeStdout(`${entry.name}: ${backups.describeStorageError(error).replace(`${entry.name} `, '')}\n`);
+          writeStdout(`${manifest.name}: ${backups.describeStorageError(error).replace(`${manifest.name} `, '')}\n`);
           bad++;
         }
       last.close();
       // Old backups are only removed when newer ones remain. So if none are left, report an error.
-      if (removed > 0 && (await backups.readBackupCatalog(place)).entries.length === 0)
-        throw new backups.BackupError(`no backup is left in ${place.name}`);
+      if (removed > 0 && (await backups.readBackupCatalog(storage)).entries.length === 0)
+        throw new backups.BackupError(`no backup is left in ${storage.name}`);
       return bad === 0 ? 0 : ExitCode.Error;
     }),
 };

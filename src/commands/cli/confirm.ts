@@ -97,28 +97,28 @@ export async function requiredConfirmationPrompt(
     : undefined;
 }
 
-/** Whether the command may continue. `look` is called only if its result will be shown. */
+/** Whether the command may continue. `preview` is called only if its result will be shown. */
 export async function confirmWithPreview(
   inv: CommandInvocation,
-  look: () => Promise<ActionPreview>,
+  preview: () => Promise<ActionPreview>,
   about: ConfirmationOptions = {},
 ): Promise<boolean> {
   const dryRun = inv.flags.bool('dry-run');
   const question = dryRun ? undefined : await requiredConfirmationPrompt(inv, about);
   if (!dryRun && question === undefined) return true;
-  const { deed, items = [], more = 0 } = await look();
+  const { action, items = [], more = 0 } = await preview();
   const list = `${items.map((i) => `  ${i}\n`).join('')}${more > 0 ? `  … and ${more} more\n` : ''}`;
   if (question === undefined) {
-    writeStdout(`would ${deed}\n${list}`);
+    writeStdout(`would ${action}\n${list}`);
     return false;
   }
-  writeStderr(`This will ${deed}${list === '' ? '.' : ':'}\n${list}`);
+  writeStderr(`This will ${action}${list === '' ? '.' : ':'}\n${list}`);
   return promptYesNo(question);
 }
 
 /** `confirmWithPreview` for a command whose arguments already describe the change. */
-export const confirmAction = (inv: CommandInvocation, deed: string): Promise<boolean> =>
-  confirmWithPreview(inv, () => Promise.resolve({ deed }));
+export const confirmAction = (inv: CommandInvocation, action: string): Promise<boolean> =>
+  confirmWithPreview(inv, () => Promise.resolve({ action }));
 
 /** Prompts on the terminal; resolves with true only for an explicit yes. Connections are kept alive while waiting. */
 export async function promptYesNo(question: string): Promise<boolean> {

@@ -15,7 +15,7 @@ import { OperationError } from '../../base/operation-error.ts';
 import { isDeletePendingError, permissionBits } from '../../host/platform/file-system.ts';
 import { userDirectory } from '../../host/platform/paths.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import { processClock } from '../../host/process-clock.ts';
 
 /** Largest file, in bytes; enough for thousands of contexts. */
 const fileBytesMax = 1024 * 1024;
@@ -171,7 +171,7 @@ async function lockContexts(file: string): Promise<() => void> {
         rmSync(name, { force: true });
         closeSync(fd);
       };
-    await sleep(processTimers, lockPauseMs);
+    await sleep(processClock, lockPauseMs);
   }
   throw new CommandError(ExitCode.IO, `contexts: another command has held ${name} for ${lockMsMax / 1000} s`);
 }
@@ -259,8 +259,8 @@ export function applyContextToFlags(
   say: (line: string) => void,
 ): void {
   const wanted = flags.given('context') ? flags.string('context') : (env['TSETCD_CONTEXT'] ?? '');
-  const ownPlace = clusterSelectionFlags.some((name) => flags.given(name));
-  if (wanted === '' && ownPlace) return;
+  const selectsCluster = clusterSelectionFlags.some((name) => flags.given(name));
+  if (wanted === '' && selectsCluster) return;
   const { current, all } = readContexts(env);
   const name = wanted === '' ? current : wanted;
   if (name === undefined) return;
@@ -276,10 +276,11 @@ export function applyContextToFlags(
   const ownLogin = loginFlags.some((flag) => flags.given(flag));
   for (const flag of context.flags.keys()) {
     const beside =
-      (ownPlace && clusterSelectionFlags.some((f) => f === flag)) || (ownLogin && loginFlags.some((f) => f === flag));
+      (selectsCluster && clusterSelectionFlags.some((f) => f === flag)) ||
+      (ownLogin && loginFlags.some((f) => f === flag));
     if (!beside && !flags.given(flag)) flags.take(flag, settings);
   }
-  flags.context = { name, protected: context.protected, keepsLogin: !ownPlace && !ownLogin, env };
+  flags.context = { name, protected: context.protected, keepsLogin: !selectsCluster && !ownLogin, env };
 }
 
 /** An endpoint without its optional parts, for comparison. */
@@ -303,11 +304,11 @@ export function protectedContextForFlags(flags: ParsedFlags, env: NodeJS.Process
 
 /** The protected context that contains one of these endpoints. @throws CommandError */
 export function protectedContextForEndpoints(endpoints: readonly string[], env: NodeJS.ProcessEnv): string | undefined {
-  const asked = new Set(endpoints.map(normalizeEndpoint));
+  const requested = new Set(endpoints.map(normalizeEndpoint));
   for (const context of readContexts(env).all.values())
     if (
       context.protected &&
-      (context.flags.get('endpoints') ?? '').split(',').some((endpoint) => asked.has(normalizeEndpoint(endpoint)))
+      (context.flags.get('endpoints') ?? '').split(',').some((endpoint) => requested.has(normalizeEndpoint(endpoint)))
     )
       return context.name;
   return undefined;

@@ -66,20 +66,20 @@ export async function displayDecoderFromFlags(
 ): Promise<((value: Uint8Array) => DecodedValue | undefined) | undefined> {
   const decode = await valueDecoderFromFlags(flags);
   if (decode === undefined) return undefined;
-  let told = false;
+  let isReported = false;
   return (value) => {
     // The key was deleted, or its value was not requested.
     if (value.length === 0) return undefined;
     try {
       return decode(value);
     } catch (error) {
-      if (!told)
+      if (!isReported)
         writeStderr(
           escapeTextForTerminal(
             `hint: values that cannot be decoded are shown unchanged: ${(error as Error).message}\n`,
           ),
         );
-      told = true;
+      isReported = true;
       return undefined;
     }
   };

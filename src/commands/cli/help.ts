@@ -96,8 +96,8 @@ function isUtil(program: Pick<CliProgram, 'globals'>): boolean {
 function examplesText(program: Pick<CliProgram, 'name'>, spec: CommandSpec): string {
   if (spec.examples === undefined) return '';
   // The name of the program already ends with `util`, or is `etcdutl`.
-  const commandOf = (command: string): string => command.replace(/^util /, '');
-  return `\nExamples:\n${spec.examples.map((e) => `  # ${e.about}\n  ${program.name} ${commandOf(e.command)}\n`).join('')}`;
+  const stripUtilPrefix = (command: string): string => command.replace(/^util /, '');
+  return `\nExamples:\n${spec.examples.map((e) => `  # ${e.about}\n  ${program.name} ${stripUtilPrefix(e.command)}\n`).join('')}`;
 }
 
 /** Lists flags with their environment variables. */

@@ -52,7 +52,7 @@ export async function startProgressIndicator(
     drawn = now;
     return true;
   };
-  const patience = setTimeout(() => {
+  const graceTimer = setTimeout(() => {
     if (!spinner.isSpinning) spinner.start();
   }, showAfterMs);
   const clock = setInterval(() => {
@@ -73,7 +73,7 @@ export async function startProgressIndicator(
       draw(text);
     },
     end() {
-      clearTimeout(patience);
+      clearTimeout(graceTimer);
       clearInterval(clock);
       spinner.stop();
     },

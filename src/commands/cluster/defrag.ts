@@ -95,7 +95,7 @@ async function isMemberRunning(inv: CommandInvocation, endpoint: string): Promis
   const client = await clientOptionsFromFlags(inv.flags);
   const { code } = await probeHttp(parseEndpoint(endpoint, client.tls !== undefined), '/metrics', {
     client,
-    lookMs: inv.commandTimeoutMs,
+    probeTimeoutMs: inv.commandTimeoutMs,
   });
   return code === 200;
 }

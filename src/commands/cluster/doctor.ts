@@ -9,7 +9,7 @@ import type { DoctorFinding, FindingSeverity } from '../../ops/doctor/rule-conte
 import type { DoctorReport } from '../../ops/doctor/diagnose.ts';
 import { captureConnectionArgs } from './remedy-command.ts';
 import { OperationError } from '../../base/operation-error.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import { processClock } from '../../host/process-clock.ts';
 
 /** Exit codes as in Nagios plugins. */
 const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = {
@@ -89,11 +89,11 @@ async function examine(inv: CommandInvocation, typed: ReturnType<typeof captureC
   const byVariable = (env['ETCDCTL_ENDPOINTS'] ?? '') !== '';
   const byDomain = (env['ETCDCTL_DISCOVERY_SRV'] ?? '') !== '';
   const called = { ...typed, byVariable, byDomain, context: isNamed ? undefined : inv.flags.context?.name };
-  const lookMs = Math.min(probeTimeoutMsMax, Math.max(1, inv.commandTimeoutMs));
+  const probeTimeoutMs = Math.min(probeTimeoutMsMax, Math.max(1, inv.commandTimeoutMs));
   try {
     meter.say('checking the members');
     return diagnoseCluster(
-      await collectFacts({ client, clock: processTimers, lookMs, deep, lookup, called }),
+      await collectFacts({ client, clock: processClock, probeTimeoutMs, deep, lookup, called }),
       inv.programName,
     );
   } finally {

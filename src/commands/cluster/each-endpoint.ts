@@ -53,7 +53,7 @@ export async function resolveTargetEndpoints(inv: CommandInvocation): Promise<re
 export async function queryEachEndpoint(
   inv: CommandInvocation,
   what: string,
-  ask: (client: Client, endpoint: string) => Promise<void>,
+  call: (client: Client, endpoint: string) => Promise<void>,
 ): Promise<RpcError | undefined> {
   const endpoints = await resolveTargetEndpoints(inv);
   // Log in first, so that a failed login stops the command before any endpoint is queried.
@@ -63,7 +63,7 @@ export async function queryEachEndpoint(
     const client = await createEndpointClient(inv, endpoint);
     try {
       rejectEmptyEndpoint(inv, endpoint);
-      await ask(client, endpoint);
+      await call(client, endpoint);
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
       failure = error;

@@ -98,7 +98,7 @@ async function fetchTsetcdVersion(inv: CommandInvocation, endpoint: string): Pro
   ]);
   const client = await clientOptionsFromFlags(inv.flags);
   const target = parseEndpoint(endpoint, client.tls !== undefined);
-  const { code, body = '' } = await probeHttp(target, '/metrics', { client, lookMs: inv.commandTimeoutMs });
+  const { code, body = '' } = await probeHttp(target, '/metrics', { client, probeTimeoutMs: inv.commandTimeoutMs });
   return code === 200 ? tsetcdVersionFromMetrics(new ScrapedMetrics(body)) : undefined;
 }
 
@@ -118,8 +118,8 @@ const status: CommandSpec = {
     const list: ResponsesByKind['endpointStatus'][number][] = [];
     const failure = await queryEachEndpoint(inv, 'status', async (client, endpoint) => {
       const status = await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs });
-      const isAsked = !sharedFormats.includes((await inv.printer()).format);
-      list.push({ endpoint, status, release: isAsked ? await fetchTsetcdVersion(inv, endpoint) : undefined });
+      const isRequested = !sharedFormats.includes((await inv.printer()).format);
+      list.push({ endpoint, status, release: isRequested ? await fetchTsetcdVersion(inv, endpoint) : undefined });
     });
     inv.print('endpointStatus', list);
     return failure === undefined ? 0 : ExitCode.Error;

@@ -31,7 +31,7 @@ import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { clusterAccess } from './engine-access.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import { processClock } from '../../host/process-clock.ts';
 
 const pad16 = (id: bigint): string => formatUnpaddedHexId(id).padStart(16, ' ');
 
@@ -67,7 +67,7 @@ function memberLabel(members: readonly Member[], id: bigint): string {
 
 /** A planned change of the membership. */
 interface MembershipChange {
-  readonly deed: (members: readonly Member[]) => string;
+  readonly action: (members: readonly Member[]) => string;
   readonly items?: (members: readonly Member[]) => readonly string[];
   readonly toleranceChange: (present: readonly MemberHealth[]) => FaultToleranceChange;
   /** Suggests an alternative when the change reduces fault tolerance. */
@@ -125,7 +125,7 @@ function notListed(error: unknown): CommandError {
  */
 async function confirmMembershipChange(
   inv: CommandInvocation,
-  { deed, items, toleranceChange, advice = () => '', claims, asksIfStops, check }: MembershipChange,
+  { action, items, toleranceChange, advice = () => '', claims, asksIfStops, check }: MembershipChange,
 ): Promise<boolean> {
   const survey = async (): Promise<{
     members: readonly Member[];
@@ -152,19 +152,19 @@ async function confirmMembershipChange(
     check?.(found.present);
     await excludePartitionedEndpoints(inv, found.present);
   }
-  let told = false;
-  const look = async (): Promise<ActionPreview> => {
-    told = true;
+  let isReported = false;
+  const preview = async (): Promise<ActionPreview> => {
+    isReported = true;
     const { members, change } = await (surveyed ?? survey());
-    return { deed: deed(members), items: [...(items?.(members) ?? []), change.text] };
+    return { action: action(members), items: [...(items?.(members) ?? []), change.text] };
   };
   if (
-    !(await confirmWithPreview(inv, look, {
+    !(await confirmWithPreview(inv, preview, {
       weight: asksIfStops === true && found?.change.stops === true ? 'large' : 'usual',
     }))
   )
     return false;
-  if (!told && isWatched && found?.change.isWorse === true) writeStderr(`Warning: ${found.change.text}\n`);
+  if (!isReported && isWatched && found?.change.isWorse === true) writeStderr(`Warning: ${found.change.text}\n`);
   return true;
 }
 
@@ -215,7 +215,7 @@ const add: CommandSpec = {
     // Validate before the preview, so that a dry run rejects what a real run would.
     const peerURLs = checkPeerUrls(urls.split(','));
     const change: MembershipChange = {
-      deed: () => `add ${name} at ${urls} as a ${learner ? 'learner' : 'voter'}`,
+      action: () => `add ${name} at ${urls} as a ${learner ? 'learner' : 'voter'}`,
       toleranceChange: (present) => (learner ? computeFaultToleranceChange(present, present) : withNewVoter(present)),
       advice: ({ stops }) =>
         `.${stops ? ' If it cannot start, it cannot be removed either.' : ''} --learner adds it without a vote`,
@@ -259,7 +259,9 @@ const list: CommandSpec = {
 
 /** How far a learner lags behind its leader, as text. */
 async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<string> {
-  const indexOf = async (member: Member | undefined): Promise<{ readonly leader: bigint; readonly index: number }> => {
+  const fetchRaftIndex = async (
+    member: Member | undefined,
+  ): Promise<{ readonly leader: bigint; readonly index: number }> => {
     const [endpoint] = member?.clientURLs ?? [];
     if (endpoint === undefined) throw new CommandError(ExitCode.BadConnection, 'it advertises no client URL');
     const client = await createEndpointClient(inv, endpoint);
@@ -272,10 +274,10 @@ async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<s
   };
   try {
     const { members } = await listMembers(clusterAccess(inv));
-    const learner = await indexOf(members.find((m) => m.ID === id));
+    const learner = await fetchRaftIndex(members.find((m) => m.ID === id));
     if (learner.leader === 0n)
       return 'it has lost the leader: see whether the members reach each other at their peer URLs';
-    const leader = await indexOf(members.find((m) => m.ID === learner.leader));
+    const leader = await fetchRaftIndex(members.find((m) => m.ID === learner.leader));
     return `it has ${learner.index} of the leader's ${leader.index} log entries: try again when it has nearly all`;
   } catch {
     return 'it does not answer: is it running? It can be promoted when it has caught up with the leader';
@@ -304,12 +306,12 @@ async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<
     throw rpcErrorToCommandError(new RpcError(errors.learnerNotReady));
   // The cluster itself refuses a learner that never started, since it has no log entries yet.
   if (learner?.isLearner !== true || learner.name === '') return;
-  const look = async (): Promise<MemberHealth | undefined> =>
+  const preview = async (): Promise<MemberHealth | undefined> =>
     (await probeMemberPresence(clusterAccess(inv), members, header?.clusterId ?? 0n)).find((m) => m.id === id);
-  let found = await look();
+  let found = await preview();
   if (found?.presence === 'cut-off') {
-    await sleep(processTimers, electionGraceMs);
-    found = await look();
+    await sleep(processClock, electionGraceMs);
+    found = await preview();
   }
   if (found === undefined || canCountOnForQuorum(found)) return;
   const name = found.name === '' ? formatUnpaddedHexId(id) : found.name;
@@ -335,7 +337,7 @@ const promote: CommandSpec = {
   async run(inv) {
     const id = memberId(inv);
     const change: MembershipChange = {
-      deed: (members) => `give member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, its vote`,
+      action: (members) => `give member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, its vote`,
       toleranceChange: (present) =>
         computeFaultToleranceChange(
           present,
@@ -398,7 +400,7 @@ const remove: CommandSpec = {
   async run(inv) {
     const id = memberId(inv);
     const change: MembershipChange = {
-      deed: (members) =>
+      action: (members) =>
         `remove member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, from a cluster of ${members.length}`,
       items: (members) => members.find((m) => m.ID === id)?.peerURLs ?? [],
       toleranceChange: (present) =>
@@ -438,15 +440,15 @@ const update: CommandSpec = {
     if (urls === '') throw badArgsError('member peer urls not provided');
     await inv.client();
     const peerURLs = checkPeerUrls(urls.split(','));
-    const look = async (): Promise<ActionPreview> => {
+    const preview = async (): Promise<ActionPreview> => {
       const { members } = await listMembersRejectingProxy(clusterAccess(inv));
       checkDryRun(inv, members, { id, peerURLs });
       const before = members.find((m) => m.ID === id)?.peerURLs.join(',') ?? 'none';
       return {
-        deed: `change the peer URLs of member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, to ${urls} instead of ${before}`,
+        action: `change the peer URLs of member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, to ${urls} instead of ${before}`,
       };
     };
-    if (!(await confirmWithPreview(inv, look))) return;
+    if (!(await confirmWithPreview(inv, preview))) return;
     const response = await inv.call(Cluster.memberUpdate, { ID: id, peerURLs });
     reportMemberChange(inv, `${pad16(id)} updated in`, response, 'MemberUpdateResponse');
   },

@@ -9,8 +9,8 @@ function goUrlParseError(text: string): string | undefined {
   if (scheme === '') return 'missing protocol scheme';
   if (scheme !== undefined && !/^[a-zA-Z][a-zA-Z0-9+.-]*$/.test(scheme))
     return 'first path segment in URL cannot contain colon';
-  const authority = /^[^:]*:\/\/([^/?#]*)/.exec(text)?.[1] ?? '';
-  const host = authority.slice(authority.lastIndexOf('@') + 1);
+  const ca = /^[^:]*:\/\/([^/?#]*)/.exec(text)?.[1] ?? '';
+  const host = ca.slice(ca.lastIndexOf('@') + 1);
   const escape = /%(?![0-9a-fA-F]{2})..?|%$/.exec(text.replace(/\?.*$/, ''))?.[0];
   if (host.startsWith('[')) {
     const end = host.lastIndexOf(']');
@@ -31,8 +31,8 @@ export function checkPeerUrls(list: readonly string[]): string[] {
   const bad = (text: string): CommandError => new CommandError(ExitCode.Error, text);
   const urls = list.map((raw) => {
     const text = raw.trim();
-    const fault = goUrlParseError(text);
-    if (fault !== undefined) throw bad(`parse ${quote(text)}: ${fault}`);
+    const problem = goUrlParseError(text);
+    if (problem !== undefined) throw bad(`parse ${quote(text)}: ${problem}`);
     const match = /^([a-zA-Z][a-zA-Z0-9+.-]*):\/\/([^/?#]*)([^?#]*)/.exec(text);
     const scheme = match?.[1]?.toLowerCase() ?? '';
     if (!['http', 'https', 'unix', 'unixs'].includes(scheme))

@@ -5,7 +5,7 @@ import { writeStdout } from '../process/output.ts';
 import { checkPeerUrls } from './peer-urls.ts';
 import { Replacement } from '../../ops/replace/replacement.ts';
 import { clusterAccess, createReporter } from './engine-access.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import { processClock } from '../../host/process-clock.ts';
 
 export const clusterReplaceCommand: CommandSpec = {
   name: 'replace',
@@ -53,7 +53,7 @@ export const clusterReplaceCommand: CommandSpec = {
     const { flags } = inv;
     return new Replacement({
       cluster: clusterAccess(inv),
-      clock: processTimers,
+      clock: processClock,
       reporter: createReporter(inv),
       old,
       urls,

@@ -23,7 +23,7 @@ import type { OfflineToolContext } from '../../server/offline/tool-context.ts';
 import { runOfflineTool } from '../util/run-tool.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import { processClock } from '../../host/process-clock.ts';
 import { hasMajority } from '../../base/majority.ts';
 
 /** Timeout for probing a member, ms. */
@@ -127,7 +127,7 @@ interface SurvivingData {
   readonly found: readonly SurvivingMember[];
   readonly beyond: ReadonlyMap<SurvivingMember, number>;
   /** Disk space for the copy that a rescue makes first; undefined if the copy already exists. */
-  readonly room: RescueCopySpace | undefined;
+  readonly space: RescueCopySpace | undefined;
 }
 
 function readSurvivors(inv: CommandInvocation, walDir: string): Promise<SurvivingData> {
@@ -139,11 +139,11 @@ function readSurvivors(inv: CommandInvocation, walDir: string): Promise<Survivin
     found.sort(offline.compareByNewestLog);
     for (const s of found) beyond.set(s, offline.countDivergentEntries(found[0] ?? s, s));
     const [newest] = found;
-    const room =
+    const space =
       newest === undefined || isRescued(newest)
         ? undefined
         : await offline.measureRescueCopySpace(tool, { dataDir: newest.dataDir, walDir });
-    return { found, beyond, room };
+    return { found, beyond, space };
   };
   // A lock file may have to be created in any of them.
   return runOfflineTool(inv, read, '');
@@ -387,7 +387,7 @@ async function isLeaderBehind(
 ): Promise<boolean> {
   const leader = answers.find(({ status }) => status !== undefined && status.leader === status.header?.memberId);
   if (leader?.endpoint === undefined || (leader.status?.raftIndex ?? 0) >= newest.commit) return false;
-  await sleep(processTimers, newLeaderMs);
+  await sleep(processClock, newLeaderMs);
   const again = await queryEndpoint(inv, leader.endpoint, (client) =>
     client.call(Maintenance.status, {}, { timeoutMs: probeMs }),
   );
@@ -398,11 +398,11 @@ async function isLeaderBehind(
 async function queryEndpoint<T>(
   inv: CommandInvocation,
   endpoint: string,
-  ask: (client: Client) => Promise<T>,
+  call: (client: Client) => Promise<T>,
 ): Promise<T | undefined> {
   const client = new Client({ ...(await clientOptionsFromFlags(inv.flags)), endpoints: [endpoint] });
   try {
-    return await ask(client);
+    return await call(client);
   } catch (error) {
     if (error instanceof RpcError) return undefined;
     throw error;
@@ -425,7 +425,7 @@ function confirmAbandonedMembers(inv: CommandInvocation, doubts: readonly Possib
 const entriesText = (n: number): string => (n === 1 ? '1 entry' : `${n} entries`);
 
 function formatRescueReport(
-  { found, beyond, room }: SurvivingData,
+  { found, beyond, space }: SurvivingData,
   newest: SurvivingMember,
   doubts: readonly PossiblyLiveMember[],
 ): string {
@@ -436,9 +436,9 @@ function formatRescueReport(
       .map((m) => name(m.id))
       .sort()
       .join(', ');
-  const away = newest.members.filter((m) => !isHere(m));
-  const gone = namesOf(away);
-  const silent = namesOf(away.filter((m) => !doubts.some(({ who }) => who === name(m.id))));
+  const down = newest.members.filter((m) => !isHere(m));
+  const downNames = namesOf(down);
+  const silent = namesOf(down.filter((m) => !doubts.some(({ who }) => who === name(m.id))));
   const voters = newest.members.filter((m) => !m.isLearner);
   // A rescued member is the only member of its cluster and cannot rejoin the others. A member that lacks acknowledged
   // writes does not start.
@@ -471,9 +471,9 @@ function formatRescueReport(
         `  ${name(s.memberId)} has ${entriesText(more)} of an older term that are lost: they were never committed or acknowledged.`,
       );
   }
-  if (gone !== '')
+  if (downNames !== '')
     lines.push(
-      `  Writes that only ${gone} had are lost; their number is unknown.`,
+      `  Writes that only ${downNames} had are lost; their number is unknown.`,
       '  They may only be unreachable from this machine. If so, there will be two clusters, each with its own writes.',
     );
   const dropped = namesOf(newest.members.filter((m) => m.id !== newest.memberId));
@@ -482,9 +482,9 @@ function formatRescueReport(
       `  Removed from the cluster: ${dropped}. They can join again, with empty data directories.`,
       '  The cluster then has one member, and no fault tolerance until others have joined.',
     );
-  if (room !== undefined)
+  if (space !== undefined)
     lines.push(
-      `  Its directory is copied first, which takes up to ${humanBytes(room.bytes)}; ${humanBytes(room.freeBytes)} are free on that disk.`,
+      `  Its directory is copied first, which takes up to ${humanBytes(space.bytes)}; ${humanBytes(space.freeBytes)} are free on that disk.`,
     );
   return `${lines.join('\n')}\n`;
 }

@@ -33,11 +33,11 @@ async function acquireLock({ flags }: CommandInvocation, mutex: Mutex, stop: Abo
 /** Prints a message if the lock is lost. Call the returned function to stop that. */
 function reportWhenLost(mutex: Mutex, name: string): () => void {
   const { lost } = mutex;
-  const tell = (): void =>
+  const report = (): void =>
     writeStderr(`the lock ${quote(name)} was lost while the command runs: another may have it now\n`);
-  lost.addEventListener('abort', tell, { once: true });
-  if (lost.aborted) tell();
-  return () => lost.removeEventListener('abort', tell);
+  lost.addEventListener('abort', report, { once: true });
+  if (lost.aborted) report();
+  return () => lost.removeEventListener('abort', report);
 }
 
 export const lockCommand: CommandSpec = {

@@ -91,11 +91,15 @@ export async function confirmAndApplyPlan(
     conflicts.refuse();
   };
   try {
-    const look = async () => {
+    const preview = async () => {
       await make();
-      return { deed: describeCounts(plan.counts, actionVerbs) || 'change nothing', items, more: total - items.length };
+      return {
+        action: describeCounts(plan.counts, actionVerbs) || 'change nothing',
+        items,
+        more: total - items.length,
+      };
     };
-    if (!(await confirmWithPreview(inv, look, { weight }))) return;
+    if (!(await confirmWithPreview(inv, preview, { weight }))) return;
     if (!made) await make();
     const writes = new RevisionGuardedWriter(inv);
     try {

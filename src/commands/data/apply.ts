@@ -32,7 +32,7 @@ interface DesiredKeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** `FILE:LINE`. */
-  readonly place: string;
+  readonly location: string;
 }
 
 /** The files for a given name: the file itself, or those in a directory, sorted by name. */
@@ -69,28 +69,31 @@ async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKe
     const file = await openKeyValueFile(name);
     try {
       for await (const { entry, line } of file.read()) {
-        const place = `${file.name}:${line}`;
+        const location = `${file.name}:${line}`;
         if (entry.lease !== 0n)
           throw new CommandError(
             ExitCode.InvalidInput,
-            `${place}: ${quoteIfUnprintable(entry.key)} has a lease: use \`import\` for such keys`,
+            `${location}: ${quoteIfUnprintable(entry.key)} has a lease: use \`import\` for such keys`,
           );
         bytes += entry.key.length + entry.value.length;
         if (bytes > bytesMax)
-          throw new CommandError(ExitCode.InvalidInput, `${place}: more than ${bytesMax} bytes in all: use \`import\``);
-        all.push({ key: entry.key, value: entry.value, place });
+          throw new CommandError(
+            ExitCode.InvalidInput,
+            `${location}: more than ${bytesMax} bytes in all: use \`import\``,
+          );
+        all.push({ key: entry.key, value: entry.value, location });
       }
     } finally {
       file.close();
     }
   }
   all.sort((a, b) => compareBytes(a.key, b.key));
-  for (const [i, { key, place }] of all.entries()) {
+  for (const [i, { key, location }] of all.entries()) {
     const before = all[i - 1];
     if (before !== undefined && equalBytes(before.key, key))
       throw new CommandError(
         ExitCode.InvalidInput,
-        `${place}: ${quoteIfUnprintable(key)} stands in ${before.place} already`,
+        `${location}: ${quoteIfUnprintable(key)} stands in ${before.location} already`,
       );
   }
   return all;
@@ -113,7 +116,7 @@ async function refusePruningSkippedFiles(
     const lost = await findKey(name, (key) => hasPrefix(key, prefix) && !known.has(asBuffer(key).toString('latin1')));
     if (lost !== undefined)
       throw badArgsError(
-        `${lost.place}: --prune would delete ${quoteIfUnprintable(lost.key)}: this type of file is not read with its directory, so name it with -f too`,
+        `${lost.location}: --prune would delete ${quoteIfUnprintable(lost.key)}: this type of file is not read with its directory, so name it with -f too`,
       );
   }
 }
@@ -126,7 +129,7 @@ async function findKey(
   const file = await openKeyValueFile(name).catch(() => undefined);
   try {
     for await (const { entry, line } of file?.read() ?? [])
-      if (test(entry.key)) return { key: entry.key, place: `${name}:${line}` };
+      if (test(entry.key)) return { key: entry.key, location: `${name}:${line}` };
   } catch (error) {
     if (!(error instanceof OperationError)) throw error;
   } finally {

@@ -73,8 +73,8 @@ type LineDiffer = (d: KeyValueDiff) => readonly string[] | undefined;
 async function decodedLines(show: Show): Promise<LineDiffer> {
   const { diffValueLines } = await import('./line-diff.ts');
   return (d) => {
-    const textOf = (kv: KeyValue): string | undefined => (kv.value.length === 0 ? '' : show(kv.value)?.text());
-    const [before, after] = [d.old && textOf(d.old), d.new && textOf(d.new)];
+    const toText = (kv: KeyValue): string | undefined => (kv.value.length === 0 ? '' : show(kv.value)?.text());
+    const [before, after] = [d.old && toText(d.old), d.new && toText(d.new)];
     if ((d.old !== undefined && before === undefined) || (d.new !== undefined && after === undefined)) return undefined;
     return before === after ? ['  only in bytes that are not decoded'] : diffValueLines(before, after);
   };

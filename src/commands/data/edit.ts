@@ -69,7 +69,7 @@ function parseEditedValue(changed: Uint8Array, before: Uint8Array, form: Editabl
   if (form.readOnly !== undefined) throw refused(form.readOnly);
   if (!isUtf8(changed)) throw refused('your text is not valid UTF-8');
   try {
-    return form.bytesOf(utf8Text(changed));
+    return form.encode(utf8Text(changed));
   } catch (error) {
     throw error instanceof ProtoDecodeError ? refused(error.message) : error;
   }

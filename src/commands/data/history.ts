@@ -106,7 +106,7 @@ async function readHistoryFromCluster(
     );
   const revisions = steps.map(({ kv }) => kv.modRevision);
   const asker = new RevisionInfoFetcher(inv);
-  return { steps, known: await asker.ask(key, revisions).finally(() => asker.close()) };
+  return { steps, known: await asker.lookUp(key, revisions).finally(() => asker.close()) };
 }
 
 async function readHistoryFromBackups(

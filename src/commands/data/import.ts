@@ -50,7 +50,7 @@ class ImportPlan {
   }
 
   /** Plans a batch of key-value pairs, and reports the action for each to `see`. */
-  async add(batch: readonly FileKeyValue[], see: (fate: ImportAction, key: Uint8Array) => void): Promise<void> {
+  async add(batch: readonly FileKeyValue[], see: (action: ImportAction, key: Uint8Array) => void): Promise<void> {
     const { rename, leases, overwrite } = this.#settings;
     const wanted = batch
       .filter((e) => leases !== 'skip' || e.lease === 0n)
@@ -58,11 +58,11 @@ class ImportPlan {
     this.#skipped += batch.length - wanted.length;
     const found = await this.#lookUps.find(wanted.map(({ key }) => key));
     for (const [i, { key, entry }] of wanted.entries()) {
-      const fate = chooseImportAction(entry, found[i], overwrite);
-      this.#counts[fate]++;
-      see(fate, key);
-      if (fate === 'conflict') this.conflicts.add(key);
-      else if (fate !== 'unchanged') this.#plan(key, entry, found[i]);
+      const action = chooseImportAction(entry, found[i], overwrite);
+      this.#counts[action]++;
+      see(action, key);
+      if (action === 'conflict') this.conflicts.add(key);
+      else if (action !== 'unchanged') this.#plan(key, entry, found[i]);
     }
   }
 
@@ -165,8 +165,8 @@ async function makePlan(inv: CommandInvocation, settings: ImportSettings, file: 
         ordered &&= compareBytes(last, key) < 0;
         last = key;
       }
-      await job.add(batch, (fate, key) => {
-        if (fate !== 'unchanged') out?.text(`${signs[fate]} ${quoteIfUnprintable(key)}\n`);
+      await job.add(batch, (action, key) => {
+        if (action !== 'unchanged') out?.text(`${signs[action]} ${quoteIfUnprintable(key)}\n`);
       });
     }
     if (!ordered) await refuseDuplicateKeys(file);

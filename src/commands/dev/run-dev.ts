@@ -11,7 +11,7 @@ import { programNameForHints } from '../process/program-name.ts';
 import { type DevProcess, DevProcessGroup } from './dev-processes.ts';
 import { chooseFreePorts } from './ports.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import { processClock } from '../../host/process-clock.ts';
 
 /** How long the cluster may take to become ready, and the interval between health checks, ms. */
 const readyMsMax = 120_000;
@@ -149,7 +149,7 @@ class DevCluster {
       while (!this.#isStopping && !(await isHealthy(address))) {
         if (performance.now() > deadline)
           throw new CommandError(ExitCode.Error, `${child.name} is not healthy after ${readyMsMax / 1000} s`);
-        await sleep(processTimers, checkPauseMs);
+        await sleep(processClock, checkPauseMs);
       }
     };
     await Promise.race([Promise.all(services.map(check)), ...services.map(({ child }) => this.#failure(child))]);

@@ -29,11 +29,11 @@ export const compactionCommand: CommandSpec = {
       () => counter(parseInt64(text, 10)),
       (why) => new CommandError(ExitCode.Error, why),
     );
-    const look = async (): Promise<ActionPreview> => {
+    const preview = async (): Promise<ActionPreview> => {
       const { header } = await inv.call(KV.range, { key: new Uint8Array(1), countOnly: true });
-      return { deed: `compact the history before revision ${revision}; the newest is ${header?.revision ?? 0}` };
+      return { action: `compact the history before revision ${revision}; the newest is ${header?.revision ?? 0}` };
     };
-    if (!(await confirmWithPreview(inv, look))) return;
+    if (!(await confirmWithPreview(inv, preview))) return;
     // Removing the old rows may take longer than the normal timeout.
     const physical = inv.flags.bool('physical');
     await inv.call(KV.compact, { revision, physical }, physical ? { timeoutMs: undefined } : {});

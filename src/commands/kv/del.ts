@@ -15,7 +15,7 @@ import { checkRangeFlags, explainNoMatch, parseKeyRange } from './key-range.ts';
 import { ifRevisionFlag, writeIfUnchanged } from './put.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import { processClock } from '../../host/process-clock.ts';
 
 /** Pause in which the user can still abort, when a range is deleted without `--range`, ms. */
 const warningMs = 2000;
@@ -44,7 +44,7 @@ async function previewDelete(inv: CommandInvocation, request: MessageInit<Delete
   });
   return {
     revision: found.header?.revision ?? 0,
-    deed: `delete ${pluralizeCount(found.count, 'key')}`,
+    action: `delete ${pluralizeCount(found.count, 'key')}`,
     items: found.kvs.map((kv) => quoteIfUnprintable(kv.key)),
     more: found.count - found.kvs.length,
   };
@@ -99,12 +99,12 @@ export const delCommand: CommandSpec = {
         `Warning: Keys between ${quote(inv.args[0] ?? '')} and ${quote(inv.args[1] ?? '')} will be deleted. ` +
           'Please interrupt the command within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.\n',
       );
-      await sleep(processTimers, warningMs);
+      await sleep(processClock, warningMs);
     }
     const one = (request.rangeEnd?.length ?? 0) === 0;
     let seen: DeletePreview | undefined;
-    const look = async (): Promise<DeletePreview> => (seen = await previewDelete(inv, request));
-    if (!(await confirmWithPreview(inv, look, { weight: one ? 'small' : 'usual' }))) return;
+    const preview = async (): Promise<DeletePreview> => (seen = await previewDelete(inv, request));
+    if (!(await confirmWithPreview(inv, preview, { weight: one ? 'small' : 'usual' }))) return;
     if (seen !== undefined && !inv.flags.given('if-rev'))
       inv.print('del', await deleteIfUnmodified(inv, request, seen));
     else if (!inv.flags.has('if-rev') || !inv.flags.given('if-rev')) {

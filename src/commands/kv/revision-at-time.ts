@@ -56,7 +56,7 @@ async function queryMember(
   const { address, secure, unix } = parseEndpoint(endpoint, tls !== undefined);
   if (unix) return undefined;
   const { httpGetText } = await import('../../wire/fetch-text.ts');
-  const askedMs = Date.now();
+  const requestedMs = Date.now();
   let text: string;
   try {
     text = await httpGetText(`${secure ? 'https' : 'http'}://${address}/revision?${question}`, tls);
@@ -70,8 +70,8 @@ async function queryMember(
     };
     if (typeof revision !== 'number' || typeof since !== 'string') return undefined;
     // Earlier versions do not report their current time.
-    const nowMs = now === undefined ? askedMs : Date.parse(now);
-    const isNear = nowMs >= askedMs - clockSkewToleranceMs && nowMs <= Date.now() + clockSkewToleranceMs;
+    const nowMs = now === undefined ? requestedMs : Date.parse(now);
+    const isNear = nowMs >= requestedMs - clockSkewToleranceMs && nowMs <= Date.now() + clockSkewToleranceMs;
     return {
       revision,
       written: /^[\d:.TZ-]+$/.exec(written ?? '')?.[0],
@@ -79,7 +79,7 @@ async function queryMember(
       inDoubt: inDoubt === true,
       isApart: isApart === true,
       isBehind: isBehind === true,
-      aheadMs: isNear ? 0 : nowMs - askedMs,
+      aheadMs: isNear ? 0 : nowMs - requestedMs,
     };
   } catch {
     return undefined;
@@ -94,8 +94,8 @@ function queryAllMembers(
   tls: ChannelTls | undefined,
   query: string,
 ): Promise<(RevisionAtResult | Error | undefined)[]> {
-  const asked = endpoints.map((endpoint) => queryMember(endpoint, tls, query));
-  const named = asked.map(async (one) => {
+  const pending = endpoints.map((endpoint) => queryMember(endpoint, tls, query));
+  const named = pending.map(async (one) => {
     const answer = await one;
     if (answer === undefined || answer instanceof Error || answer.revision === 0 || !isClockReliable(answer, query))
       throw new Error('no revision');
@@ -104,7 +104,7 @@ function queryAllMembers(
     () => pause(otherMembersWaitMs, undefined, { ref: false }),
     () => undefined,
   );
-  return Promise.all(asked.map((one) => Promise.race([one, late])));
+  return Promise.all(pending.map((one) => Promise.race([one, late])));
 }
 
 /** A member with a skewed clock would misinterpret an absolute time. */

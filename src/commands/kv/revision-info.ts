@@ -49,12 +49,12 @@ export class RevisionInfoFetcher {
   }
 
   /** Returns the known times and users of revisions at which this key was changed. */
-  async ask(key: Uint8Array, revisions: readonly number[]): Promise<RevisionInfoMap> {
+  async lookUp(key: Uint8Array, revisions: readonly number[]): Promise<RevisionInfoMap> {
     const { commandTimeoutMs } = this.#inv;
     const client = await this.#inv.client();
     const known = new Map<number, RevisionTimeAndUser>();
     /** @returns whether the member answered */
-    const ask = async (from: Client, timeoutMs: number): Promise<boolean> => {
+    const query = async (from: Client, timeoutMs: number): Promise<boolean> => {
       try {
         for (const [revision, written] of await fetchRevisionTimesAndUsers(
           from,
@@ -70,14 +70,14 @@ export class RevisionInfoFetcher {
         return false;
       }
     };
-    await ask(client, commandTimeoutMs);
+    await query(client, commandTimeoutMs);
     if (revisionsWithoutTime(known, revisions).length === 0 || client.endpoints.length < 2) return known;
     const members = [...(await (this.#members ??= this.#connect(client.endpoints)))];
     await Promise.all(
       members
         .filter(([endpoint]) => performance.now() - (this.#silent.get(endpoint) ?? -Infinity) > skipUnreachableMs)
         .map(async ([endpoint, one]) => {
-          if (!(await ask(one, Math.min(otherMemberTimeoutMs, commandTimeoutMs))))
+          if (!(await query(one, Math.min(otherMemberTimeoutMs, commandTimeoutMs))))
             this.#silent.set(endpoint, performance.now());
         }),
     );

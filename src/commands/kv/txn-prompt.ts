@@ -63,7 +63,7 @@ class TxnPrompt {
     this.#inv = inv;
   }
 
-  async ask(): Promise<MessageInit<TxnRequest>> {
+  async prompt(): Promise<MessageInit<TxnRequest>> {
     writeStdout('An empty line ends each of the three sections. Tab completes keys. Ctrl-C cancels.\n');
     const compare = await this.#section(compareSection);
     const success = await this.#section(requestSection('success', 'then> ', 'put foo "new value"'));
@@ -121,7 +121,7 @@ export async function promptForTxn(inv: CommandInvocation): Promise<MessageInit<
   // Prompt for the password now rather than in the middle of a completion.
   await inv.client();
   try {
-    return await new TxnPrompt(inv).ask();
+    return await new TxnPrompt(inv).prompt();
   } finally {
     if (inv.program.shell === undefined) lineEditor.close();
     else lineEditor.release();

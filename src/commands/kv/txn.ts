@@ -57,12 +57,12 @@ export const txnCommand: CommandSpec = {
     if (inv.args.length > 0) throw badArgsError('txn command does not accept argument');
     const request = await readRequest(inv);
     const items = deletedRanges(request);
-    const look = (): Promise<ActionPreview> =>
+    const preview = (): Promise<ActionPreview> =>
       Promise.resolve({
-        deed: `run a transaction${items.length === 0 ? '' : ' that may delete these ranges of keys'}`,
+        action: `run a transaction${items.length === 0 ? '' : ' that may delete these ranges of keys'}`,
         items,
       });
-    if (!(await confirmWithPreview(inv, look, { weight: items.length === 0 ? 'small' : 'usual' }))) return;
+    if (!(await confirmWithPreview(inv, preview, { weight: items.length === 0 ? 'small' : 'usual' }))) return;
     inv.print('txn', await inv.call(KV.txn, request));
   },
 };

@@ -74,18 +74,18 @@ async function* withTimes(
   let revision: number | undefined;
   let line = Promise.resolve('');
   for (let i = 0; i < events.length; i += timeLookupBatchSize) {
-    const asked = events.slice(i, i + timeLookupBatchSize).map(async (event) => {
+    const pending = events.slice(i, i + timeLookupBatchSize).map(async (event) => {
       if (event.kv?.modRevision !== revision) line = fetchTimeLine(asker, event);
       revision = event.kv?.modRevision;
       return [event, await line] as const;
     });
-    yield* await Promise.all(asked);
+    yield* await Promise.all(pending);
   }
 }
 
 async function fetchTimeLine(asker: RevisionInfoFetcher, { kv }: Event): Promise<string> {
   const revision = kv?.modRevision ?? 0;
-  const written = (await asker.ask(kv?.key ?? new Uint8Array(0), [revision])).get(revision);
+  const written = (await asker.lookUp(kv?.key ?? new Uint8Array(0), [revision])).get(revision);
   const time = written?.time === undefined ? 'time unknown' : formatIsoTime(written.time);
   const user = written?.user ?? '';
   return `# revision ${revision}, ${time}${user === '' ? '' : `, ${quoteIfUnprintable(argumentToBytes(user))}`}`;

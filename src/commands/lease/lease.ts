@@ -76,16 +76,16 @@ const revoke: CommandSpec = {
   async run(inv) {
     const text = inv.onlyArg('lease revoke command needs 1 argument');
     const id = parseLeaseId(text);
-    const look = async (): Promise<ActionPreview> => {
+    const preview = async (): Promise<ActionPreview> => {
       const { keys } = await inv.call(Lease.leaseTimeToLive, { ID: id, keys: true });
-      const deed = `revoke lease ${formatPaddedHexId(id)} and delete its ${keys.length} keys`;
+      const action = `revoke lease ${formatPaddedHexId(id)} and delete its ${keys.length} keys`;
       return {
-        deed,
+        action,
         items: keys.slice(0, shownMax).map(quoteIfUnprintable),
         more: Math.max(0, keys.length - shownMax),
       };
     };
-    if (!(await confirmWithPreview(inv, look))) return;
+    if (!(await confirmWithPreview(inv, preview))) return;
     inv.print('revoke', {
       id,
       response: await callWithErrorContext(inv, 'revoke', () => inv.call(Lease.leaseRevoke, { ID: id })),

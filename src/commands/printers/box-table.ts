@@ -25,12 +25,12 @@ export function renderFittedBoxTable(
   const whole = renderBoxTable(header, rows);
   const fits = (text: string): boolean => text.indexOf('\n') <= columns;
   if (fits(whole) || rows.length === 0) return whole;
-  const telling = header.map((_, i) => i).filter((i) => rows.some((row) => row[i] !== '' && row[i] !== 'false'));
-  const kept = (row: readonly string[]): string[] => telling.map((i) => row[i] ?? '');
+  const informative = header.map((_, i) => i).filter((i) => rows.some((row) => row[i] !== '' && row[i] !== 'false'));
+  const kept = (row: readonly string[]): string[] => informative.map((i) => row[i] ?? '');
   const narrow = renderBoxTable(kept(header), rows.map(kept));
   if (fits(narrow)) return narrow;
   const turned = (some: readonly (readonly string[])[]): string => {
-    const [[corner = '', ...names] = [], ...lines] = telling.map((i) => [
+    const [[corner = '', ...names] = [], ...lines] = informative.map((i) => [
       (header[i] ?? '').toUpperCase(),
       ...some.map((row) => row[i] ?? ''),
     ]);

@@ -14,11 +14,11 @@ export function formatDecodedLine(decoded: DecodedValue): string {
 export function withDecodedValues(
   format: OutputFormat,
   show: Show,
-  textOf: (decoded: DecodedValue) => string,
+  toText: (decoded: DecodedValue) => string,
 ): OutputFormat {
   const pair = (kv: KeyValue): KeyValue => {
     const decoded = show(kv.value);
-    return decoded === undefined ? kv : { ...kv, value: Buffer.from(textOf(decoded), 'utf8') };
+    return decoded === undefined ? kv : { ...kv, value: Buffer.from(toText(decoded), 'utf8') };
   };
   const event = (e: Event): Event => ({ ...e, kv: e.kv && pair(e.kv), prevKv: e.prevKv && pair(e.prevKv) });
   const { del, get, put, range, txn, watch } = format;

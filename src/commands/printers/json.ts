@@ -106,7 +106,7 @@ export function createJsonLineFormat(style: JsonStyle, write: (json: string) => 
     (typeName: string) =>
     (m: object): void =>
       write(message(typeName, m));
-  const told = (r: ResponseWithMessage): void => write(formatMessageJson(r.typeName, r.message, style));
+  const printMessage = (r: ResponseWithMessage): void => write(formatMessageJson(r.typeName, r.message, style));
   return {
     document: write,
     put: show('PutResponse'),
@@ -134,7 +134,7 @@ export function createJsonLineFormat(style: JsonStyle, write: (json: string) => 
     leases: (r) =>
       write(`{${formatEmbeddedHeader(r.header)}"leases":[${r.leases.map((l) => `{"id":${l.ID}}`).join(',')}]}`),
     memberList: show('MemberListResponse'),
-    member: told,
+    member: printMessage,
     moveLeader: () => write('{}'),
     endpointHealth: (list) =>
       write(
@@ -165,8 +165,8 @@ export function createJsonLineFormat(style: JsonStyle, write: (json: string) => 
           : `[${list.map((h) => `{"Endpoint":${quoteJsonString(h.endpoint)},"HashKV":${message('HashKVResponse', h.hash)}}`).join(',')}]`,
       ),
     alarm: show('AlarmResponse'),
-    downgrade: told,
-    authChange: told,
+    downgrade: printMessage,
+    authChange: printMessage,
     roleGet: (r) => write(message('AuthRoleGetResponse', r.response)),
     roleList: show('AuthRoleListResponse'),
     userGet: (r) => write(message('AuthUserGetResponse', r.response)),

@@ -16,7 +16,7 @@ export function protobufFormat(_options: PrintOptions): OutputFormat {
     <T>(codec: ProtoCodec<T>) =>
     (m: T): void =>
       writeStdout(codec.encode(m as MessageInit<T>));
-  const told = ({ typeName, message }: ResponseWithMessage): void => {
+  const printMessage = ({ typeName, message }: ResponseWithMessage): void => {
     const codec = (pb as unknown as Record<string, ProtoCodec<object>>)[typeName.replace('etcdserverpb.', '')];
     if (codec !== undefined) writeStdout(codec.encode(message));
   };
@@ -48,11 +48,11 @@ export function protobufFormat(_options: PrintOptions): OutputFormat {
     timeToLive: (r) => headerOnly(r.response),
     leases: headerOnly,
     memberList: show(pb.MemberListResponse),
-    member: told,
-    moveLeader: told,
+    member: printMessage,
+    moveLeader: printMessage,
     alarm: show(pb.AlarmResponse),
-    downgrade: told,
-    authChange: told,
+    downgrade: printMessage,
+    authChange: printMessage,
     roleGet: (r) => writeStdout(pb.AuthRoleGetResponse.encode(r.response)),
     roleList: show(pb.AuthRoleListResponse),
     userGet: (r) => writeStdout(pb.AuthUserGetResponse.encode(r.response)),

@@ -42,12 +42,12 @@ export function addressInUseMessage(error: unknown): string | undefined {
 export function notifySystemdReady(log: Log, env: NodeJS.ProcessEnv = process.env): void {
   log.info('notifying init daemon');
   const socket = env.NOTIFY_SOCKET ?? '';
-  const told = (): void => log.info('successfully notified init daemon');
-  if (socket === '') told();
+  const logNotified = (): void => log.info('successfully notified init daemon');
+  if (socket === '') logNotified();
   else
     import('../../host/platform/systemd.ts')
       .then(({ notifySystemd }) => notifySystemd(socket))
-      .then(told, (error: unknown) => log.error('failed to notify systemd for readiness', { error }));
+      .then(logNotified, (error: unknown) => log.error('failed to notify systemd for readiness', { error }));
 }
 
 /** How far each message to systemd extends the startup timeout, in seconds. */

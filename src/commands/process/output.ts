@@ -77,7 +77,7 @@ class BackgroundOutput {
   /** Above this many unwritten bytes, the program waits indefinitely. Larger than any single response. */
   static readonly bytesMax = 2 ** 31;
   /** How long a slow reader may delay the program between these limits, ms. */
-  static readonly patienceMs = 1000;
+  static readonly waitLimitMs = 1000;
   #queue: Uint8Array[] = [];
   #bytes = 0;
   #writing = false;
@@ -124,11 +124,11 @@ class BackgroundOutput {
     while (
       this.#failure === undefined &&
       this.#bytes >= BackgroundOutput.bytesMin &&
-      (this.#waited < BackgroundOutput.patienceMs || this.#bytes >= BackgroundOutput.bytesMax)
+      (this.#waited < BackgroundOutput.waitLimitMs || this.#bytes >= BackgroundOutput.bytesMax)
     ) {
       const began = performance.now();
       await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, BackgroundOutput.patienceMs);
+        const timer = setTimeout(resolve, BackgroundOutput.waitLimitMs);
         this.#wake.push(() => {
           clearTimeout(timer);
           resolve();

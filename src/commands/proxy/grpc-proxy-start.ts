@@ -126,7 +126,7 @@ async function start(flags: ParsedFlags, log: ReturnType<typeof createLog>): Pro
     client: upstreamOptions(flags, endpoints, upstreamTls),
     clock,
     log,
-    figures: processMetricReaders,
+    processMetrics: processMetricReaders,
     hostname: hostname(),
     namespace: flags.string('namespace'),
     leasingPrefix: flags.string('experimental-leasing-prefix'),

@@ -69,7 +69,7 @@ import { applyContainerDefaults, checkHealth, serveHealthSocket } from './contai
 import { createTextLogSink, formatReadyMessage, formatStartupSummary } from './terminal-log.ts';
 import type { LogSink } from '../../host/log/log-sink.ts';
 import { sleep } from '../../base/sleep.ts';
-import { processTimers } from '../../host/process-timers.ts';
+import { processClock } from '../../host/process-clock.ts';
 import type { RunningServer, ServerOptions } from '../../server/server-types.ts';
 
 /**
@@ -152,7 +152,7 @@ export async function runServer(
       const closing = closingFields(server);
       log.info('closing etcd server', closing);
       // If the member is not built in time, just exit, which is as safe as a crash.
-      await Promise.race([starting, waitsForPeers, sleep(processTimers, startMsMax)]);
+      await Promise.race([starting, waitsForPeers, sleep(processClock, startMsMax)]);
       await running?.stop();
       log.info('closed etcd server', closing);
     });
@@ -237,8 +237,8 @@ function createServerDependencies(
       },
     }),
     runtime,
-    figures: processMetricReaders,
-    runtimeFigures: startRuntimeMetrics(),
+    processMetrics: processMetricReaders,
+    runtimeMetrics: startRuntimeMetrics(),
     debugVars: () => ({ file_descriptor_limit: processMetricReaders.maxFds(), memstats: memoryStats() }),
     logLevel: {
       level: () => log.level,
@@ -312,7 +312,7 @@ async function applyDiscovery(config: ServerConfig, { disk, log, env }: StartupC
     return (initialized ? fetchCurrentMembership : joinCluster)({
       config: joining,
       log,
-      clock: processTimers,
+      clock: processClock,
       clientOptions: () => joinClientOptions(joining, env),
     });
   }
@@ -321,7 +321,7 @@ async function applyDiscovery(config: ServerConfig, { disk, log, env }: StartupC
     import('../../ops/join/discovery.ts'),
     import('./discovery-client.ts'),
   ]);
-  return discoverCluster(config, log, discoveryClientOptions, processTimers);
+  return discoverCluster(config, log, discoveryClientOptions, processClock);
 }
 
 /** Changes the log level; returns false for an unknown one. */

@@ -115,7 +115,7 @@ async function completeFromServer(
   const inv = new CommandInvocation(program, path, flags);
   const timeout = new Promise<CompletionCandidate[]>((resolve) => setTimeout(() => resolve([]), liveTimeoutMs));
   const options = { timeoutMs: liveTimeoutMs };
-  const ask = async (): Promise<CompletionCandidate[]> => {
+  const fetchCandidates = async (): Promise<CompletionCandidate[]> => {
     try {
       switch (kind) {
         case 'keys':
@@ -143,5 +143,7 @@ async function completeFromServer(
     }
   };
   // A shell prints the candidates as they are.
-  return (await Promise.race([ask(), timeout])).filter(({ value, about }) => !/\p{Cc}/u.test(value + about));
+  return (await Promise.race([fetchCandidates(), timeout])).filter(
+    ({ value, about }) => !/\p{Cc}/u.test(value + about),
+  );
 }

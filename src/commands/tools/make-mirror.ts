@@ -46,11 +46,11 @@ async function connectDestination(inv: CommandInvocation, endpoint: string): Pro
 
 /** Whether both clients are connected to the same cluster; false when that is unknown. */
 async function sameCluster(inv: CommandInvocation, one: Client, other: Client): Promise<boolean> {
-  const idOf = async (client: Client): Promise<bigint | undefined> =>
+  const fetchClusterId = async (client: Client): Promise<bigint | undefined> =>
     (await client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: inv.commandTimeoutMs })).header
       ?.clusterId;
   try {
-    const [a, b] = await Promise.all([idOf(one), idOf(other)]);
+    const [a, b] = await Promise.all([fetchClusterId(one), fetchClusterId(other)]);
     return a !== undefined && a === b;
   } catch (error) {
     // A member that does not answer may come back; copying waits for it.
@@ -124,8 +124,8 @@ class Mirror {
   }
 }
 
-const outlook = (endpoint: string, prefix: Uint8Array): ActionPreview => ({
-  deed: `write ${prefix.length === 0 ? 'all keys' : `the keys with the prefix ${quote(prefix)}`} of this cluster to ${endpoint}, overwriting existing keys, and then mirror each change`,
+const preview = (endpoint: string, prefix: Uint8Array): ActionPreview => ({
+  action: `write ${prefix.length === 0 ? 'all keys' : `the keys with the prefix ${quote(prefix)}`} of this cluster to ${endpoint}, overwriting existing keys, and then mirror each change`,
 });
 
 export const makeMirrorCommand: CommandSpec = {
@@ -190,8 +190,8 @@ export const makeMirrorCommand: CommandSpec = {
     if (destPrefix !== '' && flags.bool('no-dest-prefix'))
       throw badArgsError('`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one');
     const prefix = argumentToBytes(flags.string('prefix'));
-    const look = (): Promise<ActionPreview> => Promise.resolve(outlook(endpoint, prefix));
-    if (!(await confirmWithPreview(inv, look, { at: endpoint.split(',') }))) return;
+    const getPreview = (): Promise<ActionPreview> => Promise.resolve(preview(endpoint, prefix));
+    if (!(await confirmWithPreview(inv, getPreview, { at: endpoint.split(',') }))) return;
     inv.readEnvironment();
     const target = await connectDestination(inv, endpoint);
     const source = await inv.client();

@@ -68,12 +68,12 @@ export async function serveConsole(
     return {
       refused: `${address.host === '' ? 'every address' : address.host} can be reached from other machines: give --listen-cert and --listen-key, or listen on 127.0.0.1 and use a tunnel (ssh -L)`,
     };
-  const textOf = (fields: LogFields = {}): string =>
+  const toText = (fields: LogFields = {}): string =>
     JSON.stringify(fields, (_name, value: unknown) => (value instanceof Error ? value.message : value));
   const log: Log = {
     ...silentLog,
-    warn: (message, fields) => options.warn(`${message} ${textOf(fields)}`),
-    error: (message, fields) => options.warn(`${message} ${textOf(fields)}`),
+    warn: (message, fields) => options.warn(`${message} ${toText(fields)}`),
+    error: (message, fields) => options.warn(`${message} ${toText(fields)}`),
   };
   let tls: TlsFiles | undefined;
   try {

@@ -13,21 +13,21 @@ const callsAtOnce = 8;
 
 export async function handleAuthChange({
   access,
-  ask,
+  params,
 }: ConsoleRequest<'administer'>): Promise<ConsoleResponse<'administer'>> {
   const { client } = access;
   const field = (name: 'name' | 'password' | 'role'): string => {
-    const text = requireStringField((ask as Partial<Record<string, unknown>>)[name], `the ${name}`);
+    const text = requireStringField((params as Partial<Record<string, unknown>>)[name], `the ${name}`);
     if (text === '') throw new BadRequest(`the ${name} is empty`);
     return text;
   };
-  switch (ask.what) {
+  switch (params.what) {
     case 'add-user':
-      await addUser(access, field('name'), field('password'), ask.permission);
+      await addUser(access, field('name'), field('password'), params.permission);
       return {};
     case 'delete-user':
       await client.call(Auth.userDelete, { name: field('name') }, callOptions);
-      if (ask.withRole === true) await deleteUnusedRole(access, ask.name);
+      if (params.withRole === true) await deleteUnusedRole(access, params.name);
       return {};
     case 'set-password':
       await client.call(Auth.userChangePassword, { name: field('name'), password: field('password') }, callOptions);
@@ -39,19 +39,23 @@ export async function handleAuthChange({
       await client.call(Auth.userRevokeRole, { name: field('name'), role: field('role') }, callOptions);
       return {};
     case 'add-role':
-      await addRole(access, field('role'), ask.permission);
+      await addRole(access, field('role'), params.permission);
       return {};
     case 'delete-role':
       await client.call(Auth.roleDelete, { role: field('role') }, callOptions);
       return {};
     case 'grant':
-      await extendPermission(access, field('role'), ask.permission);
+      await extendPermission(access, field('role'), params.permission);
       return {};
     case 'revoke':
-      await client.call(Auth.roleRevokePermission, { role: field('role'), ...parseWireRange(ask.range) }, callOptions);
+      await client.call(
+        Auth.roleRevokePermission,
+        { role: field('role'), ...parseWireRange(params.range) },
+        callOptions,
+      );
       return {};
     case 'switch':
-      if (ask.on) await enableAuth(access);
+      if (params.on) await enableAuth(access);
       else await client.call(Auth.authDisable, {}, callOptions);
       return {};
     default:

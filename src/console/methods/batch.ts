@@ -34,10 +34,10 @@ const namedMax = 100;
 const skippedMax = 10_000;
 
 export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<ConsoleResponse<'plan'>> {
-  const { access, ask, clock, runs, signal } = request;
-  const planner = parseBatch(ask);
+  const { access, params, clock, runs, signal } = request;
+  const planner = parseBatch(params);
   await runs.rest(planner.reads, clock);
-  let revision = ask.asOf === undefined ? 0 : requireUintField(ask.asOf, 'the revision');
+  let revision = params.asOf === undefined ? 0 : requireUintField(params.asOf, 'the revision');
   if (revision === 0) {
     // The user may not have permission to read keys outside the batch.
     const [range] =
@@ -50,13 +50,13 @@ export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<
   const plan = { revision, total: 0, keys: [] as JsonBytes[], conflicts: 0, inTheWay: [] as JsonBytes[] };
   const notes: Partial<Record<PlanNote, number>> = {};
   const onNote = (note: PlanNote): void => void (notes[note] = (notes[note] ?? 0) + 1);
-  const diffs = ask.withDiff === true ? new KeyDiffCollector() : undefined;
+  const diffs = params.withDiff === true ? new KeyDiffCollector() : undefined;
   for await (const change of planner.plan({ access, clock, signal, revision, keysOnly: diffs === undefined, onNote })) {
     if (change.sign === '!') {
       if (++plan.conflicts <= namedMax) plan.inTheWay.push(toJsonBytes(change.key));
       continue;
     }
-    if (++plan.total <= namedMax) plan.keys.push(toJsonBytes(movedKeyName(ask, change.key)));
+    if (++plan.total <= namedMax) plan.keys.push(toJsonBytes(movedKeyName(params, change.key)));
     diffs?.addChange(change);
   }
   return { ...plan, notes, diff: diffs?.list };
@@ -70,30 +70,30 @@ function movedKeyName(batch: KeyBatchOperation, key: Uint8Array): Uint8Array {
 }
 
 /** Converts the request with which pages of earlier releases undo a deletion. Such a page may outlive an upgrade. */
-function upgradeRequest(ask: ConsoleParams<'carryOut'>): { ask: ConsoleParams<'carryOut'>; except: Uint8Array[] } {
+function upgradeRequest(ask: ConsoleParams<'carryOut'>): { params: ConsoleParams<'carryOut'>; except: Uint8Array[] } {
   const {
     what,
     ranges = [],
     except,
   } = (ask.batch ?? {}) as { what?: string; ranges?: AccessRange[]; except?: unknown };
-  if (what !== 'restore') return { ask, except: [] };
+  if (what !== 'restore') return { params: ask, except: [] };
   return {
-    ask: { ...ask, batch: { what: 'delete', ranges }, back: true },
+    params: { ...ask, batch: { what: 'delete', ranges }, back: true },
     except: requireArrayField(except ?? [], 'skipped keys', skippedMax).map((key) => parseJsonBytes(key, 'a key')),
   };
 }
 
 export async function handleApplyBatch(received: ConsoleRequest<'carryOut'>): Promise<undefined> {
   const { access, clock, cluster, runs, send, signal } = received;
-  const { ask, except } = upgradeRequest(received.ask);
-  const request = { ...received, ask };
-  const { batch } = ask;
+  const { params, except } = upgradeRequest(received.params);
+  const request = { ...received, params };
+  const { batch } = params;
   const ranges = parseBatch(batch).writes;
-  const revision = requireUintField(ask.revision, 'the revision');
+  const revision = requireUintField(params.revision, 'the revision');
   if (revision === 0) throw new BadRequest('the revision of the plan is missing');
-  const id = requireStringField(ask.id ?? randomUUID(), 'the id');
+  const id = requireStringField(params.id ?? randomUUID(), 'the id');
   const spec = { id, user: effectiveUserName(access), plan: planId(batch, revision), cluster, batch, revision, ranges };
-  const what = ask.back === true ? 'back' : batch.what;
+  const what = params.back === true ? 'back' : batch.what;
   await runs.run({ ...spec, what, page: signal, clock, send }, async (run) => {
     const job = await findOrAddJob(request, { ...spec, time: clock.wall() });
     for (const key of except) job.skipped.add(bytesToLatin1(key));
@@ -106,8 +106,8 @@ export async function handleApplyBatch(received: ConsoleRequest<'carryOut'>): Pr
  * @throws ClusterMismatchError
  * @throws BadRequest if an undo has restored some keys since planning: the plan would skip exactly those keys
  */
-async function findOrAddJob({ access, ask, runs, signal }: ConsoleRequest<'carryOut'>, spec: JobSpec): Promise<Job> {
-  const isUndo = ask.back === true;
+async function findOrAddJob({ access, params, runs, signal }: ConsoleRequest<'carryOut'>, spec: JobSpec): Promise<Job> {
+  const isUndo = params.back === true;
   const isUndoneSince = (job: Job): boolean =>
     job.undoneAt > spec.revision && rangesOverlap(job.spec.ranges, spec.ranges);
   if (!isUndo && runs.jobs.all.some(isUndoneSince))
@@ -128,7 +128,7 @@ async function findOrAddJob({ access, ask, runs, signal }: ConsoleRequest<'carry
 async function runJob(request: ConsoleRequest<'carryOut'>, job: Job, run: BatchRun): Promise<void> {
   const { access, clock, runs } = request;
   const { signal } = run;
-  const isUndo = request.ask.back === true;
+  const isUndo = request.params.back === true;
   let unsent: readonly ReversibleChange[] = [];
   let sent = 0;
   const caller: RpcCaller = {
@@ -206,13 +206,21 @@ async function* omitConflicts(
   }
 }
 
-export async function handleStopBatch({ access, ask, runs }: ConsoleRequest<'stop'>): Promise<ConsoleResponse<'stop'>> {
-  await runs.stop(effectiveUserName(access), requireStringField(ask.id, 'the id'));
+export async function handleStopBatch({
+  access,
+  params,
+  runs,
+}: ConsoleRequest<'stop'>): Promise<ConsoleResponse<'stop'>> {
+  await runs.stop(effectiveUserName(access), requireStringField(params.id, 'the id'));
   return {};
 }
 
-export function handleForgetBatch({ access, ask, runs }: ConsoleRequest<'forget'>): Promise<ConsoleResponse<'forget'>> {
-  runs.jobs.find(effectiveUserName(access), planId(ask.batch, ask.revision))?.dismiss();
+export function handleForgetBatch({
+  access,
+  params,
+  runs,
+}: ConsoleRequest<'forget'>): Promise<ConsoleResponse<'forget'>> {
+  runs.jobs.find(effectiveUserName(access), planId(params.batch, params.revision))?.dismiss();
   runs.notifyListeners();
   return Promise.resolve({});
 }

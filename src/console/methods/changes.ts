@@ -10,7 +10,7 @@ import { BadRequest, parseJsonBytes, parseWireRange } from '../bytes.ts';
 import { isConnectedToOtherCluster } from '../cluster-identity.ts';
 import type { Job } from '../jobs.ts';
 import { KeyDiffCollector } from '../key-diffs.ts';
-import type { ConsoleResponse, JobSummary } from '../protocol.ts';
+import type { ConsoleResponse, KeyBatchJobSummary } from '../protocol.ts';
 import { readCurrentRevision } from '../reads.ts';
 import { type ConsoleRequest, mapWithConcurrency, requireUintField } from './request.ts';
 import { rangesCover, resolveUserPermissions } from './users.ts';
@@ -35,7 +35,7 @@ async function listVisibleJobs(visitor: VisitorContext, isWanted: (job: Job) => 
   return jobs.filter((_, i) => isVisible[i]);
 }
 
-function summarizeJob({ spec: { id, batch, revision }, state, done }: Job): JobSummary {
+function summarizeJob({ spec: { id, batch, revision }, state, done }: Job): KeyBatchJobSummary {
   return { id, batch: summarizeBatch(batch), revision, state, done };
 }
 
@@ -60,7 +60,7 @@ export async function handleListRecent(request: ConsoleRequest<'recent'>): Promi
 }
 
 export async function handleJobDiff(request: ConsoleRequest<'jobDiff'>): Promise<ConsoleResponse<'jobDiff'>> {
-  const plan = planId(request.ask.batch, request.ask.revision);
+  const plan = planId(request.params.batch, request.params.revision);
   const [job] = await listVisibleJobs(request, ({ spec }) => spec.plan === plan);
   if (job === undefined) throw new BadRequest('the console no longer knows this change');
   const diffs = new KeyDiffCollector();
@@ -69,8 +69,11 @@ export async function handleJobDiff(request: ConsoleRequest<'jobDiff'>): Promise
 }
 
 export async function handleCompare(request: ConsoleRequest<'compare'>): Promise<ConsoleResponse<'compare'>> {
-  const { access, ask, signal } = request;
-  const [left, right] = [parseJsonBytes(ask.left, 'the first prefix'), parseJsonBytes(ask.right, 'the second prefix')];
+  const { access, params, signal } = request;
+  const [left, right] = [
+    parseJsonBytes(params.left, 'the first prefix'),
+    parseJsonBytes(params.right, 'the second prefix'),
+  ];
   const context = { ...request, revision: await readCurrentRevision(access, left, signal) };
   const diffs = new KeyDiffCollector();
   let same = 0;
@@ -83,8 +86,8 @@ export async function handleCompare(request: ConsoleRequest<'compare'>): Promise
 
 /** Asks the members for the latest revision at a given time, as `rollback --to` does. */
 export async function handleRevisionAt(request: ConsoleRequest<'revisionAt'>): Promise<ConsoleResponse<'revisionAt'>> {
-  const { access, ask } = request;
-  const second = requireUintField(ask.second, 'the time');
+  const { access, params } = request;
+  const second = requireUintField(params.second, 'the time');
   const { tls } = access.network;
   for (const endpoint of access.client.endpoints) {
     const { address, secure, unix } = parseEndpoint(endpoint, tls !== undefined);

@@ -42,14 +42,14 @@ export async function connectToMember(
   options: CallOptions,
 ): Promise<{ readonly client: Client; readonly status: StatusResponse }> {
   const urls = new Set([...reachableMemberUrls(access, member), ...member.clientURLs]);
-  const ask = async (url: string): Promise<{ client: Client; status: StatusResponse }> => {
+  const fetchStatus = async (url: string): Promise<{ client: Client; status: StatusResponse }> => {
     const client = access.member([url]);
     const status = await client.status(options);
     if (!isGrpcProxyMember(member) && status.header?.memberId !== member.ID)
       throw new RpcError({ code: Code.Unavailable, message: `another member answers at ${url}` }, { unsent: true });
     return { client, status };
   };
-  return Promise.any([...urls].map(ask)).catch(({ errors: [first] }: AggregateError) => {
+  return Promise.any([...urls].map(fetchStatus)).catch(({ errors: [first] }: AggregateError) => {
     throw first as RpcError;
   });
 }
@@ -97,14 +97,14 @@ function toMemberStatus(s: StatusResponse, tookMs: number): MemberStatus {
 
 export async function handleClusterState({
   access,
-  ask: { brief },
+  params: { brief },
   clock,
   signal,
 }: ConsoleRequest<'cluster'>): Promise<ConsoleResponse<'cluster'>> {
   const options = { timeoutMs: statusMs, signal };
   const alarms = access.client.alarms(options).catch(() => []);
   let revision = 0;
-  const ask = async (m: Member): Promise<MemberOverview> => {
+  const fetchStatus = async (m: Member): Promise<MemberOverview> => {
     const line = {
       id: idToHex(m.ID),
       name: m.name,
@@ -123,12 +123,12 @@ export async function handleClusterState({
     }
   };
   const known = await fetchMemberList(access, options);
-  let members = await mapWithConcurrency(known, memberCallConcurrency, ask);
+  let members = await mapWithConcurrency(known, memberCallConcurrency, fetchStatus);
   if (access.detours.size === 0 && members.some((m) => m.unreachable !== undefined)) {
     await findAlternateEndpoints(access, options);
     const lines = known.map((m, i) => [m, members[i] as MemberOverview] as const);
     members = await mapWithConcurrency(lines, memberCallConcurrency, async ([m, line]) =>
-      line.unreachable !== undefined && access.detours.has(m.ID) ? ask(m) : line,
+      line.unreachable !== undefined && access.detours.has(m.ID) ? fetchStatus(m) : line,
     );
   }
   const leader = members.map((m) => m.status?.leader ?? '').find((id) => id !== '') ?? '';
@@ -136,10 +136,10 @@ export async function handleClusterState({
   if (isImpaired || (brief !== true && members.filter((m) => !m.learner).length >= partialPartitionVotersMin)) {
     const { latest, found: soon } = diagnoseMembers(access, known, members, clock);
     // The page does not wait for the complete diagnosis. Later responses include it.
-    const patience = new Promise<readonly MemberHealth[]>((resolve) =>
+    const timeout = new Promise<readonly MemberHealth[]>((resolve) =>
       clock.after(isImpaired ? diagnosisWaitMs : 0, () => resolve([])),
     );
-    const found = latest ?? (await Promise.race([soon, patience]));
+    const found = latest ?? (await Promise.race([soon, timeout]));
     members = members.map((line, i) => {
       const { presence, takesPart, apartFrom, why = '' } = found[i] ?? {};
       return {

@@ -91,29 +91,29 @@ class FeedSession {
   #wake: (() => void) | undefined;
 
   constructor(question: ConsoleRequest<'feed'>) {
-    const { access, ask, signal } = question;
+    const { access, params, signal } = question;
     this.#question = question;
     this.#proof = this.#sentProof =
-      ask.proof === undefined ? '' : requireStringField(ask.proof, 'the proof of the store');
+      params.proof === undefined ? '' : requireStringField(params.proof, 'the proof of the store');
     const user = effectiveUserName(access);
-    const look = (): void => {
+    const check = (): void => {
       this.#running = question.runs.of(user);
       this.#interrupted = question.runs.jobs.of(user).flatMap((job) => (job.isOffered ? [job.spec.id] : []));
       this.#wake?.();
     };
-    look();
-    this.#stopListening = question.runs.listen(look);
-    this.#focus = ask.focus === undefined ? undefined : parseWireRange(ask.focus.range);
+    check();
+    this.#stopListening = question.runs.listen(check);
+    this.#focus = params.focus === undefined ? undefined : parseWireRange(params.focus.range);
     this.#isFocused =
       this.#focus === undefined
         ? () => false
-        : createFocusFilter(this.#focus, requireStringField(ask.focus?.text, 'the text'));
-    const ranges = mergeOverlappingRanges(requireArrayField(ask.ranges, 'ranges', rangesMax).map(parseWireRange));
+        : createFocusFilter(this.#focus, requireStringField(params.focus?.text, 'the text'));
+    const ranges = mergeOverlappingRanges(requireArrayField(params.ranges, 'ranges', rangesMax).map(parseWireRange));
     this.#unopened = ranges.length;
     signal.addEventListener('abort', () => this.#end(undefined), { once: true });
     // All watches share one stream to the cluster. They start at `since`, not after it: a member
     // reports no progress to a client while one of its watches starts in the future.
-    const startRevision = ask.since === undefined ? undefined : requireUintField(ask.since, 'the revision');
+    const startRevision = params.since === undefined ? undefined : requireUintField(params.since, 'the revision');
     this.#watchers = ranges.map((range) => access.client.watchRange(range, { signal, startRevision }));
     for (const watcher of this.#watchers) this.#follow(watcher);
   }
@@ -127,7 +127,7 @@ class FeedSession {
       this.#isDoubtful = true;
       void this.#checkStore();
       // Changes after this revision will still arrive.
-      const from = this.#question.ask.since ?? response.header?.revision ?? 0;
+      const from = this.#question.params.since ?? response.header?.revision ?? 0;
       this.#revision = Math.max(this.#revision, from);
       if (isNew) {
         this.#unopened--;
@@ -139,7 +139,7 @@ class FeedSession {
     watcher.onBatch = ({ events, revision }) => {
       this.#revision = Math.max(this.#revision, revision);
       for (const event of events) {
-        if ((event.kv?.modRevision ?? 0) <= (this.#question.ask.since ?? 0)) continue;
+        if ((event.kv?.modRevision ?? 0) <= (this.#question.params.since ?? 0)) continue;
         this.#all.add(event);
         if (this.#isFocused(event)) this.#focused.add(event);
       }
@@ -203,7 +203,7 @@ class FeedSession {
 
   /** The newest revision that this feed or its page has seen. */
   get #seen(): number {
-    const { seen, since } = this.#question.ask;
+    const { seen, since } = this.#question.params;
     return Math.max(this.#revision, seen ?? 0, since ?? 0);
   }
 
@@ -212,8 +212,8 @@ class FeedSession {
    * old revision, but a linearizable read never returns a revision older than one already seen.
    */
   async #checkStore(): Promise<void> {
-    const { access, ask, clock, signal } = this.#question;
-    const [range] = ask.ranges.map(parseWireRange);
+    const { access, params, clock, signal } = this.#question;
+    const [range] = params.ranges.map(parseWireRange);
     const isDue = this.#proof === '' || this.#isBehind || clock.mono() - this.#provenAt >= proofMs;
     if (range === undefined || this.#isChecking || !(isDue || this.#isDoubtful)) return;
     const seen = this.#seen;

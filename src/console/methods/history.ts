@@ -16,10 +16,10 @@ const allBytesMax = 4 * 1024 * 1024;
 
 export async function handleKeyHistory({
   access,
-  ask,
+  params,
   signal,
 }: ConsoleRequest<'history'>): Promise<ConsoleResponse<'history'>> {
-  const key = parseJsonBytes(ask.key, 'the key');
+  const key = parseJsonBytes(params.key, 'the key');
   const { changes, compacted, more } = await readKeyHistory(access.client, key, {
     limit: versionsMax,
     valueBytesMax,
@@ -36,8 +36,8 @@ export async function handleKeyHistory({
   let bytes = 0;
   const versions = changes.toReversed().map(({ kv, deleted, omitted }): KeyHistoryVersion => {
     const { value } = kv;
-    const told = omitted === undefined && value.length <= valueBytesMax && bytes + value.length <= allBytesMax;
-    if (told) bytes += value.length;
+    const reported = omitted === undefined && value.length <= valueBytesMax && bytes + value.length <= allBytesMax;
+    if (reported) bytes += value.length;
     const known = written?.get(kv.modRevision);
     return {
       type: deleted ? 'delete' : 'put',
@@ -46,7 +46,7 @@ export async function handleKeyHistory({
       lease: kv.lease === 0n ? '' : idToHex(kv.lease),
       size: omitted ?? value.length,
       ...(known === undefined ? {} : { time: known.time?.getTime(), user: known.user }),
-      ...(told && !deleted ? { value: toJsonBytes(value) } : {}),
+      ...(reported && !deleted ? { value: toJsonBytes(value) } : {}),
     };
   });
   return { versions, compacted, more };

@@ -26,9 +26,13 @@ const rangesMax = 1_000;
 const detailsMax = 200;
 const callsAtOnce = 8;
 
-export async function handleKeyRows({ access, ask, signal }: ConsoleRequest<'rows'>): Promise<ConsoleResponse<'rows'>> {
-  const ranges = mergeOverlappingRanges(requireArrayField(ask.ranges, 'ranges', rangesMax).map(parseWireRange));
-  const limit = Math.min(rowsMax, requireUintField(ask.limit, 'the limit'));
+export async function handleKeyRows({
+  access,
+  params,
+  signal,
+}: ConsoleRequest<'rows'>): Promise<ConsoleResponse<'rows'>> {
+  const ranges = mergeOverlappingRanges(requireArrayField(params.ranges, 'ranges', rangesMax).map(parseWireRange));
+  const limit = Math.min(rowsMax, requireUintField(params.limit, 'the limit'));
   const rows: KeyRow[] = [];
   const leases = new Set<string>();
   let [total, bytes] = [0, 0];
@@ -86,14 +90,16 @@ async function fetchTtls(
 
 export async function handleKeyRowDetails({
   access,
-  ask,
+  params,
   signal,
 }: ConsoleRequest<'details'>): Promise<ConsoleResponse<'details'>> {
-  const rows = (requireArrayField(ask.rows, 'rows', detailsMax) as readonly (Partial<KeyRow> | null)[]).map((row) => ({
-    key: parseJsonBytes(row?.key, 'a key'),
-    revision: requireUintField(row?.modRevision, 'a revision'),
-    lease: row?.lease ?? '',
-  }));
+  const rows = (requireArrayField(params.rows, 'rows', detailsMax) as readonly (Partial<KeyRow> | null)[]).map(
+    (row) => ({
+      key: parseJsonBytes(row?.key, 'a key'),
+      revision: requireUintField(row?.modRevision, 'a revision'),
+      lease: row?.lease ?? '',
+    }),
+  );
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
   const written: Record<number, { time: number | undefined; user: string }> = {};
   // The keys of one transaction share its time and user.

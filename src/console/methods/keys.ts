@@ -12,10 +12,10 @@ import type { ConsoleResponse } from '../protocol.ts';
 import { requireUintField, type ConsoleRequest } from './request.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
 
-export async function handleGetKey({ access, ask, signal }: ConsoleRequest<'key'>): Promise<ConsoleResponse<'key'>> {
-  const name = parseJsonBytes(ask.key, 'the key');
+export async function handleGetKey({ access, params, signal }: ConsoleRequest<'key'>): Promise<ConsoleResponse<'key'>> {
+  const name = parseJsonBytes(params.key, 'the key');
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
-  const revision = ask.revision === undefined ? 0 : requireUintField(ask.revision, 'the revision');
+  const revision = params.revision === undefined ? 0 : requireUintField(params.revision, 'the revision');
   const { kvs, header } =
     revision === 0
       ? await readRangeWithStaleFallback(access, { key: name }, signal)
@@ -36,31 +36,31 @@ export async function handleGetKey({ access, ask, signal }: ConsoleRequest<'key'
 
 export async function handleLeaseTtl({
   access,
-  ask,
+  params,
   signal,
 }: ConsoleRequest<'left'>): Promise<ConsoleResponse<'left'>> {
   const { TTL } = await access.client.call(
     Lease.leaseTimeToLive,
-    { ID: parseHexIdField(ask.lease, 'the lease') },
+    { ID: parseHexIdField(params.lease, 'the lease') },
     { timeoutMs: clusterCallTimeoutMs, signal },
   );
   return { ttl: TTL };
 }
 
 export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<ConsoleResponse<'save'>> {
-  const { access, ask } = request;
-  const name = parseJsonBytes(ask.key, 'the key');
+  const { access, params } = request;
+  const name = parseJsonBytes(params.key, 'the key');
   if (name.length === 0) throw new BadRequest('the key must not be empty');
-  const value = parseJsonBytes(ask.value, 'the value');
-  const expected = requireUintField(ask.expected, 'the expected revision');
+  const value = parseJsonBytes(params.value, 'the value');
+  const expected = requireUintField(params.expected, 'the expected revision');
   const { client } = access;
   const options = { timeoutMs: clusterCallTimeoutMs };
   const granted =
-    ask.ttl === undefined
+    params.ttl === undefined
       ? undefined
-      : await client.call(Lease.leaseGrant, { TTL: requireUintField(ask.ttl, 'the time') }, options);
-  const lease = granted?.ID ?? (ask.lease === undefined ? 0n : parseHexIdField(ask.lease, 'the lease'));
-  const keepsLease = expected !== 0 && ask.ttl === undefined && ask.lease === undefined;
+      : await client.call(Lease.leaseGrant, { TTL: requireUintField(params.ttl, 'the time') }, options);
+  const lease = granted?.ID ?? (params.lease === undefined ? 0n : parseHexIdField(params.lease, 'the lease'));
+  const keepsLease = expected !== 0 && params.ttl === undefined && params.lease === undefined;
   let saved = false;
   let mayHaveLease = false;
   try {
@@ -87,8 +87,8 @@ export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<Co
 }
 
 /** Adds a write to the recent changes, as a job that was planned at the revision before it. */
-function recordSave({ access, ask, clock, cluster, runs }: ConsoleRequest<'save'>, written: number): void {
-  const [batch, revision] = [{ what: 'put', key: ask.key } as const, written - 1];
+function recordSave({ access, params, clock, cluster, runs }: ConsoleRequest<'save'>, written: number): void {
+  const [batch, revision] = [{ what: 'put', key: params.key } as const, written - 1];
   const spec = { id: randomUUID(), user: effectiveUserName(access), plan: planId(batch, revision), batch, revision };
   const job = runs.jobs.addDone({ ...spec, cluster, time: clock.wall(), ranges: parseBatch(batch).writes });
   job.done = 1;

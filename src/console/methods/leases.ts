@@ -53,7 +53,7 @@ export async function revokeLeaseIfUnchanged(
 
 export async function handleListLeases({
   access,
-  ask: { after, limit = pageSize },
+  params: { after, limit = pageSize },
   signal,
 }: ConsoleRequest<'leases'>): Promise<ConsoleResponse<'leases'>> {
   const all = await sortedLeases(access, signal);
@@ -89,9 +89,9 @@ function parseLockName(key: Uint8Array, lease: bigint): Uint8Array | undefined {
 
 export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'>): Promise<ConsoleResponse<'locks'>> {
   const all = await sortedLeases(access, signal);
-  const looked = all.slice(0, lockLeasesMax);
+  const checked = all.slice(0, lockLeasesMax);
   const byName = new Map<string, { name: Uint8Array; holders: { kv: KeyValue; ttl: number }[] }>();
-  await mapWithConcurrency(looked, atOnce, async (id) => {
+  await mapWithConcurrency(checked, atOnce, async (id) => {
     const { keys, TTL } = await fetchTimeToLive(access, id, signal);
     for (const key of keys) {
       const name = parseLockName(key, id);
@@ -117,7 +117,7 @@ export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'
   }));
   return {
     locks: lines.sort((a, b) => (String(a.name) < String(b.name) ? -1 : 1)),
-    looked: looked.length,
+    looked: checked.length,
     leases: all.length,
   };
 }

@@ -37,47 +37,51 @@ export async function connectToMemberById(
 
 export async function handleAdminOperation({
   access,
-  ask,
+  params,
 }: ConsoleRequest<'operate'>): Promise<ConsoleResponse<'operate'>> {
   const { client } = access;
   const soon = { timeoutMs: clusterCallTimeoutMs };
   const slow = { timeoutMs: slowMs };
-  switch (ask.what) {
+  switch (params.what) {
     case 'move-leader': {
       const { leader } = await client.status(soon);
       const from = await connectToMemberById(access, idToHex(leader));
-      await from.client.call(Maintenance.moveLeader, { targetID: parseHexIdField(ask.member, 'the member') }, soon);
+      await from.client.call(Maintenance.moveLeader, { targetID: parseHexIdField(params.member, 'the member') }, soon);
       return { text: '' };
     }
     case 'defragment':
-      await (await connectToMemberById(access, ask.member)).client.call(Maintenance.defragment, {}, slow);
+      await (await connectToMemberById(access, params.member)).client.call(Maintenance.defragment, {}, slow);
       return { text: '' };
     case 'compact':
-      await client.call(KV.compact, { revision: requireUintField(ask.revision, 'the revision'), physical: true }, slow);
+      await client.call(
+        KV.compact,
+        { revision: requireUintField(params.revision, 'the revision'), physical: true },
+        slow,
+      );
       return { text: '' };
     case 'disarm': {
-      const alarm = ask.alarm === 'corrupt' ? AlarmType.CORRUPT : AlarmType.NOSPACE;
+      const alarm = params.alarm === 'corrupt' ? AlarmType.CORRUPT : AlarmType.NOSPACE;
       const { alarms } = await client.call(Maintenance.alarm, { action: AlarmAction.GET, alarm }, soon);
       for (const { memberID } of alarms.filter((a) => a.alarm === alarm))
         await client.call(Maintenance.alarm, { action: AlarmAction.DEACTIVATE, alarm, memberID }, soon);
       return { text: '' };
     }
     case 'add-member': {
-      const peerURLs = requireArrayField(ask.peerUrls, 'peer URLs', urlsMax).map((url) =>
+      const peerURLs = requireArrayField(params.peerUrls, 'peer URLs', urlsMax).map((url) =>
         requireStringField(url, 'a peer URL'),
       );
-      const { member, members } = await client.call(Cluster.memberAdd, { peerURLs, isLearner: ask.learner }, soon);
+      const { member, members } = await client.call(Cluster.memberAdd, { peerURLs, isLearner: params.learner }, soon);
       const lines = members.map(({ ID, name, peerURLs: peerUrls }) => ({ id: idToHex(ID), name, peerUrls }));
       return { text: formatNewMemberFlags({ id: idToHex(member?.ID ?? 0n), name: '', peerUrls: peerURLs }, lines) };
     }
     case 'promote-member':
-      await client.call(Cluster.memberPromote, { ID: parseHexIdField(ask.member, 'the member') }, soon);
+      await client.call(Cluster.memberPromote, { ID: parseHexIdField(params.member, 'the member') }, soon);
       return { text: '' };
     case 'remove-member':
-      await client.call(Cluster.memberRemove, { ID: parseHexIdField(ask.member, 'the member') }, soon);
+      await client.call(Cluster.memberRemove, { ID: parseHexIdField(params.member, 'the member') }, soon);
       return { text: '' };
     case 'revoke-lease':
-      await revokeLeaseIfUnchanged(access, ask);
+      await revokeLeaseIfUnchanged(access, params);
       return { text: '' };
     default:
       throw new BadRequest('there is no such operation');

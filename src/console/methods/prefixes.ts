@@ -29,14 +29,17 @@ const countsAtOnce = 4;
 
 export async function handleListPrefix({
   access,
-  ask,
+  params,
   signal,
 }: ConsoleRequest<'folder'>): Promise<ConsoleResponse<'folder'>> {
-  const within = parseWireRange(ask.within);
-  const prefix = parseJsonBytes(ask.prefix, 'the prefix');
-  const separator = Buffer.from(utf8Bytes(requireStringField(ask.separator, 'the separator')));
+  const within = parseWireRange(params.within);
+  const prefix = parseJsonBytes(params.prefix, 'the prefix');
+  const separator = Buffer.from(utf8Bytes(requireStringField(params.separator, 'the separator')));
   if (separator.length === 0) throw new BadRequest('the separator is empty');
-  const limit = Math.min(pageMax, ask.limit === undefined ? pageDefault : requireUintField(ask.limit, 'the limit'));
+  const limit = Math.min(
+    pageMax,
+    params.limit === undefined ? pageDefault : requireUintField(params.limit, 'the limit'),
+  );
   const entries: PrefixListEntry[] = [];
   let { key } = within;
   let read = readMin;
@@ -79,10 +82,10 @@ export async function handleListPrefix({
 
 export async function handleCountKeys({
   access,
-  ask,
+  params,
   signal,
 }: ConsoleRequest<'counts'>): Promise<ConsoleResponse<'counts'>> {
-  const ranges = requireArrayField(ask.ranges, 'ranges', countsMax).map(parseWireRange);
+  const ranges = requireArrayField(params.ranges, 'ranges', countsMax).map(parseWireRange);
   return {
     counts: await mapWithConcurrency(ranges, countsAtOnce, async (range) => {
       const { count, header } = await readRangeWithStaleFallback(access, { ...range, countOnly: true }, signal);

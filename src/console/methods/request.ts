@@ -7,7 +7,7 @@ import type { ConsoleResponse, ConsoleParams, ConsoleMethodName } from '../proto
 
 export interface ConsoleRequest<M extends ConsoleMethodName = ConsoleMethodName> {
   readonly access: ClusterAccess;
-  readonly ask: ConsoleParams<M>;
+  readonly params: ConsoleParams<M>;
   readonly clock: Clock;
   /** Aborted when the client has disconnected. */
   readonly signal: AbortSignal;

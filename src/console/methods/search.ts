@@ -58,16 +58,22 @@ function narrowRange(range: WireRange, prefix: string): WireRange {
   };
 }
 
-export async function handleSearch({ access, ask, signal, clock, send }: ConsoleRequest<'search'>): Promise<undefined> {
-  const text = requireStringField(ask.text, 'the text to look for');
+export async function handleSearch({
+  access,
+  params,
+  signal,
+  clock,
+  send,
+}: ConsoleRequest<'search'>): Promise<undefined> {
+  const text = requireStringField(params.text, 'the text to look for');
   const query: SearchQuery = {
-    ...ask,
+    ...params,
     text,
-    kind: ask.kind === 'prefix' || ask.kind === 'glob' ? ask.kind : 'contains',
+    kind: params.kind === 'prefix' || params.kind === 'glob' ? params.kind : 'contains',
   };
   const { kind, values, ignoreCase } = query;
   const prefix = values || ignoreCase || kind === 'contains' ? '' : kind === 'glob' ? globLiteralPrefix(text) : text;
-  const ranges = mergeOverlappingRanges(requireArrayField(ask.ranges, 'ranges', rangesMax).map(parseWireRange))
+  const ranges = mergeOverlappingRanges(requireArrayField(params.ranges, 'ranges', rangesMax).map(parseWireRange))
     .map((range) => narrowRange(range, prefix))
     // Servers refuse a range that ends before it begins.
     .filter(({ key, rangeEnd }) => rangeEnd.length === 0 || rangeEnd[0] === 0 || Buffer.compare(key, rangeEnd) < 0);

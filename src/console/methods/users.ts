@@ -86,18 +86,18 @@ const isWithin = (range: WireRange, other: WireRange): boolean => rangesCover([o
 
 export async function handleCheckPermission({
   access,
-  ask,
+  params,
   signal,
 }: ConsoleRequest<'may'>): Promise<ConsoleResponse<'may'>> {
-  const name = requireStringField(ask.user, 'the user');
-  const wanted = parseWireRange(ask.range);
+  const name = requireStringField(params.user, 'the user');
+  const wanted = parseWireRange(params.range);
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
   const { roles } = await failFastWithoutLeader(access, options, access.client.call(Auth.userGet, { name }, options));
   if (roles.includes(rootRole)) return { may: true, roles: [rootRole] };
   const granted = await mapWithConcurrency(roles, atOnce, async (role) => ({
     role,
     ranges: (await fetchRolePermissions(access, role, signal)).filter(
-      (p) => permissionTypeNames[p.permType] !== (ask.write ? 'read' : 'write'),
+      (p) => permissionTypeNames[p.permType] !== (params.write ? 'read' : 'write'),
     ),
   }));
   const single = granted.filter(({ ranges }) => rangesCover(ranges, wanted)).map(({ role }) => role);

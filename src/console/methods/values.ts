@@ -4,11 +4,11 @@ import type { ConsoleResponse } from '../protocol.ts';
 import { decodeValueToJson as renderValue, listSchemaMessageTypes } from '../values.ts';
 import { type ConsoleRequest, requireStringField } from './request.ts';
 
-export async function handleDecodeValue({ ask }: ConsoleRequest<'render'>): Promise<ConsoleResponse<'render'>> {
-  const value = parseJsonBytes(ask.value, 'the value');
-  return { json: await renderValue(value, ask.as, { schema: ask.schema ?? '', type: ask.type ?? '' }) };
+export async function handleDecodeValue({ params }: ConsoleRequest<'render'>): Promise<ConsoleResponse<'render'>> {
+  const value = parseJsonBytes(params.value, 'the value');
+  return { json: await renderValue(value, params.as, { schema: params.schema ?? '', type: params.type ?? '' }) };
 }
 
-export async function handleListProtoTypes({ ask }: ConsoleRequest<'types'>): Promise<ConsoleResponse<'types'>> {
-  return { types: await listSchemaMessageTypes(requireStringField(ask.schema, 'the schema')) };
+export async function handleListProtoTypes({ params }: ConsoleRequest<'types'>): Promise<ConsoleResponse<'types'>> {
+  return { types: await listSchemaMessageTypes(requireStringField(params.schema, 'the schema')) };
 }

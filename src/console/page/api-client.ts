@@ -190,9 +190,9 @@ export async function prefetchRequest<M extends ConsoleMethodName>(
   question: ConsoleParams<M>,
 ): Promise<void> {
   const promise = callConsoleApi(method, question);
-  const asked: PrefetchedRequest = { promise, answer: undefined };
-  prefetches.set(method + JSON.stringify(question), asked);
-  asked.answer = await promise.catch(() => undefined);
+  const request: PrefetchedRequest = { promise, answer: undefined };
+  prefetches.set(method + JSON.stringify(question), request);
+  request.answer = await promise.catch(() => undefined);
 }
 
 /** Returns a prefetched response if it has arrived. A view that has it immediately renders only once. */
@@ -220,10 +220,10 @@ export async function callConsoleApi<M extends ConsoleMethodName>(
   signal?: AbortSignal,
 ): Promise<ConsoleResponse<M>> {
   const name = method + JSON.stringify(question);
-  const asked = prefetches.get(name);
-  if (asked !== undefined) {
+  const request = prefetches.get(name);
+  if (request !== undefined) {
     prefetches.delete(name);
-    return asked.promise as Promise<ConsoleResponse<M>>;
+    return request.promise as Promise<ConsoleResponse<M>>;
   }
   return (await (await post(method, question, signal)).json()) as ConsoleResponse<M>;
 }

@@ -116,7 +116,7 @@ export function App(): JSX.Element {
   return me === undefined ? (
     <p class="quiet centre">{t.loading}</p>
   ) : (
-    <Views key={round} me={me} isOther={round > 0} onRights={load} onLeave={leave} />
+    <Views key={round} me={me} isOther={round > 0} onPermissions={load} onLeave={leave} />
   );
 }
 
@@ -125,11 +125,11 @@ interface ViewsProps {
   /** The page showed another cluster before. */
   readonly isOther: boolean;
   /** Called when the user's permissions may have changed. */
-  readonly onRights: () => void;
+  readonly onPermissions: () => void;
   readonly onLeave: () => void;
 }
 
-function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
+function Views({ me, isOther, onPermissions, onLeave }: ViewsProps): JSX.Element {
   const [{ view, key, prefix }, go] = usePageRoute();
   const open = (next: ViewName): void => go({ view: next, key: undefined });
   const brief = view !== 'cluster';
@@ -137,9 +137,9 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
     (signal) => (brief ? callInBackground : callConsoleApi)('cluster', { brief }, signal),
     brief ? healthPollMs : clusterPollMs,
   );
-  const [trouble, setTrouble] = useState<ChangeFeedProblem>();
+  const [problem, setProblem] = useState<ChangeFeedProblem>();
   const [replaced, setReplaced] = useState(false);
-  const ended = useSessionEnd(onRights);
+  const ended = useSessionEnd(onPermissions);
   const [failure, setFailure] = useState(isOther ? new Error(t.otherCluster) : undefined);
   // Shows failures that no view handles, such as that of a download. Errors of the page itself go to the browser's console.
   useListener('unhandledrejection', (event: PromiseRejectionEvent) => {
@@ -152,23 +152,23 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
   const undo = useUndoBars(feed);
   const log = useMemo(() => new RecentChangeLog(feed), [feed]);
   useEffect(() => {
-    feed.onTrouble = (now) => setTrouble((before) => (sameProblem(before, now) ? before : now));
+    feed.onProblem = (now) => setProblem((before) => (sameProblem(before, now) ? before : now));
     feed.onReplaced = () => setReplaced(true);
     feed.onCluster = (id) => {
-      if (differsFromCurrentCluster(id)) onRights();
+      if (differsFromCurrentCluster(id)) onPermissions();
     };
     feed.open();
     return () => feed.close();
   }, [feed]);
   useEffect(() => {
-    onPermissionsChange(onRights);
+    onPermissionsChange(onPermissions);
     clearPrefetchedRequests();
   }, []);
   useEffect(() => {
     const isKnown = me.roots.length > 0 && me.unsure !== true;
     if (isKnown && me.admin) return undefined;
     // An administrator may grant a role meanwhile, or the cluster may elect a leader.
-    const timer = setInterval(onRights, isKnown ? permissionsRefreshMs : permissionsRetryMs);
+    const timer = setInterval(onPermissions, isKnown ? permissionsRefreshMs : permissionsRetryMs);
     return () => clearInterval(timer);
   }, [me]);
   useShortcuts((event) => {
@@ -188,7 +188,7 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
         <ClusterBadge
           me={me}
           state={cluster.error === undefined ? cluster.value : undefined}
-          trouble={trouble}
+          trouble={problem}
           onOpen={() => open('cluster')}
         />
         <SessionInfo me={me} undoing={undo.begun} onLeave={onLeave} />
@@ -199,7 +199,7 @@ function Views({ me, isOther, onRights, onLeave }: ViewsProps): JSX.Element {
       {/* The banners are one child, so that adding or removing one does not remount the view and lose typed text. */}
       <>
         {ended ?? (
-          <ClusterProblemNotice trouble={trouble} onCluster={view === 'cluster' ? undefined : () => open('cluster')} />
+          <ClusterProblemNotice trouble={problem} onCluster={view === 'cluster' ? undefined : () => open('cluster')} />
         )}
         {replaced && (
           <Notice banner kind="bad" action={{ label: t.reload, run: () => location.reload() }}>

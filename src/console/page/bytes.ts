@@ -163,8 +163,8 @@ export function sliceByDisplayOffsets(text: string, from: number, to: number): s
   let at = 0;
   let found = '';
   for (const part of splitSegments(text, true)) {
-    const piece = part.text.slice(Math.max(0, from - at), Math.max(0, to - at));
-    found += part.escape ? unescaped(piece) : piece;
+    const chunk = part.text.slice(Math.max(0, from - at), Math.max(0, to - at));
+    found += part.escape ? unescaped(chunk) : chunk;
     at += part.text.length;
   }
   return found;

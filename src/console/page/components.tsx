@@ -197,9 +197,9 @@ function Opener({ dialog }: { dialog: RefObject<HTMLDialogElement | null> }): nu
  * its dialog was closed.
  */
 export function useUnmountSignal(): AbortSignal {
-  const [gone] = useState(() => new AbortController());
-  useEffect(() => () => gone.abort(), []);
-  return gone.signal;
+  const [unmounted] = useState(() => new AbortController());
+  useEffect(() => () => unmounted.abort(), []);
+  return unmounted.signal;
 }
 
 export interface ActionState {
@@ -247,14 +247,14 @@ export function ConfirmDialog(props: {
   danger?: boolean;
   children?: ComponentChildren;
   /** Returns a text to show afterwards; without one, the dialog closes. */
-  run: (gone: AbortSignal) => Promise<string | undefined>;
+  run: (unmounted: AbortSignal) => Promise<string | undefined>;
   onClose: () => void;
 }): JSX.Element {
   const { isBusy, error, attempt } = useAction();
   const [result, setResult] = useState<string>();
-  const gone = useUnmountSignal();
+  const unmounted = useUnmountSignal();
   const run = async (): Promise<void> => {
-    const text = await props.run(gone);
+    const text = await props.run(unmounted);
     if (text === undefined || text === '') props.onClose();
     else setResult(text);
   };

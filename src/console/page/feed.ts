@@ -43,7 +43,7 @@ export class ChangeFeedClient {
   /**
    * Called for each line, with the reason why the cluster or the console is unavailable; undefined if both are healthy.
    */
-  onTrouble: ((trouble: ChangeFeedProblem | undefined) => void) | undefined;
+  onProblem: ((problem: ChangeFeedProblem | undefined) => void) | undefined;
   /** Called for each line that contains a cluster ID. */
   onCluster: ((id: string) => void) | undefined;
   /** Called when the cluster's store was replaced, so that the page shows stale data. */
@@ -90,7 +90,7 @@ export class ChangeFeedClient {
   }
 
   #reopen(): void {
-    this.onTrouble?.({ kind: 'away', detail: t.cutOff });
+    this.onProblem?.({ kind: 'away', detail: t.cutOff });
     this.#stop.abort();
   }
 
@@ -119,7 +119,7 @@ export class ChangeFeedClient {
             this.#seen = Math.max(this.#seen, revision);
             recordRevisionTime(revision);
           }
-          this.onTrouble?.(line.trouble);
+          this.onProblem?.(line.trouble);
           if (line.clusterId !== undefined) this.onCluster?.(line.clusterId);
           // Keeping the old proof prevents writes intended for the old store from reaching the new one.
           if (line.proof !== undefined && !this.#isReplaced) setCurrentStoreProof(line.proof);
@@ -133,7 +133,7 @@ export class ChangeFeedClient {
         // The resume revision is compacted: the next stream starts at the current revision.
         if (since !== undefined && isCompactedError(error)) continue;
         const isThere = error instanceof ConsoleRequestError && !error.away;
-        this.onTrouble?.({ kind: isThere ? 'refused' : 'away', detail: (error as Error).message });
+        this.onProblem?.({ kind: isThere ? 'refused' : 'away', detail: (error as Error).message });
       }
       clearTimeout(this.#idleTimer);
       await new Promise((resolve) => setTimeout(resolve, pauseMs));

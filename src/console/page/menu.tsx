@@ -13,20 +13,20 @@ export interface ActionMenuProps {
   readonly label: string;
   readonly items: readonly MenuItem[];
   /** In viewport pixels. */
-  readonly place: { readonly x: number; readonly y: number };
+  readonly position: { readonly x: number; readonly y: number };
   readonly onClose: () => void;
 }
 
-export function ActionMenu({ label, items, place, onClose }: ActionMenuProps): JSX.Element {
+export function ActionMenu({ label, items, position, onClose }: ActionMenuProps): JSX.Element {
   const element = useRef<HTMLDivElement>(null);
   const [opener] = useState(() => document.activeElement);
-  const [at, setAt] = useState(place);
+  const [at, setAt] = useState(position);
   useLayoutEffect(() => {
     const box = element.current?.getBoundingClientRect();
     if (box !== undefined)
       setAt({
-        x: Math.max(0, Math.min(place.x, innerWidth - box.width)),
-        y: Math.max(0, Math.min(place.y, innerHeight - box.height)),
+        x: Math.max(0, Math.min(position.x, innerWidth - box.width)),
+        y: Math.max(0, Math.min(position.y, innerHeight - box.height)),
       });
     element.current?.querySelector('button')?.focus();
   }, []);
@@ -77,11 +77,11 @@ export function ActionMenu({ label, items, place, onClose }: ActionMenuProps): J
 
 /** A button that opens a menu below itself, by a click or the down arrow. */
 export function MenuButton({ label, items }: Pick<ActionMenuProps, 'label' | 'items'>): JSX.Element {
-  const [place, setPlace] = useState<ActionMenuProps['place']>();
+  const [position, setPosition] = useState<ActionMenuProps['position']>();
   const open = (event: Event & { readonly currentTarget: Element }): void => {
     event.preventDefault();
     const { left, bottom } = event.currentTarget.getBoundingClientRect();
-    setPlace({ x: left, y: bottom });
+    setPosition({ x: left, y: bottom });
   };
   return (
     <>
@@ -95,8 +95,8 @@ export function MenuButton({ label, items }: Pick<ActionMenuProps, 'label' | 'it
       >
         ⋯
       </button>
-      {place !== undefined && (
-        <ActionMenu label={label} items={items} place={place} onClose={() => setPlace(undefined)} />
+      {position !== undefined && (
+        <ActionMenu label={label} items={items} position={position} onClose={() => setPosition(undefined)} />
       )}
     </>
   );

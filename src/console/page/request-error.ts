@@ -7,10 +7,10 @@ export class ConsoleRequestError extends Error {
   /** The requested change may have been applied. */
   readonly mayBeDone: boolean;
 
-  constructor(failure: ConsoleErrorResponse, away = false) {
+  constructor(failure: ConsoleErrorResponse, down = false) {
     super(failure.error);
     this.reason = failure.reason;
-    this.away = away;
+    this.away = down;
     this.mayBeDone = failure.mayBeDone === true;
   }
 

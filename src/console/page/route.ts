@@ -80,22 +80,22 @@ export function useNavigationGuard(mustStay: () => boolean): void {
   }, []);
 }
 
-export function usePageRoute(): readonly [PageRoute, (place: PageRoute) => void] {
-  const [place, setPlace] = useState(() => parseRouteHash(location.hash));
+export function usePageRoute(): readonly [PageRoute, (route: PageRoute) => void] {
+  const [route, setPosition] = useState(() => parseRouteHash(location.hash));
   const follow = (): void => {
     // A URL with a new token does not change the view, in which the user may be typing.
     if (tokenUrlHashPattern.test(location.hash)) return;
-    const [next, shown] = [parseRouteHash(location.hash), formatRouteHash(place)];
+    const [next, shown] = [parseRouteHash(location.hash), formatRouteHash(route)];
     if (formatRouteHash(next) === shown) return;
     if ([...navigationGuards].some(({ current }) => current())) history.pushState(null, '', shown);
-    else setPlace(next);
+    else setPosition(next);
   };
   useListener('popstate', follow);
   useListener('hashchange', follow);
   const go = (next: PageRoute): void => {
     // A second click on the same key adds no history entry.
     if (formatRouteHash(next) !== location.hash) history.pushState(null, '', formatRouteHash(next));
-    setPlace(next);
+    setPosition(next);
   };
-  return [place, go];
+  return [route, go];
 }

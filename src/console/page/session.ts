@@ -128,13 +128,13 @@ export function announceLoginToTabs(user: string): void {
  * logged out here), or a later one. Returns an unsubscribe function.
  */
 export function adoptLoginsFromTabs(): () => void {
-  const find = (): void => void askOtherTabs(otherTabsLongWaitMs, ({ user = '' }) => user !== '');
+  const find = (): void => void queryOtherTabs(otherTabsLongWaitMs, ({ user = '' }) => user !== '');
   if (!loggedOut) find();
   addEventListener(loginEvent, find);
   return () => removeEventListener(loginEvent, find);
 }
 
-let asking: Promise<boolean> | undefined;
+let pendingCheck: Promise<boolean> | undefined;
 
 /**
  * Looks for a token other than the rejected one. Resolves to whether one was found.
@@ -146,8 +146,8 @@ export function findReplacementToken(refused: string | null, withoutUsers: boole
   if (current !== null && !refusedTokens.has(current)) return Promise.resolve(true);
   if (withoutUsers && restorePreviousToken(refused)) return Promise.resolve(true);
   if (loggedOut) return Promise.resolve(false);
-  asking ??= askOtherTabs(otherTabsWaitMs, () => true).finally(() => (asking = undefined));
-  return asking;
+  pendingCheck ??= queryOtherTabs(otherTabsWaitMs, () => true).finally(() => (pendingCheck = undefined));
+  return pendingCheck;
 }
 
 interface Offer {
@@ -158,7 +158,7 @@ interface Offer {
 }
 
 /** @param isWanted  selects the tokens to accept */
-function askOtherTabs(patienceMs: number, isWanted: (offer: Offer) => boolean): Promise<boolean> {
+function queryOtherTabs(waitLimitMs: number, isWanted: (offer: Offer) => boolean): Promise<boolean> {
   const channel = new BroadcastChannel(channelName);
   return new Promise((resolve) => {
     const finish = (found: boolean): void => {
@@ -166,7 +166,7 @@ function askOtherTabs(patienceMs: number, isWanted: (offer: Offer) => boolean): 
       channel.close();
       resolve(found);
     };
-    const timer = setTimeout(() => finish(false), patienceMs);
+    const timer = setTimeout(() => finish(false), waitLimitMs);
     channel.onmessage = ({ data }: MessageEvent<Offer>) => {
       if (data.token === undefined || refusedTokens.has(data.token) || !isWanted(data)) return;
       if (visitor !== undefined && visitor !== '' && data.user !== visitor) return;

@@ -63,15 +63,15 @@ export function createWindowsFileLock(locks: RangeLocks): TryLock {
  */
 function requirePackage(path: string): unknown {
   const { createRequire } = process.getBuiltinModule('node:module');
-  let fault: unknown;
+  let problem: unknown;
   for (const from of [import.meta.url, process.argv[1], `${process.cwd()}/`]) {
     try {
       if (from !== undefined) return createRequire(from)(path);
     } catch (error) {
-      fault ??= error;
+      problem ??= error;
     }
   }
-  throw fault;
+  throw problem;
 }
 
 interface LockAddon {

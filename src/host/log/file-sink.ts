@@ -90,9 +90,9 @@ export class FileLogSink implements LogSink {
 
   #pump(): void {
     if (this.#lines.length === 0) return;
-    const gone = this.#reopenIfDeleted();
-    if (gone !== undefined) {
-      this.#handleWriteFailure(Buffer.alloc(0), false, gone);
+    const wasDeleted = this.#reopenIfDeleted();
+    if (wasDeleted !== undefined) {
+      this.#handleWriteFailure(Buffer.alloc(0), false, wasDeleted);
       return;
     }
     const rest = this.#rest;
@@ -134,21 +134,21 @@ export class FileLogSink implements LogSink {
 
   /** Takes as many lines as fit in the file, rotating a full file first. */
   #takeForFile(rotated: RotatingLogFile): Buffer {
-    let room = rotated.bytesMax - fstatSync(this.#fd).size;
-    if (Buffer.byteLength(this.#lines[0] ?? '') > room && room < rotated.bytesMax) {
+    let availableBytes = rotated.bytesMax - fstatSync(this.#fd).size;
+    if (Buffer.byteLength(this.#lines[0] ?? '') > availableBytes && availableBytes < rotated.bytesMax) {
       const next = rotated.replace();
       if (next !== undefined) {
         closeSync(this.#fd);
         this.#fd = next;
-        room = rotated.bytesMax;
+        availableBytes = rotated.bytesMax;
       }
     }
     let count = 0;
-    do room -= Buffer.byteLength(this.#lines[count++] ?? '');
+    do availableBytes -= Buffer.byteLength(this.#lines[count++] ?? '');
     while (
       count < this.#lines.length &&
       count < linesPerWriteMax &&
-      Buffer.byteLength(this.#lines[count] ?? '') <= room
+      Buffer.byteLength(this.#lines[count] ?? '') <= availableBytes
     );
     const taken = this.#lines.splice(0, count).join('');
     this.#heldBytes -= taken.length;
@@ -188,10 +188,10 @@ export class FileLogSink implements LogSink {
     const lost = [...bytes.subarray(cut).toString('utf8').split('\n').slice(0, -1), ...this.#lines];
     this.#lines = [];
     this.#heldBytes = 0;
-    const told = lost.map(parseDroppedLineCount).filter((count) => count > 0);
-    if (lost.length > told.length) this.#drop(lost.length - told.length, why);
+    const reported = lost.map(parseDroppedLineCount).filter((count) => count > 0);
+    if (lost.length > reported.length) this.#drop(lost.length - reported.length, why);
     // These lines were counted before, but the file still does not mention them.
-    for (const count of told) this.#dropped += count;
+    for (const count of reported) this.#dropped += count;
   }
 
   #took(): void {

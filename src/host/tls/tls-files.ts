@@ -154,13 +154,13 @@ export class TlsFiles {
    */
   verifyServer(socket: TLSSocket, host?: string): string | undefined {
     // Read the name first: on the client side, Node returns the certificate only once.
-    const common = commonNameOf(socket);
+    const common = readCommonName(socket);
     const certificate = socket.getPeerX509Certificate();
     if (host !== undefined && !socket.authorized && !this.#options.selfSigned) {
-      const named = certificate === undefined || isCertValidForHost(certificate, hostOf(host));
+      const named = certificate === undefined || isCertValidForHost(certificate, parseHost(host));
       const wrong =
         certificate !== undefined && !named
-          ? hostnameMismatchText(certificate, hostOf(host))
+          ? hostnameMismatchText(certificate, parseHost(host))
           : this.#checkChain(socket, certificate, 'server');
       if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
     }
@@ -235,7 +235,7 @@ export class TlsFiles {
     if (certificate === undefined) return "tls: client didn't provide a certificate";
     const wrong = socket.authorized ? undefined : this.#checkChain(socket, certificate, 'client');
     if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
-    if (!this.#hasAllowedName(commonNameOf(socket), certificate)) return notAllowed;
+    if (!this.#hasAllowedName(readCommonName(socket), certificate)) return notAllowed;
     const revoked = this.#revocation(certificate);
     if (revoked !== undefined || sanLookup === undefined) return revoked;
     return sanMismatch(certificate, socket.remoteAddress, sanLookup);
@@ -253,13 +253,13 @@ export class TlsFiles {
     if (certificate === undefined) return 'tls: no certificate';
     if (!shouldReverifyByGoRules(socket.authorizationError))
       return opensslErrorToGoText(socket.authorizationError, certificate, Date.now());
-    return this.#current().trusted.fault(certificate, peerCertificateChain(certificate), { usage, nowMs: Date.now() });
+    return this.#current().trusted.verify(certificate, peerCertificateChain(certificate), { usage, nowMs: Date.now() });
   }
 
   #hasAllowedName(common: string, certificate: X509Certificate): boolean {
     const { allowedCommonNames, allowedHostnames } = this.#options;
     if (allowedCommonNames.length > 0 && !allowedCommonNames.includes(common)) return false;
-    return allowedHostnames.length === 0 || allowedHostnames.some((n) => isCertValidForHost(certificate, hostOf(n)));
+    return allowedHostnames.length === 0 || allowedHostnames.some((n) => isCertValidForHost(certificate, parseHost(n)));
   }
 
   #revocation(certificate: X509Certificate | undefined): string | undefined {
@@ -323,22 +323,22 @@ function readCaBundle(path: string): { readonly bytes: Buffer; readonly authorit
   const bytes = readPem(path);
   const blocks = bytes.toString('latin1').match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
   if (blocks.length === 0) throw new TlsFilesError(`${path}: it contains no CA certificate`);
-  const authorities = blocks.map((block) => {
+  const cas = blocks.map((block) => {
     try {
-      const authority = new X509Certificate(block);
-      void authority.serialNumber;
-      return authority;
+      const ca = new X509Certificate(block);
+      void ca.serialNumber;
+      return ca;
     } catch (error) {
       throw new TlsFilesError(`${path}: x509: malformed certificate: ${(error as Error).message}`);
     }
   });
-  return { bytes, authorities };
+  return { bytes, authorities: cas };
 }
 
 /** Checks whether OpenSSL accepts the files. The error names the file with the problem. */
 function checkContext(options: SecureContextOptions, paths: { readonly cert: string; readonly key: string }): void {
-  const fault = checkCertificatePem(String(options.cert), paths.cert) ?? checkKeyPem(String(options.key), paths.key);
-  if (fault !== undefined) throw new TlsFilesError(`tls: ${fault}`);
+  const problem = checkCertificatePem(String(options.cert), paths.cert) ?? checkKeyPem(String(options.key), paths.key);
+  if (problem !== undefined) throw new TlsFilesError(`tls: ${problem}`);
   try {
     createSecureContext(options);
   } catch (error) {
@@ -384,13 +384,13 @@ function describeEmptyPem(pem: string): string {
 }
 
 /** The common name; if there are several, the last one, as in Go. */
-function commonNameOf(socket: TLSSocket): string {
+function readCommonName(socket: TLSSocket): string {
   const name: unknown = socket.getPeerCertificate().subject?.CN;
   const last: unknown = Array.isArray(name) ? name.at(-1) : name;
   return typeof last === 'string' ? last : '';
 }
 
-function hostOf(name: string): { readonly name: string; readonly isAddress: boolean } {
+function parseHost(name: string): { readonly name: string; readonly isAddress: boolean } {
   return { name, isAddress: isIP(name) !== 0 };
 }
 

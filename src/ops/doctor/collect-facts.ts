@@ -67,9 +67,9 @@ export interface CollectFactsOptions extends ProbeOptions {
 export async function collectFacts(options: CollectFactsOptions): Promise<DoctorFacts> {
   const unseen: string[] = [];
   const { username, password } = options.client;
-  const login = await loginToAnyMember(options.client, options.lookMs);
-  const looking = { ...options, client: login.client };
-  const cluster = new Client({ ...looking.client, connectTimeoutMs: options.lookMs, failFast: true });
+  const login = await loginToAnyMember(options.client, options.probeTimeoutMs);
+  const probeOptions = { ...options, client: login.client };
+  const cluster = new Client({ ...probeOptions.client, connectTimeoutMs: options.probeTimeoutMs, failFast: true });
   // After a login that timed out, members would only report that no user was given.
   const whyRefused = (text: string): string =>
     login.unanswered !== true ? text : 'the login, which needs a quorum, got no answer';
@@ -85,14 +85,14 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       return undefined;
     }
   };
-  const ask = <Req, Res>(
+  const call = <Req, Res>(
     method: MethodDef<Req, Res>,
     request: MessageInit<Req>,
     what?: string,
-  ): Promise<Res | undefined> => answered(cluster.call(method, request, { timeoutMs: options.lookMs }), what);
-  const askMembers = async (endpoints = looking.client.endpoints): Promise<ClusterMemberList | undefined> => {
+  ): Promise<Res | undefined> => answered(cluster.call(method, request, { timeoutMs: options.probeTimeoutMs }), what);
+  const fetchMembers = async (endpoints = probeOptions.client.endpoints): Promise<ClusterMemberList | undefined> => {
     const known = await answered(
-      fetchMemberList({ ...looking.client, endpoints }, options.lookMs),
+      fetchMemberList({ ...probeOptions.client, endpoints }, options.probeTimeoutMs),
       'the list of members',
     );
     if (known === undefined || !isGrpcProxyMemberList(known.members)) return known;
@@ -100,73 +100,73 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
     return undefined;
   };
   try {
-    const askAlarms = (): Promise<AlarmResponse | undefined> =>
-      ask(Maintenance.alarm, { action: AlarmAction.GET }, 'alarms');
-    const askAuth = (): Promise<AuthStatusResponse | undefined> => ask(Auth.authStatus, {});
-    const [given, { known: first, visits: more }, firstAlarms, firstAuth] = await Promise.all([
-      probeAllEndpoints(options.client.endpoints, true, looking),
-      askMembers().then(async (known) => {
-        const asked = new Set(
+    const fetchAlarms = (): Promise<AlarmResponse | undefined> =>
+      call(Maintenance.alarm, { action: AlarmAction.GET }, 'alarms');
+    const fetchAuthStatus = (): Promise<AuthStatusResponse | undefined> => call(Auth.authStatus, {});
+    const [given, { known: first, probes: more }, firstAlarms, firstAuth] = await Promise.all([
+      probeAllEndpoints(options.client.endpoints, true, probeOptions),
+      fetchMembers().then(async (known) => {
+        const queried = new Set(
           options.client.endpoints.map((e) =>
-            canonicalEndpointAddress(parseEndpoint(e, looking.client.tls !== undefined)),
+            canonicalEndpointAddress(parseEndpoint(e, probeOptions.client.tls !== undefined)),
           ),
         );
         const urls = (known?.members ?? []).flatMap((m) => m.clientURLs);
-        const others = urls.filter((url) => !asked.has(canonicalEndpointAddress(parseEndpoint(url, false))));
-        return { known, visits: await probeAllEndpoints([...new Set(others)], false, looking) };
+        const others = urls.filter((url) => !queried.has(canonicalEndpointAddress(parseEndpoint(url, false))));
+        return { known, probes: await probeAllEndpoints([...new Set(others)], false, probeOptions) };
       }),
-      askAlarms(),
-      askAuth(),
+      fetchAlarms(),
+      fetchAuthStatus(),
     ]);
-    const { members, visits, sinceMs } = await completeProbes({ given, more, first }, looking, {
-      askMembers,
+    const { members, probes, sinceMs } = await completeProbes({ given, more, first }, probeOptions, {
+      fetchMembers,
       isUnanswered: () => isUnanswered,
     });
     // A partitioned member cannot serve requests that need a quorum, so use the members that have a leader.
-    const leading = isUnanswered ? visits.filter(canServeQuorumRequests).map((v) => v.endpoint) : [];
+    const leading = isUnanswered ? probes.filter(canServeQuorumRequests).map((v) => v.endpoint) : [];
     if (leading.length > 0) cluster.endpoints = leading;
     isUnanswered = false;
     const isAgain = leading.length > 0;
     const [alarms, auth] = await Promise.all([
-      firstAlarms ?? (isAgain ? askAlarms() : undefined),
-      firstAuth ?? (isAgain ? askAuth() : undefined),
+      firstAlarms ?? (isAgain ? fetchAlarms() : undefined),
+      firstAuth ?? (isAgain ? fetchAuthStatus() : undefined),
     ]);
     const isStalled = isUnanswered;
-    if (alarms === undefined && isLeaderless(visits) && !unseen.some((what) => what.startsWith('alarms: ')))
+    if (alarms === undefined && isLeaderless(probes) && !unseen.some((what) => what.startsWith('alarms: ')))
       unseen.push('alarms: members without a leader do not hear of new ones');
-    const access = await collectAuthFacts(auth, members !== undefined && isAnonymous(looking.client), () =>
-      ask(Auth.userList, {}),
+    const access = await collectAuthFacts(auth, members !== undefined && isAnonymous(probeOptions.client), () =>
+      call(Auth.userList, {}),
     );
-    for (const v of visits) unseen.push(...describeSkippedChecks(v, whyRefused));
-    const knocks = await probeAllPeerPorts(members ?? [], looking);
-    unseen.push(...describeFailedPeerHandshakes(knocks));
+    for (const v of probes) unseen.push(...describeSkippedChecks(v, whyRefused));
+    const peerProbes = await probeAllPeerPorts(members ?? [], probeOptions);
+    unseen.push(...describeFailedPeerHandshakes(peerProbes));
     // Measure before computing hashes, which puts load on the members.
-    const paces = await measureMemberLatencies(visits, looking, {
+    const latencies = await measureMemberLatencies(probes, probeOptions, {
       clock: options.clock,
       sinceMs,
       disks: diskLatencyThresholds,
       isStalled,
       listed: members,
     });
-    const read = await fetchDataHashes(visits, looking, unseen);
+    const read = await fetchDataHashes(probes, probeOptions, unseen);
     return {
       nowMs: options.clock.wall(),
-      visits,
-      knocks,
+      probes,
+      peerProbes,
       called: options.called,
       members,
-      alarms: alarms?.alarms ?? parseStatusAlarms(visits),
+      alarms: alarms?.alarms ?? parseStatusAlarms(probes),
       isStalled,
       ...access,
       loginRefused: login.refused,
       sendsPassword: username !== undefined && password !== undefined,
       ownCertificate: ownCertificate(options),
-      paces,
+      latencies,
       hashes: read.hashes,
-      isDamaged: members?.length === 1 && read.isDamaged,
-      unknownPeers: await unknownPeers(members ?? [], looking, {
+      isCorrupt: members?.length === 1 && read.isCorrupt,
+      unknownPeers: await unknownPeers(members ?? [], probeOptions, {
         unseen,
-        isWorking: visits.some(canServeQuorumRequests),
+        isWorking: probes.some(canServeQuorumRequests),
       }),
       unseen: [...new Set(unseen)],
     };
@@ -185,39 +185,42 @@ interface FirstProbes {
 /** Repeats the probes that hung or may be stale, and probes members discovered in the meantime. */
 async function completeProbes(
   { given, more, first }: FirstProbes,
-  looking: CollectFactsOptions,
+  probeOptions: CollectFactsOptions,
   {
-    askMembers,
+    fetchMembers,
     isUnanswered,
-  }: { askMembers(endpoints: readonly string[]): Promise<ClusterMemberList | undefined>; isUnanswered(): boolean },
-): Promise<Pick<DoctorFacts, 'members' | 'visits'> & { readonly sinceMs: number }> {
-  const others = await retryHungEndpoints([...given, ...more], first?.members ?? [], looking);
+  }: { fetchMembers(endpoints: readonly string[]): Promise<ClusterMemberList | undefined>; isUnanswered(): boolean },
+): Promise<Pick<DoctorFacts, 'members' | 'probes'> & { readonly sinceMs: number }> {
+  const others = await retryHungEndpoints([...given, ...more], first?.members ?? [], probeOptions);
   // Behind a load balancer, the first request may have gone to a hung member, and so may the next.
   const answering =
     first === undefined && isUnanswered() ? [...given, ...others].filter((v) => v.status !== undefined) : [];
-  const places = answering.flatMap(({ endpoint }) => Array<string>(probeRetriesMax).fill(endpoint));
-  const second = places.length > 0 ? await askMembers(places) : undefined;
+  const retryEndpoints = answering.flatMap(({ endpoint }) => Array<string>(probeRetriesMax).fill(endpoint));
+  const second = retryEndpoints.length > 0 ? await fetchMembers(retryEndpoints) : undefined;
   const seen = [...given, ...others, ...more];
-  const sinceMs = looking.clock.mono();
-  const isAskedAgain = isUnanswered() || seemsToLag(seen);
-  const firstVisits = isAskedAgain
-    ? await reprobeServingMembers(seen, first?.members ?? second?.members ?? [], looking)
+  const sinceMs = probeOptions.clock.mono();
+  const needsReprobe = isUnanswered() || seemsToLag(seen);
+  const firstProbes = needsReprobe
+    ? await reprobeServingMembers(seen, first?.members ?? second?.members ?? [], probeOptions)
     : seen;
   const now =
-    (await refetchMembersIfPartitioned(looking.client, first?.clusterId, firstVisits, looking.lookMs))?.members ??
-    second?.members;
+    (await refetchMembersIfPartitioned(probeOptions.client, first?.clusterId, firstProbes, probeOptions.probeTimeoutMs))
+      ?.members ?? second?.members;
   const members = now ?? first?.members;
-  const allVisits = now === undefined ? firstVisits : await probeRemainingEndpoints(now, firstVisits, looking);
-  const visits = await attachLeaderMemberLists(allVisits, looking.client, looking.lookMs);
-  return { members, visits, sinceMs };
+  const allProbes = now === undefined ? firstProbes : await probeRemainingEndpoints(now, firstProbes, probeOptions);
+  const probes = await attachLeaderMemberLists(allProbes, probeOptions.client, probeOptions.probeTimeoutMs);
+  return { members, probes, sinceMs };
 }
 
-const isLeaderless = (visits: readonly EndpointProbe[]): boolean =>
-  visits.some((v) => v.status !== undefined) && visits.every((v) => (v.status?.leader ?? 0n) === 0n);
+const isLeaderless = (probes: readonly EndpointProbe[]): boolean =>
+  probes.some((v) => v.status !== undefined) && probes.every((v) => (v.status?.leader ?? 0n) === 0n);
 
-const describeFailedPeerHandshakes = (probes: NonNullable<DoctorFacts['knocks']>): string[] =>
+const describeFailedPeerHandshakes = (probes: NonNullable<DoctorFacts['peerProbes']>): string[] =>
   probes
-    .filter(({ url, certificate, door }) => url.startsWith('https:') && door === 'open' && certificate === undefined)
+    .filter(
+      ({ url, certificate, portState }) =>
+        url.startsWith('https:') && portState === 'open' && certificate === undefined,
+    )
     .map(({ url }) => `the certificate that ${url} presents to its peers: the handshake failed`);
 
 /** @param servesAnonymous  the cluster listed its members to an unauthenticated caller */
@@ -240,8 +243,8 @@ async function collectAuthFacts(
  * The alarms that members report in their status, such as `memberID:1 alarm:NOSPACE`. Listing alarms needs a quorum; a
  * status request does not.
  */
-function parseStatusAlarms(visits: readonly EndpointProbe[]): AlarmMember[] {
-  const texts = new Set(visits.flatMap(({ status }) => status?.errors ?? []).map((text) => text.trim()));
+function parseStatusAlarms(probes: readonly EndpointProbe[]): AlarmMember[] {
+  const texts = new Set(probes.flatMap(({ status }) => status?.errors ?? []).map((text) => text.trim()));
   return [...texts].flatMap((text) => {
     const [, id = '0', kind] = /^(?:memberID:(\d+) )?alarm:(NOSPACE|CORRUPT)$/.exec(text) ?? [];
     return kind === undefined ? [] : [{ memberID: BigInt(id), alarm: AlarmType[kind as 'NOSPACE' | 'CORRUPT'] }];
@@ -252,9 +255,9 @@ function parseStatusAlarms(visits: readonly EndpointProbe[]): AlarmMember[] {
  * Probes all peer URLs, including those of serving members. Such a member may be connected to the others although its
  * own peer URL is unreachable, and its peer certificate may expire before its client certificate.
  */
-function probeAllPeerPorts(members: readonly Member[], looking: ProbeOptions): Promise<PeerPortProbe[]> {
+function probeAllPeerPorts(members: readonly Member[], probeOptions: ProbeOptions): Promise<PeerPortProbe[]> {
   const urls = new Set(members.flatMap((m) => m.peerURLs));
-  return Promise.all([...urls].slice(0, endpointsMax).map((url) => probePeerPort(url, looking)));
+  return Promise.all([...urls].slice(0, endpointsMax).map((url) => probePeerPort(url, probeOptions)));
 }
 
 /** Whether the client sends nothing that identifies a user. */
@@ -274,9 +277,9 @@ function isAuthError(error: RpcError): boolean {
 function probeAllEndpoints(
   endpoints: readonly string[],
   given: boolean,
-  looking: ProbeOptions,
+  probeOptions: ProbeOptions,
 ): Promise<EndpointProbe[]> {
-  return Promise.all(endpoints.slice(0, endpointsMax).map((endpoint) => probeEndpoint(endpoint, given, looking)));
+  return Promise.all(endpoints.slice(0, endpointsMax).map((endpoint) => probeEndpoint(endpoint, given, probeOptions)));
 }
 
 /**
@@ -285,21 +288,21 @@ function probeAllEndpoints(
  * including rejections such as a certificate error.
  */
 async function retryHungEndpoints(
-  visits: readonly EndpointProbe[],
+  probes: readonly EndpointProbe[],
   members: readonly Member[],
-  looking: ProbeOptions,
+  probeOptions: ProbeOptions,
 ): Promise<EndpointProbe[]> {
-  const places = visits
-    .filter((v) => isHung(v.trouble))
+  const retryEndpoints = probes
+    .filter((v) => isHung(v.failure))
     .flatMap((v) => Array<EndpointProbe>(isAdvertisedByOneMember(v, members) ? 1 : probeRetriesMax).fill(v))
     .slice(0, endpointsMax);
-  const again = await Promise.all(places.map((v) => probeEndpoint(v.endpoint, v.given, looking)));
+  const again = await Promise.all(retryEndpoints.map((v) => probeEndpoint(v.endpoint, v.given, probeOptions)));
   const isSame = (a: EndpointProbe, b: EndpointProbe): boolean =>
-    a.address === b.address && a.trouble?.text === b.trouble?.text;
+    a.address === b.address && a.failure?.text === b.failure?.text;
   return again.filter(
     (v, i) =>
       didEndpointRespond(v) &&
-      !isHung(v.trouble) &&
+      !isHung(v.failure) &&
       (v.status !== undefined || again.findIndex((o) => isSame(o, v)) === i),
   );
 }
@@ -313,14 +316,14 @@ const isAdvertisedByOneMember = ({ address }: EndpointProbe, members: readonly M
 async function probeRemainingEndpoints(
   members: readonly Member[],
   seen: readonly EndpointProbe[],
-  looking: ProbeOptions,
+  probeOptions: ProbeOptions,
 ): Promise<readonly EndpointProbe[]> {
   const urls = new Map(
     members.flatMap((m) => m.clientURLs).map((url) => [canonicalEndpointAddress(parseEndpoint(url, false)), url]),
   );
   const kept = seen.filter((v) => v.given || urls.has(v.address));
   for (const { address } of kept) urls.delete(address);
-  return [...kept, ...(await probeAllEndpoints([...urls.values()], false, looking))];
+  return [...kept, ...(await probeAllEndpoints([...urls.values()], false, probeOptions))];
 }
 
 /** Whether the member can serve requests that need a quorum; a learner rejects them. */
@@ -328,8 +331,8 @@ const canServeQuorumRequests = ({ status }: EndpointProbe): boolean =>
   status !== undefined && status.leader !== 0n && !status.isLearner;
 
 /** Whether a member seems to lag. Not conclusive: a busy cluster writes thousands of entries between two probes. */
-function seemsToLag(visits: readonly EndpointProbe[]): boolean {
-  const seen = visits.flatMap(({ status }) => status ?? []);
+function seemsToLag(probes: readonly EndpointProbe[]): boolean {
+  const seen = probes.flatMap(({ status }) => status ?? []);
   return (
     Math.max(...seen.map((s) => s.raftIndex)) - Math.min(...seen.map((s) => s.raftAppliedIndex)) > raftLagWarningEntries
   );
@@ -341,25 +344,25 @@ function seemsToLag(visits: readonly EndpointProbe[]): boolean {
  * both probes count. A member that is merely busy gets a retry.
  */
 async function reprobeServingMembers(
-  visits: readonly EndpointProbe[],
+  probes: readonly EndpointProbe[],
   members: readonly Member[],
-  looking: ProbeOptions,
+  probeOptions: ProbeOptions,
 ): Promise<EndpointProbe[]> {
-  const again = visits.map(async (v): Promise<EndpointProbe[]> => {
+  const again = probes.map(async (v): Promise<EndpointProbe[]> => {
     if (v.status === undefined || v.status.leader === 0n) return [v];
-    const now = await probeEndpoint(v.endpoint, v.given, looking);
-    if (!isHung(now.trouble)) return [now];
+    const now = await probeEndpoint(v.endpoint, v.given, probeOptions);
+    if (!isHung(now.failure)) return [now];
     if (members.length > 1 && !isAdvertisedByOneMember(v, members)) return [v, now];
-    return [await probeEndpoint(v.endpoint, v.given, looking)];
+    return [await probeEndpoint(v.endpoint, v.given, probeOptions)];
   });
   return (await Promise.all(again)).flat();
 }
 
 function describeSkippedChecks(
-  { endpoint, status, trouble, metrics, clockAheadMs }: EndpointProbe,
+  { endpoint, status, failure, metrics, clockAheadMs }: EndpointProbe,
   whyRefused: (text: string) => string,
 ): string[] {
-  if (trouble?.kind === 'login') return [`the state of ${endpoint}: ${whyRefused(trouble.text)}`];
+  if (failure?.kind === 'login') return [`the state of ${endpoint}: ${whyRefused(failure.text)}`];
   if (status === undefined) return [];
   return [
     ...(metrics === undefined ? [`disk, network and history of ${endpoint}: it serves no metrics there`] : []),
@@ -373,12 +376,12 @@ function ownCertificate({ client }: CollectFactsOptions): DoctorFacts['ownCertif
 
 /** The hashes of all responding members at the same revision, and whether any found a corrupt row. */
 async function fetchDataHashes(
-  visits: readonly EndpointProbe[],
+  probes: readonly EndpointProbe[],
   options: ProbeOptions & { readonly deep: boolean },
   unseen: string[],
-): Promise<{ readonly hashes: readonly MemberDataHash[]; readonly isDamaged: boolean }> {
+): Promise<{ readonly hashes: readonly MemberDataHash[]; readonly isCorrupt: boolean }> {
   const byMember = new Map(
-    visits.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])),
+    probes.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])),
   );
   const here = [...byMember.values()].flatMap(({ endpoint, status }) =>
     status === undefined ? [] : [{ endpoint, status }],
@@ -386,10 +389,10 @@ async function fetchDataHashes(
   const isTooLarge = !options.deep && here.some(({ status }) => status.dbSizeInUse > hashedBytesMax);
   if (isTooLarge && here.length > 1)
     unseen.push('whether the members hold the same data: --deep reads all of it to compare');
-  if (isTooLarge) return { hashes: [], isDamaged: false };
+  if (isTooLarge) return { hashes: [], isCorrupt: false };
   const revision = Math.min(...here.map(({ status }) => status.header?.revision ?? 0));
-  const timeoutMs = options.deep ? deepHashTimeoutMs : options.lookMs;
-  let isDamaged = false;
+  const timeoutMs = options.deep ? deepHashTimeoutMs : options.probeTimeoutMs;
+  let isCorrupt = false;
   const hashes = here.map(async ({ endpoint, status }): Promise<MemberDataHash[]> => {
     const client = new Client({ ...options.client, endpoints: [endpoint] });
     try {
@@ -398,7 +401,7 @@ async function fetchDataHashes(
       return [{ member: status.header?.memberId ?? 0n, comparable: `${status.version} ${compactRevision}`, hash }];
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      isDamaged ||= etcdErrorName(error.status) === 'damagedRow';
+      isCorrupt ||= etcdErrorName(error.status) === 'damagedRow';
       // There is nothing to compare a single member with.
       if (here.length > 1) unseen.push(`a hash of the data at ${endpoint}: ${formatRpcError(error)}`);
       return [];
@@ -406,7 +409,7 @@ async function fetchDataHashes(
       client.close();
     }
   });
-  return { hashes: (await Promise.all(hashes)).flat(), isDamaged };
+  return { hashes: (await Promise.all(hashes)).flat(), isCorrupt };
 }
 
 /**
@@ -415,12 +418,12 @@ async function fetchDataHashes(
  */
 async function unknownPeers(
   members: readonly Member[],
-  looking: ProbeOptions,
+  probeOptions: ProbeOptions,
   { unseen, isWorking }: { readonly unseen: string[]; readonly isWorking: boolean },
 ): Promise<DoctorFacts['unknownPeers']> {
   const urls = members.flatMap((m) => m.peerURLs.map((url) => ({ member: m.ID, url, host: urlHostname(url) })));
   const named = urls.filter(({ host }) => host !== '' && isIP(host) === 0).slice(0, endpointsMax);
-  const known = await Promise.all(named.map(({ host }) => isHostResolvable(host, looking)));
+  const known = await Promise.all(named.map(({ host }) => isHostResolvable(host, probeOptions)));
   const unknown = named.filter((_, i) => known[i] === false).map(({ member, url }) => ({ member, url }));
   if (unknown.length === 0) return [];
   const isUnknown = ({ peerURLs }: Member): boolean => peerURLs.every((url) => unknown.some((u) => u.url === url));

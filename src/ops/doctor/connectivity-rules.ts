@@ -22,16 +22,16 @@ const clockSkewMsMax = 2_000;
 
 export function* findConnectivityProblems(c: RuleContext): Generator<DoctorFinding, void> {
   yield* checkLogins(c);
-  for (const visit of c.facts.visits) {
-    const owners = c.membersAdvertising(visit);
+  for (const probe of c.facts.probes) {
+    const owners = c.membersAdvertising(probe);
     if (
-      isProbeUnanswered(visit.trouble) &&
-      c.facts.visits.some((v) => v.address === visit.address && didEndpointRespond(v) && !isProbeUnanswered(v.trouble))
+      isProbeUnanswered(probe.failure) &&
+      c.facts.probes.some((v) => v.address === probe.address && didEndpointRespond(v) && !isProbeUnanswered(v.failure))
     ) {
-      if (owners.length !== 1 && c.health.members.length > 1) yield hungBackendFinding(c, visit);
+      if (owners.length !== 1 && c.health.members.length > 1) yield hungBackendFinding(c, probe);
       continue;
     }
-    for (const owner of owners.length === 0 ? [undefined] : owners) yield* checkEndpointProbe(c, visit, owner);
+    for (const owner of owners.length === 0 ? [undefined] : owners) yield* checkEndpointProbe(c, probe, owner);
   }
   for (const { member, url } of c.facts.unknownPeers)
     yield {
@@ -56,24 +56,24 @@ function* checkPeerUrlsReachable(c: RuleContext): Generator<DoctorFinding, void>
   const isSpread = members.some((m) => m.peerURLs.some((url) => !isLoopback(urlHostname(url))));
   // A client port also accepts connections, but does not serve peers.
   const forClients = new Set(members.flatMap((m) => m.clientURLs));
-  const tried = (c.facts.knocks ?? []).map((k) =>
-    forClients.has(k.url) ? ({ ...k, door: 'closed', why: 'clients are served there' } as const) : k,
+  const tried = (c.facts.peerProbes ?? []).map((k) =>
+    forClients.has(k.url) ? ({ ...k, portState: 'closed', why: 'clients are served there' } as const) : k,
   );
   const doors = members.flatMap((m) => {
-    if (c.presenceOf(m.ID)?.takesPart !== true) return [];
-    const knocks = tried.filter((k) => m.peerURLs.includes(k.url) && !(isSpread && isLoopback(urlHostname(k.url))));
+    if (c.memberHealth(m.ID)?.takesPart !== true) return [];
+    const peerProbes = tried.filter((k) => m.peerURLs.includes(k.url) && !(isSpread && isLoopback(urlHostname(k.url))));
     return [
       {
         m,
-        isOpen: knocks.some((k) => k.door === 'open'),
-        shut: knocks.find((k) => k.door === 'closed' || k.door === 'silent'),
+        isOpen: peerProbes.some((k) => k.portState === 'open'),
+        shut: peerProbes.find((k) => k.portState === 'closed' || k.portState === 'silent'),
       },
     ];
   });
   const wrong = doors.filter((d) => !d.isOpen);
   // A firewall may drop traffic from this machine. So if several peer URLs fail, report them only if each member is
   // reachable from here and its peer port refuses the connection.
-  const isSure = wrong.length === 1 || wrong.every(({ m, shut }) => shut?.door === 'closed' && c.isPresent(m.ID));
+  const isSure = wrong.length === 1 || wrong.every(({ m, shut }) => shut?.portState === 'closed' && c.isPresent(m.ID));
   if (wrong.length === doors.length || !isSure) return;
   for (const { m, shut } of wrong) {
     if (shut === undefined) continue;
@@ -98,7 +98,7 @@ function* checkLogins({ facts }: RuleContext): Generator<DoctorFinding, void> {
       what: `the login is refused: ${facts.loginRefused}`,
       remedy: 'give the right --user and --password',
     };
-  const plain = facts.visits.find((v) => !v.secure && !isLoopback(v.host));
+  const plain = facts.probes.find((v) => !v.secure && !isLoopback(v.host));
   if (facts.sendsPassword && plain !== undefined)
     yield {
       id: 'plain-password',
@@ -137,30 +137,30 @@ function hungBackendFinding(c: RuleContext, { endpoint: at }: EndpointProbe): Do
 /** @param owner  a member that advertises the endpoint */
 function* checkEndpointProbe(
   c: RuleContext,
-  visit: EndpointProbe,
+  probe: EndpointProbe,
   owner: Member | undefined,
 ): Generator<DoctorFinding, void> {
-  const { trouble } = visit;
-  if (trouble === undefined || trouble.kind === 'login') return;
+  const { failure } = probe;
+  if (failure === undefined || failure.kind === 'login') return;
   // A member may advertise several URLs, some of them for clients in other networks.
   const isElsewhere =
-    !visit.given && (trouble.kind === 'unknown-name' || (trouble.kind === 'silent' && trouble.hangs !== true));
+    !probe.given && (failure.kind === 'unknown-name' || (failure.kind === 'silent' && failure.hangs !== true));
   if (isElsewhere && owner !== undefined && c.probeAtAdvertisedUrl(owner.ID) !== undefined) return;
-  const where = text(visit.endpoint);
+  const where = text(probe.endpoint);
   const about = {
-    id: trouble.kind,
-    endpoint: visit.endpoint,
+    id: failure.kind,
+    endpoint: probe.endpoint,
     member: owner?.ID.toString(16),
-    remedy: remedyForProbeFailure(trouble, visit),
+    remedy: remedyForProbeFailure(failure, probe),
   };
   if (owner !== undefined)
-    yield { ...about, ...describeUnreachableMember(c, owner, { where, trouble, remedy: about.remedy }) };
+    yield { ...about, ...describeUnreachableMember(c, owner, { where, failure, remedy: about.remedy }) };
   else
     yield {
       ...about,
-      remedy: `${mayBeStaleEndpoint(c, visit) ? staleEndpointHint : ''}${about.remedy}`,
+      remedy: `${mayBeStaleEndpoint(c, probe) ? staleEndpointHint : ''}${about.remedy}`,
       severity: c.met.length > 0 ? 'warning' : 'critical',
-      what: `${where}: ${text(trouble.text)}`,
+      what: `${where}: ${text(failure.text)}`,
     };
 }
 
@@ -170,24 +170,24 @@ function describeUnreachableMember(
   owner: Member,
   {
     where,
-    trouble,
+    failure,
     remedy,
-  }: { readonly where: string; readonly trouble: NonNullable<EndpointProbe['trouble']>; readonly remedy: string },
+  }: { readonly where: string; readonly failure: NonNullable<EndpointProbe['failure']>; readonly remedy: string },
 ): Pick<DoctorFinding, 'severity' | 'what'> & { readonly remedy?: string } {
-  const runs = c.presenceOf(owner.ID)?.takesPart === true;
+  const runs = c.memberHealth(owner.ID)?.takesPart === true;
   if (c.isPresent(owner.ID))
     return {
       severity: 'warning',
-      what: `${c.nameOf(owner.ID)} is running, but not at its advertised URL, ${where}: ${text(trouble.text)}`,
+      what: `${c.nameOf(owner.ID)} is running, but not at its advertised URL, ${where}: ${text(failure.text)}`,
       remedy: 'if clients do not reach it there either, start it with the right --advertise-client-urls=URL',
     };
-  if (c.presenceOf(owner.ID)?.takesPart !== false && trouble.hangs !== true)
+  if (c.memberHealth(owner.ID)?.takesPart !== false && failure.hangs !== true)
     return {
       severity: 'warning',
-      what: `${c.nameOf(owner.ID)} cannot be reached from here, at ${where}: ${text(trouble.text)}; ${runs ? 'the other members are connected with it' : 'it is unknown whether it is running'}`,
-      ...(runs && trouble.kind === 'refused' ? { remedy: runsElsewhereHint } : {}),
+      what: `${c.nameOf(owner.ID)} cannot be reached from here, at ${where}: ${text(failure.text)}; ${runs ? 'the other members are connected with it' : 'it is unknown whether it is running'}`,
+      ...(runs && failure.kind === 'refused' ? { remedy: runsElsewhereHint } : {}),
     };
-  if (owner.isLearner === true && trouble.hangs === true && c.health.leader !== 0n)
+  if (owner.isLearner === true && failure.hangs === true && c.health.leader !== 0n)
     return {
       severity: 'warning',
       what: `${c.nameOf(owner.ID)}, a learner without a vote, accepts connections at ${where}, but does not answer yet`,
@@ -196,18 +196,18 @@ function describeUnreachableMember(
   if (owner.isLearner === true && c.health.leader !== 0n)
     return {
       severity: 'warning',
-      what: `${c.nameOf(owner.ID)}, a learner without a vote, is down, at ${where}: ${text(trouble.text)}`,
+      what: `${c.nameOf(owner.ID)}, a learner without a vote, is down, at ${where}: ${text(failure.text)}`,
       remedy: `${c.command(`member remove ${owner.ID.toString(16)}`)}  # or start it again`,
     };
-  if (trouble.hangs === true)
+  if (failure.hangs === true)
     return {
       severity: 'critical',
-      what: `${c.nameOf(owner.ID)} accepts connections at ${where}, but does not answer: ${text(trouble.text)}`,
+      what: `${c.nameOf(owner.ID)} accepts connections at ${where}, but does not answer: ${text(failure.text)}`,
     };
   return {
     severity: 'critical',
-    what: `${c.nameOf(owner.ID)} is down, at ${where}: ${text(trouble.text)}`,
-    remedy: `${trouble.kind === 'refused' ? startMemberRemedy : remedy}${lostMemberRemedy(c, owner.ID)}`,
+    what: `${c.nameOf(owner.ID)} is down, at ${where}: ${text(failure.text)}`,
+    remedy: `${failure.kind === 'refused' ? startMemberRemedy : remedy}${lostMemberRemedy(c, owner.ID)}`,
   };
 }
 
@@ -215,15 +215,15 @@ const staleEndpointHint =
   'all members answer at other addresses: if the one that was here has been removed or replaced, take this address out of the endpoints. Otherwise ';
 
 /** A replaced member's address often stays in client settings. If that member were restarted, it would just exit. */
-function mayBeStaleEndpoint(c: RuleContext, { given, trouble }: EndpointProbe): boolean {
+function mayBeStaleEndpoint(c: RuleContext, { given, failure }: EndpointProbe): boolean {
   const members = c.facts.members ?? [];
-  if (!given || trouble === undefined || didEndpointRespond({ trouble }) || trouble.hangs === true) return false;
+  if (!given || failure === undefined || didEndpointRespond({ failure }) || failure.hangs === true) return false;
   return members.length > 0 && members.every((m) => c.isPresent(m.ID));
 }
 
 /** The remedy for a member that can no longer be started. Without a leader, no member can be replaced. */
 function lostMemberRemedy(c: RuleContext, id: bigint): string {
-  if (c.health.leader === 0n || c.presenceOf(id)?.takesPart !== false) return '';
+  if (c.health.leader === 0n || c.memberHealth(id)?.takesPart !== false) return '';
   return `; if its machine or its data is lost: ${c.command(`cluster replace ${id.toString(16)} --name=NAME --peer-urls=URL`)}`;
 }
 
@@ -269,7 +269,7 @@ function* checkAdvertisedUrls(c: RuleContext): Generator<DoctorFinding, void> {
   // Advertising a loopback address is fine if all members run on one machine.
   const spread =
     members.some((m) => m.peerURLs.some((url) => elsewhere(urlHostname(url)))) ||
-    c.met.some(({ visit }) => elsewhere(visit.host));
+    c.met.some(({ probe }) => elsewhere(probe.host));
   for (const { ID, clientURLs } of members) {
     const url = clientURLs.find(
       (u) =>
@@ -287,8 +287,8 @@ function* checkAdvertisedUrls(c: RuleContext): Generator<DoctorFinding, void> {
 }
 
 function* checkClocks({ met }: RuleContext): Generator<DoctorFinding, void> {
-  const off = met.flatMap(({ id, name, visit }) => {
-    const ms = visit.clockAheadMs ?? 0;
+  const off = met.flatMap(({ id, name, probe }) => {
+    const ms = probe.clockAheadMs ?? 0;
     return Math.abs(ms) < clockSkewMsMax ? [] : [{ id, name, ms }];
   });
   const remedy = 'synchronize the clocks: timedatectl set-ntp true';
@@ -316,19 +316,19 @@ function* checkClocks({ met }: RuleContext): Generator<DoctorFinding, void> {
 function* checkCertificates(c: RuleContext): Generator<DoctorFinding, void> {
   const { ownCertificate: own, nowMs } = c.facts;
   if (own !== undefined) yield* checkExpiry(own, nowMs, 'your certificate (--cert)', {});
-  for (const { id, name, visit } of c.met)
-    if (visit.certificate !== undefined)
-      yield* checkExpiry(visit.certificate, nowMs, `the certificate of ${name}`, {
+  for (const { id, name, probe } of c.met)
+    if (probe.certificate !== undefined)
+      yield* checkExpiry(probe.certificate, nowMs, `the certificate of ${name}`, {
         member: id.toString(16),
-        endpoint: visit.endpoint,
+        endpoint: probe.endpoint,
       });
-  for (const { url, certificate } of c.facts.knocks ?? []) {
+  for (const { url, certificate } of c.facts.peerProbes ?? []) {
     const owner = c.facts.members?.find((m) => m.peerURLs.includes(url));
     // A certificate may serve clients and peers; report it only once.
-    const isTold = c.met.some(
-      ({ id, visit }) => id === owner?.ID && visit.certificate?.untilMs === certificate?.untilMs,
+    const isReported = c.met.some(
+      ({ id, probe }) => id === owner?.ID && probe.certificate?.untilMs === certificate?.untilMs,
     );
-    if (owner === undefined || certificate === undefined || isTold) continue;
+    if (owner === undefined || certificate === undefined || isReported) continue;
     const whose = `the certificate that ${c.nameOf(owner.ID)} presents to its peers (--peer-cert-file)`;
     yield* checkExpiry(certificate, nowMs, whose, { member: owner.ID.toString(16), endpoint: url });
   }

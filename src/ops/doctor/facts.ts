@@ -14,9 +14,9 @@ export interface MemberDataHash {
 
 export interface DoctorFacts {
   readonly nowMs: number;
-  readonly visits: readonly EndpointProbe[];
+  readonly probes: readonly EndpointProbe[];
   /** Results of connecting to the peer URLs. */
-  readonly knocks?: readonly PeerPortProbe[] | undefined;
+  readonly peerProbes?: readonly PeerPortProbe[] | undefined;
   /**
    * The flags with which `doctor` reached the cluster; the commands for remedies need them, too.
    */
@@ -38,10 +38,10 @@ export interface DoctorFacts {
   readonly sendsPassword: boolean;
   readonly ownCertificate?: CertValidityPeriod | undefined;
   /** Current disk and network latency, by member. */
-  readonly paces?: readonly MemberLatencySample[] | undefined;
+  readonly latencies?: readonly MemberLatencySample[] | undefined;
   readonly hashes: readonly MemberDataHash[];
   /** The only member cannot read all its data: a row is corrupt on disk. */
-  readonly isDamaged?: boolean | undefined;
+  readonly isCorrupt?: boolean | undefined;
   /** Peer URLs whose host names do not resolve. */
   readonly unknownPeers: readonly { readonly member: bigint; readonly url: string }[];
   /** What could not be checked, and the reason. */

@@ -72,11 +72,11 @@ export function detectSlowDisk(
 
 /** The probes, updated with the latest metrics. */
 export function probesWithLatestMetrics(
-  visits: readonly EndpointProbe[],
-  paces: readonly MemberLatencySample[],
+  probes: readonly EndpointProbe[],
+  latencies: readonly MemberLatencySample[],
 ): readonly EndpointProbe[] {
-  return visits.map((v) => {
-    const metrics = paces.find((p) => p.member === memberIdFromMetrics(v.metrics))?.metrics;
+  return probes.map((v) => {
+    const metrics = latencies.find((p) => p.member === memberIdFromMetrics(v.metrics))?.metrics;
     return metrics === undefined ? v : { ...v, metrics };
   });
 }
@@ -91,61 +91,63 @@ interface LatencyOptions {
   readonly listed?: readonly Member[] | undefined;
 }
 
-/** @param visits  probes with the first sample of the metrics */
+/** @param probes  probes with the first sample of the metrics */
 export async function measureMemberLatencies(
-  visits: readonly EndpointProbe[],
-  looking: ProbeOptions,
+  probes: readonly EndpointProbe[],
+  probeOptions: ProbeOptions,
   { clock, sinceMs, disks, isStalled, listed = [] }: LatencyOptions,
 ): Promise<MemberLatencySample[]> {
   const members = new Map(
-    visits.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])),
+    probes.flatMap((v) => (v.status?.header === undefined ? [] : [[v.status.header.memberId, v] as const])),
   );
   const measured = [...members].map(async ([member, v]) => ({
     member,
-    majorityMs: isStalled || members.size < 2 ? undefined : await measureQuorumReadMs(v, looking, clock),
+    majorityMs: isStalled || members.size < 2 ? undefined : await measureQuorumReadMs(v, probeOptions, clock),
     metrics: metricsIfSameMember(v),
   }));
   const first = await Promise.all(measured);
   if (first.every((p) => p.metrics === undefined)) return first;
   for (let round = 1; ; round++) {
     await sleep(clock, sinceMs + round * roundMs - clock.mono());
-    const paces = await Promise.all(first.map((p) => rereadMetrics(p, members.get(p.member)?.endpoint ?? '', looking)));
-    const isOpen = paces.some((p) => disks.some((limits) => detectSlowDisk(p, limits)?.isSure === false));
-    const isDoubted = findSuspectedSilentMembers(listed, visits, probesWithLatestMetrics(visits, paces)).length > 0;
-    if (round === roundsMax || !(isOpen || isDoubted)) return paces;
+    const latencies = await Promise.all(
+      first.map((p) => rereadMetrics(p, members.get(p.member)?.endpoint ?? '', probeOptions)),
+    );
+    const isOpen = latencies.some((p) => disks.some((limits) => detectSlowDisk(p, limits)?.isSure === false));
+    const isDoubted = findSuspectedSilentMembers(listed, probes, probesWithLatestMetrics(probes, latencies)).length > 0;
+    if (round === roundsMax || !(isOpen || isDoubted)) return latencies;
   }
 }
 
 async function rereadMetrics(
-  { metrics: before, ...pace }: MemberLatencySample,
+  { metrics: before, ...latency }: MemberLatencySample,
   endpoint: string,
-  looking: ProbeOptions,
+  probeOptions: ProbeOptions,
 ): Promise<MemberLatencySample> {
-  if (before === undefined) return pace;
+  if (before === undefined) return latency;
   const { code, body = '' } = await probeHttp(
-    parseEndpoint(endpoint, looking.client.tls !== undefined),
+    parseEndpoint(endpoint, probeOptions.client.tls !== undefined),
     '/metrics',
-    looking,
+    probeOptions,
   );
-  if (code !== 200) return pace;
+  if (code !== 200) return latency;
   const metrics = new ScrapedMetrics(body);
   // Behind a load balancer, another member may have answered.
-  if ((memberIdFromMetrics(metrics) ?? pace.member) !== pace.member) return pace;
+  if ((memberIdFromMetrics(metrics) ?? latency.member) !== latency.member) return latency;
   // After a restart, the member's counters begin at zero.
   const isSame = metrics.sum('process_start_time_seconds') === before.sum('process_start_time_seconds');
-  return { ...pace, metrics, before: isSame ? before : undefined };
+  return { ...latency, metrics, before: isSame ? before : undefined };
 }
 
 async function measureQuorumReadMs(
   { endpoint, status }: EndpointProbe,
-  looking: ProbeOptions,
+  probeOptions: ProbeOptions,
   clock: OperationClock,
 ): Promise<number | undefined> {
   if (status === undefined || status.isLearner || status.leader === 0n) return undefined;
   const client = new Client({
-    ...looking.client,
+    ...probeOptions.client,
     endpoints: [endpoint],
-    connectTimeoutMs: looking.lookMs,
+    connectTimeoutMs: probeOptions.probeTimeoutMs,
     failFast: true,
   });
   const fastest = async (serializable: boolean): Promise<number> => {
@@ -153,7 +155,11 @@ async function measureQuorumReadMs(
     while (took.length < readsTimed) {
       const beganMs = clock.mono();
       await client
-        .call(KV.range, { key: utf8Bytes('health'), countOnly: true, serializable }, { timeoutMs: looking.lookMs })
+        .call(
+          KV.range,
+          { key: utf8Bytes('health'), countOnly: true, serializable },
+          { timeoutMs: probeOptions.probeTimeoutMs },
+        )
         .catch(ignoreAuthError);
       took.push(clock.mono() - beganMs);
     }

@@ -69,7 +69,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       case 'no-leader':
         yield mayLeadElsewhere(c)
           ? found(
-              `no leader is known at ${c.met.map(({ visit }) => quoteIfUnprintable(argumentToBytes(visit.endpoint))).join(', ')}. Either no member leads, and nothing can be written, or the others lead without it`,
+              `no leader is known at ${c.met.map(({ probe }) => quoteIfUnprintable(argumentToBytes(probe.endpoint))).join(', ')}. Either no member leads, and nothing can be written, or the others lead without it`,
               leaderElsewhereRemedy,
             )
           : found(
@@ -140,8 +140,8 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         // Usually reported with the member's endpoint. But several members may advertise the same address, such as
         // etcd's default, and another member may respond there.
         if (
-          c.presenceOf(id)?.takesPart === false &&
-          !c.facts.visits.some((v) => v.trouble !== undefined && c.membersAdvertising(v).some((m) => m.ID === id))
+          c.memberHealth(id)?.takesPart === false &&
+          !c.facts.probes.some((v) => v.failure !== undefined && c.membersAdvertising(v).some((m) => m.ID === id))
         )
           yield found(
             `${name} is down: ${quoteIfUnprintable(argumentToBytes(detail))}`,
@@ -163,7 +163,7 @@ function learnerRemedy(c: RuleContext, lines: readonly MemberOverview[], member:
   if (c.health.leader === 0n)
     return 'first make sure that there is a leader: only then can it be promoted (member promote)';
   if (!hasCaughtUp(lines, member)) return 'wait until it has caught up: only then can it be promoted (member promote)';
-  if (c.presenceOf(BigInt(`0x${member ?? '0'}`))?.apartFrom !== undefined)
+  if (c.memberHealth(BigInt(`0x${member ?? '0'}`))?.apartFrom !== undefined)
     return 'first let it reach all other members, as another warning says: once it is promoted (member promote), the cluster would need those through which it is connected';
   if (voters === 1) return 'let a third member join first (server --join): of two voters both are needed';
   return c.command(`member promote ${member}`);
@@ -217,18 +217,18 @@ function hasCaughtUp(lines: readonly MemberOverview[], id: string | undefined): 
  * leader.
  */
 function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
-  const told = facts.visits.flatMap(({ endpoint, metrics }) => {
+  const reported = facts.probes.flatMap(({ endpoint, metrics }) => {
     const leader = metrics?.sum('etcd_server_has_leader');
     // A learner keeps reporting its last leader forever.
     const isLearner = (metrics?.sum('etcd_server_is_learner') ?? 0) > 0;
     return leader === undefined || isLearner ? [] : [{ endpoint, leader }];
   });
-  if (met.length > 0 || told.length === 0 || told.some(({ leader }) => leader > 0)) return;
+  if (met.length > 0 || reported.length === 0 || reported.some(({ leader }) => leader > 0)) return;
   yield {
     id: 'no-leader',
     severity: 'critical',
-    endpoint: told[0]?.endpoint,
-    what: `${told.map(({ endpoint }) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')}: the metrics show no leader there, so nobody can log in. Either no member leads, and nothing can be written, or the others lead without it`,
+    endpoint: reported[0]?.endpoint,
+    what: `${reported.map(({ endpoint }) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')}: the metrics show no leader there, so nobody can log in. Either no member leads, and nothing can be written, or the others lead without it`,
     remedy: leaderElsewhereRemedy,
   };
 }
@@ -300,7 +300,7 @@ const corruptRowRemedy =
 
 /** A corrupt row outlives its alarm, which anyone can disarm. */
 function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, void> {
-  if (facts.isDamaged === true && !facts.alarms.some(({ alarm }) => alarm !== AlarmType.NOSPACE))
+  if (facts.isCorrupt === true && !facts.alarms.some(({ alarm }) => alarm !== AlarmType.NOSPACE))
     yield { id: 'damaged-row', severity: 'warning', what: corruptRowText, remedy: corruptRowRemedy };
 }
 
@@ -311,7 +311,7 @@ function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, voi
 function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   const about = { id: 'corrupt', severity: 'critical', member: id.toString(16) } as const;
   const disarm = c.command('alarm disarm');
-  if (c.facts.isDamaged === true)
+  if (c.facts.isCorrupt === true)
     return { ...about, what: corruptRowText, remedy: `${corruptRowRemedy}; then ${disarm}` };
   if (c.facts.members?.length === 1 && c.facts.hashes.length === 0)
     return {
@@ -353,7 +353,7 @@ function staleCorruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
 function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
   const members = c.facts.members ?? [];
   const voters = members.filter((m) => !m.isLearner).length;
-  const gone = c.health.members.find((m) => !m.learner && m.presence === 'gone');
+  const down = c.health.members.find((m) => !m.learner && m.presence === 'gone');
   // Without a leader, no member can be added or removed.
   if (voters > 0 && voters % 2 === 0 && (c.health.leader !== 0n || c.met.length === 0))
     yield {
@@ -361,12 +361,12 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
       severity: 'warning',
       what: `${voters} voters tolerate no more failures than ${voters - 1} would`,
       remedy:
-        gone !== undefined && c.health.leader !== 0n && c.health.faultTolerance >= 0
-          ? `${c.command(`member remove ${gone.id.toString(16)}`)}  # ${c.nameOf(gone.id)} is gone; or start it again with its data`
+        down !== undefined && c.health.leader !== 0n && c.health.faultTolerance >= 0
+          ? `${c.command(`member remove ${down.id.toString(16)}`)}  # ${c.nameOf(down.id)} is gone; or start it again with its data`
           : 'start one more with server --join: it has no vote until it has caught up',
     };
   for (const { ID, clientURLs } of members)
-    if (clientURLs.length === 0 && c.presenceOf(ID)?.takesPart === true)
+    if (clientURLs.length === 0 && c.memberHealth(ID)?.takesPart === true)
       yield {
         id: 'unstarted',
         severity: 'warning',
@@ -404,15 +404,15 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
  */
 function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
   for (const { id } of met) {
-    const places = new Map<number, string>();
-    for (const visit of facts.visits) {
+    const locations = new Map<number, string>();
+    for (const probe of facts.probes) {
       // A gRPC proxy forwards a member's status, but serves its own metrics.
       const started =
-        memberIdFromMetrics(visit.metrics) === id ? visit.metrics?.sum('process_start_time_seconds') : undefined;
-      if (started !== undefined && !places.has(started)) places.set(started, visit.endpoint);
+        memberIdFromMetrics(probe.metrics) === id ? probe.metrics?.sum('process_start_time_seconds') : undefined;
+      if (started !== undefined && !locations.has(started)) locations.set(started, probe.endpoint);
     }
     // At a single address, a restart would look the same as a duplicate.
-    const endpoints = [...new Set(places.values())];
+    const endpoints = [...new Set(locations.values())];
     if (endpoints.length < 2) continue;
     yield {
       id: 'same-id',
@@ -426,10 +426,10 @@ function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFi
 }
 
 /** The leader that a member reports: 0 if it has none, undefined if it does not say. */
-function reportedLeader(visit: EndpointProbe): bigint | undefined {
-  if (reportsHavingLeader(visit) === false) return 0n;
-  const isLeader = (visit.metrics?.sum('etcd_server_is_leader') ?? 0) > 0;
-  return visit.status?.leader ?? (isLeader ? observedMemberId(visit) : undefined);
+function reportedLeader(probe: EndpointProbe): bigint | undefined {
+  if (reportsHavingLeader(probe) === false) return 0n;
+  const isLeader = (probe.metrics?.sum('etcd_server_is_leader') ?? 0) > 0;
+  return probe.status?.leader ?? (isLeader ? observedMemberId(probe) : undefined);
 }
 
 /**
@@ -438,16 +438,16 @@ function reportedLeader(visit: EndpointProbe): bigint | undefined {
  */
 function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[]): Generator<DoctorFinding, void> {
   const isMember = (id: bigint | undefined): boolean => members.some((m) => m.ID === id);
-  const seen = facts.visits.flatMap((visit) => {
-    const id = observedMemberId(visit);
+  const seen = facts.probes.flatMap((probe) => {
+    const id = observedMemberId(probe);
     return id === undefined
       ? []
       : [
           {
             id,
-            endpoint: visit.endpoint,
-            where: quoteIfUnprintable(argumentToBytes(visit.endpoint)),
-            leader: reportedLeader(visit),
+            endpoint: probe.endpoint,
+            where: quoteIfUnprintable(argumentToBytes(probe.endpoint)),
+            leader: reportedLeader(probe),
           },
         ];
   });
@@ -544,12 +544,12 @@ function* checkUsers(c: RuleContext): Generator<DoctorFinding, void> {
       what: `${pluralizeCount(defined, 'user')} ${defined === 1 ? 'is' : 'are'} defined, but authentication is disabled`,
       remedy: enable,
     };
-  const open = c.met.find(({ visit }) => !isLoopback(visit.host));
+  const open = c.met.find(({ probe }) => !isLoopback(probe.host));
   if (open !== undefined && ownCertificate === undefined)
     yield {
       id: 'open-to-all',
       severity: 'warning',
-      endpoint: open.visit.endpoint,
+      endpoint: open.probe.endpoint,
       what: 'everybody who reaches the members can read and change all keys: they require neither a login nor a client certificate',
       remedy: `${enable}; or start the members with --client-cert-auth`,
     };

@@ -50,7 +50,7 @@ const history = { least: 100_000, perKey: 10 };
 
 export function* findMetricProblems(c: RuleContext): Generator<DoctorFinding, void> {
   for (const met of c.met) {
-    const metrics = metricsIfSameMember(met.visit);
+    const metrics = metricsIfSameMember(met.probe);
     const about = { member: met.id.toString(16) };
     yield* checkLatency(c, met, about);
     if (metrics === undefined) continue;
@@ -84,17 +84,17 @@ function* checkLatency(
   { id, name, status }: RespondingMember,
   about: FindingSubject,
 ): Generator<DoctorFinding, void> {
-  const pace = facts.paces?.find((p) => p.member === id);
-  if (pace === undefined) return;
+  const latency = facts.latencies?.find((p) => p.member === id);
+  if (latency === undefined) return;
   for (const { verb, remedy, id: kind, ...limits } of diskLatencyThresholds) {
-    const found = detectSlowDisk(pace, limits);
+    const found = detectSlowDisk(latency, limits);
     if (found?.isSure !== true) continue;
     const { severity, times, of, seconds } = found;
     const what = `${name} ${verb} slowly: just now it took ${Math.round(seconds * 1000)} ms or more, ${times} of ${of} times`;
     yield { ...about, id: kind, severity, what, remedy };
   }
   // A follower asks the leader, which asks the others: two round trips.
-  const tripMs = (pace.majorityMs ?? 0) / (status.leader === id ? 1 : 2);
+  const tripMs = (latency.majorityMs ?? 0) / (status.leader === id ? 1 : 2);
   if (tripMs > roundTripMs.warning)
     yield {
       ...about,
@@ -113,14 +113,14 @@ function* checkEventRates(
 ): Generator<DoctorFinding, void> {
   const startedMs = 1000 * (metrics.sum('process_start_time_seconds') ?? NaN);
   const hours = Math.max(0, facts.nowMs - startedMs) / 3_600_000;
-  const pace = facts.paces?.find((p) => p.member === id);
+  const latency = facts.latencies?.find((p) => p.member === id);
   /** Such as `5 times in 4.0 hours`; undefined if below the thresholds. */
   const timesOf = (counter: string, { least, perHour, now }: typeof leaderChanges): string | undefined => {
     const times = metrics.sum(counter) ?? 0;
     const since = hours < 1 ? pluralizeCount(Math.ceil(hours * 60), 'minute') : `${hours.toFixed(1)} hours`;
     if (hours <= recentHours)
       return times >= least && times > hours * perHour ? `${times} times in ${since}` : undefined;
-    const risen = (pace?.metrics?.sum(counter) ?? 0) - (pace?.before?.sum(counter) ?? Infinity);
+    const risen = (latency?.metrics?.sum(counter) ?? 0) - (latency?.before?.sum(counter) ?? Infinity);
     return risen >= now ? `${risen} times just now` : undefined;
   };
   const lastHour = metrics.sum('tsetcd_leader_changes_last_hour');

@@ -32,11 +32,11 @@ export function formatRemedyCommand(
   const flags =
     endpoints === undefined ? called.flags : called.flags.filter((flag) => !flag.startsWith('--discovery-srv'));
   const line = [program, words];
-  const place = endpoints?.join(',') ?? typed;
+  const target = endpoints?.join(',') ?? typed;
   if (endpoints !== undefined && called.byDomain === true) line.unshift('ETCDCTL_DISCOVERY_SRV=');
-  if (place !== undefined && byVariable) line.unshift(`ETCDCTL_ENDPOINTS=${quoteShellWord(place)}`);
-  else if (place !== undefined) line.push(`--endpoints=${quoteShellWord(place)}`);
-  if (place !== undefined && context !== undefined) line.push(`--context=${quoteShellWord(context)}`);
+  if (target !== undefined && byVariable) line.unshift(`ETCDCTL_ENDPOINTS=${quoteShellWord(target)}`);
+  else if (target !== undefined) line.push(`--endpoints=${quoteShellWord(target)}`);
+  if (target !== undefined && context !== undefined) line.push(`--context=${quoteShellWord(context)}`);
   return [...line, ...flags].join(' ');
 }
 

@@ -28,7 +28,7 @@ export interface DoctorFinding {
 export interface RespondingMember {
   readonly id: bigint;
   readonly name: string;
-  readonly visit: EndpointProbe;
+  readonly probe: EndpointProbe;
   readonly status: StatusResponse;
 }
 
@@ -43,18 +43,18 @@ export class RuleContext {
     this.facts = facts;
     this.#program = program;
     const met = new Map<bigint, RespondingMember>();
-    for (const visit of facts.visits) {
-      const id = visit.status?.header?.memberId;
-      if (id !== undefined && visit.status !== undefined && !met.has(id))
-        met.set(id, { id, name: this.nameOf(id), visit, status: visit.status });
+    for (const probe of facts.probes) {
+      const id = probe.status?.header?.memberId;
+      if (id !== undefined && probe.status !== undefined && !met.has(id))
+        met.set(id, { id, name: this.nameOf(id), probe, status: probe.status });
     }
     this.met = [...met.values()];
-    const members = facts.members ?? this.met.map(({ id, status, visit }) => memberFromStatus(id, status, visit));
+    const members = facts.members ?? this.met.map(({ id, status, probe }) => memberFromStatus(id, status, probe));
     this.health = computeClusterHealth(
       members,
-      facts.visits,
-      facts.knocks ?? [],
-      probesWithLatestMetrics(facts.visits, facts.paces ?? []),
+      facts.probes,
+      facts.peerProbes ?? [],
+      probesWithLatestMetrics(facts.probes, facts.latencies ?? []),
     );
     this.revision = Math.max(0, ...this.met.map(({ status }) => status.header?.revision ?? 0));
   }
@@ -64,7 +64,7 @@ export class RuleContext {
     return name === '' ? `member ${id.toString(16)}` : quoteIfUnprintable(argumentToBytes(name));
   }
 
-  presenceOf(id: bigint): MemberHealth | undefined {
+  memberHealth(id: bigint): MemberHealth | undefined {
     return this.health.members.find((m) => m.id === id);
   }
 
@@ -85,7 +85,7 @@ export class RuleContext {
 
   /** The probe in which the member responded at a URL that no other member advertises. */
   probeAtAdvertisedUrl(id: bigint): EndpointProbe | undefined {
-    return this.facts.visits.find((v) => {
+    return this.facts.probes.find((v) => {
       const [owner, another] = this.membersAdvertising(v);
       return v.status?.header?.memberId === id && owner?.ID === id && another === undefined;
     });
@@ -97,11 +97,11 @@ export class RuleContext {
    */
   command(words: string): string {
     const fit = this.met.filter(({ status }) => !status.isLearner && status.leader !== 0n);
-    const given = this.met.filter(({ visit }) => visit.given);
+    const given = this.met.filter(({ probe }) => probe.given);
     const isGivenFit = fit.some((m) => given.includes(m)) && given.every(({ status }) => status.leader !== 0n);
     if (this.facts.called !== undefined && (isGivenFit || fit.length === 0))
       return this.#formatCommand(words, undefined);
-    return this.#formatCommand(words, fit.length === 0 ? this.#voterEndpoints() : fit.map((m) => m.visit.endpoint));
+    return this.#formatCommand(words, fit.length === 0 ? this.#voterEndpoints() : fit.map((m) => m.probe.endpoint));
   }
 
   /** A command to paste, for one member or all voters that answered. */
@@ -110,20 +110,20 @@ export class RuleContext {
       at === undefined
         ? this.#voterEndpoints()
         : this.met.filter(({ id }) => id === at).map((m) => this.#exclusiveEndpoint(m));
-    const given = this.facts.visits.filter((v) => v.given).map((v) => v.endpoint);
+    const given = this.facts.probes.filter((v) => v.given).map((v) => v.endpoint);
     const isSame = wanted.length === given.length && wanted.every((endpoint) => given.includes(endpoint));
     return this.#formatCommand(words, isSame && this.facts.called !== undefined ? undefined : wanted);
   }
 
   /** An endpoint at which only this member responds. The given endpoint may be a load balancer. */
-  #exclusiveEndpoint({ id, visit }: RespondingMember): string {
-    return (this.health.members.length > 1 ? (this.probeAtAdvertisedUrl(id) ?? visit) : visit).endpoint;
+  #exclusiveEndpoint({ id, probe }: RespondingMember): string {
+    return (this.health.members.length > 1 ? (this.probeAtAdvertisedUrl(id) ?? probe) : probe).endpoint;
   }
 
   /** The endpoints of all voters that answered; if none did, the given ones. */
   #voterEndpoints(): string[] {
     const voters = this.met.filter(({ status }) => !status.isLearner).map((m) => this.#exclusiveEndpoint(m));
-    return voters.length === 0 ? this.facts.visits.filter((v) => v.given).map((v) => v.endpoint) : voters;
+    return voters.length === 0 ? this.facts.probes.filter((v) => v.given).map((v) => v.endpoint) : voters;
   }
 
   #formatCommand(words: string, endpoints: readonly string[] | undefined): string {
@@ -149,7 +149,7 @@ export class RuleContext {
         id: m.id.toString(16),
         name: m.name,
         peerUrls: known?.peerURLs ?? [],
-        clientUrls: known?.clientURLs ?? (met === undefined ? [] : [met.visit.endpoint]),
+        clientUrls: known?.clientURLs ?? (met === undefined ? [] : [met.probe.endpoint]),
         learner: m.learner,
         status: met === undefined ? undefined : statusLine(met),
         presence: m.presence,
@@ -167,13 +167,13 @@ function memberFromStatus(ID: bigint, { isLearner }: StatusResponse, { endpoint 
 }
 
 /** Releases before 3.6 report their quota only in the metrics. */
-function statusLine({ status: s, visit }: RespondingMember): MemberOverview['status'] {
+function statusLine({ status: s, probe }: RespondingMember): MemberOverview['status'] {
   return {
     version: s.version,
     storageVersion: s.storageVersion,
     dbSize: s.dbSize,
     dbSizeInUse: s.dbSizeInUse,
-    quota: s.dbSizeQuota > 0 ? s.dbSizeQuota : (visit.metrics?.sum('etcd_server_quota_backend_bytes') ?? 0),
+    quota: s.dbSizeQuota > 0 ? s.dbSizeQuota : (probe.metrics?.sum('etcd_server_quota_backend_bytes') ?? 0),
     leader: s.leader === 0n ? '' : s.leader.toString(16),
     raftTerm: s.raftTerm,
     raftIndex: s.raftIndex,

@@ -251,8 +251,9 @@ class Registry {
       const found = await this.#client.get(`${this.#prefix}/members`, { prefix: true, timeoutMs: this.#timeoutMs });
       const members: RegistryEntry[] = [];
       for (const kv of found.kvs.slice(0, membersMax)) this.#add(members, kv);
-      const place = members.findIndex((m) => m.key === this.#selfKey);
-      if (place < 0 ? members.length >= size : place >= size) throw new DiscoveryError('discovery: cluster is full');
+      const position = members.findIndex((m) => m.key === this.#selfKey);
+      if (position < 0 ? members.length >= size : position >= size)
+        throw new DiscoveryError('discovery: cluster is full');
       return { size, members, revision: found.header?.revision ?? 0 };
     });
   }

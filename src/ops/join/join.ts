@@ -96,8 +96,8 @@ export async function fetchCurrentMembership({
       join: { ...config.join, found },
     });
   } catch (error) {
-    const isAway = !(error instanceof RpcError) || noResponseCodes.includes(error.code);
-    return isAway
+    const isUnreachable = !(error instanceof RpcError) || noResponseCodes.includes(error.code);
+    return isUnreachable
       ? config
       : Object.freeze({ ...config, join: { ...config.join, found: { memberId: 0n, clusterId: 0n } } });
   } finally {
@@ -249,12 +249,12 @@ class ClusterJoiner {
     const learners = members.filter((m) => m.isLearner && m.name !== '');
     if (learners.length >= maxLearners) {
       const answers = await Promise.all(learners.map((m) => this.#remote.version(m.peerURLs, peerMs)));
-      const away = learners.find((_, i) => answers[i] === undefined);
+      const down = learners.find((_, i) => answers[i] === undefined);
       // A learner that is down never catches up, however long this member waits.
-      if (away !== undefined)
+      if (down !== undefined)
         return {
-          key: `away ${away.ID}`,
-          what: `${away.name} is a learner, and gives no answer at ${away.peerURLs.join(',')}: start it again, or remove it with tsetcd member remove ${formatIdAsHex(away.ID)}`,
+          key: `away ${down.ID}`,
+          what: `${down.name} is a learner, and gives no answer at ${down.peerURLs.join(',')}: start it again, or remove it with tsetcd member remove ${formatIdAsHex(down.ID)}`,
         };
       return {
         key: 'learner',
@@ -348,10 +348,10 @@ class ClusterJoiner {
       .call(Cluster.memberList, { linearizable: false }, { timeoutMs: callMs })
       .catch(() => ({ members: [] as Member[] }));
     const answers = await Promise.all(members.map((m) => this.#remote.version(m.peerURLs, peerMs)));
-    const away = members.filter((_, i) => answers[i] === undefined);
-    if (away.length === 0) return 'All its members answer; they may have connected only just now.';
-    const names = away.map((m) => `${m.name === '' ? formatIdAsHex(m.ID) : m.name} (${m.peerURLs.join(',')})`);
-    return `No answer from ${names.join(', ')}: start it again, or remove it with tsetcd member remove ${formatIdAsHex(away[0]?.ID ?? 0n)}`;
+    const down = members.filter((_, i) => answers[i] === undefined);
+    if (down.length === 0) return 'All its members answer; they may have connected only just now.';
+    const names = down.map((m) => `${m.name === '' ? formatIdAsHex(m.ID) : m.name} (${m.peerURLs.join(',')})`);
+    return `No answer from ${names.join(', ')}: start it again, or remove it with tsetcd member remove ${formatIdAsHex(down[0]?.ID ?? 0n)}`;
   }
 }
 
@@ -425,24 +425,24 @@ export function requestPromotionToVoter(
   if (!member.isLearner) return;
   const { clock } = member;
   const began = clock.mono();
-  let told = '';
-  const tell = (reason: string): void => {
-    if (told !== reason) log.info('this member is not promoted yet', { reason });
-    told = reason;
+  let lastReported = '';
+  const report = (reason: string): void => {
+    if (lastReported !== reason) log.info('this member is not promoted yet', { reason });
+    lastReported = reason;
   };
   log.info('this member is a learner, and will be promoted when it has caught up');
-  const ask = async (): Promise<void> => {
+  const attemptPromotion = async (): Promise<void> => {
     if (member.stopped) return;
     const missing = await findMissingVoterConnection(member, present);
     if (missing !== undefined) {
       // A member that has just started is still connecting.
-      if (clock.mono() - began >= connectMs) tell(`${missing}${peerUrlUpdateHint(member, advertised)}`);
+      if (clock.mono() - began >= connectMs) report(`${missing}${peerUrlUpdateHint(member, advertised)}`);
       again();
       return;
     }
     const isSecond = wouldBeSecondVoter(member);
     if (isSecond && clock.mono() - began < waitMs) {
-      tell(
+      report(
         `the cluster has one voter, and of two both are needed: it has to run for ${waitMs / 1000} s first, or a third member has to join`,
       );
       again();
@@ -458,7 +458,7 @@ export function requestPromotionToVoter(
         return;
       }
       if (permanentErrors.includes(etcdErrorName(error))) return;
-      tell(
+      report(
         isForwardedPromoteError(new RpcError(error))
           ? `${error.message}: an etcd leader may require a login for this: tsetcd member promote ${formatIdAsHex(member.memberId)} --user=root`
           : error.message,
@@ -466,8 +466,8 @@ export function requestPromotionToVoter(
       again();
     });
   };
-  const again = (): void => void clock.after(retryMs, () => void ask());
-  void ask();
+  const again = (): void => void clock.after(retryMs, () => void attemptPromotion());
+  void attemptPromotion();
 }
 
 /** Explains how to update the peer URLs, if the configured ones now differ from those registered in the cluster. */

@@ -150,17 +150,17 @@ export class ReplacementPlanner {
    * @throws OperationError if the situation has changed since the prompt
    */
   async checkAgain(plan: ReplacementPlan): Promise<void> {
-    const stepsOf = (p: ReplacementPlan): string =>
+    const describeSteps = (p: ReplacementPlan): string =>
       (this.previewAction(p).items ?? []).map((item) => `  ${item}\n`).join('');
-    const now = stepsOf(await this.plan());
-    if (now !== stepsOf(plan))
+    const now = describeSteps(await this.plan());
+    if (now !== describeSteps(plan))
       throw new OperationError(
         'failed',
         `nothing was done: the cluster changed while the prompt was open. Run the command again; it would now\n${now.trimEnd()}`,
       );
   }
 
-  async look(): Promise<MembershipView> {
+  async fetchMembership(): Promise<MembershipView> {
     const { members, header } = await listMembersRejectingProxy(this.#cluster);
     return { members, clusterId: header?.clusterId ?? 0n };
   }
@@ -170,14 +170,14 @@ export class ReplacementPlanner {
     const client = await this.#cluster.client();
     if (this.given.length === 0) this.given = [...client.endpoints];
     try {
-      return await this.look();
+      return await this.fetchMembership();
     } catch (error) {
       const endpoints = isTransientMembershipError(error)
         ? readRemovalRecordEndpoints(this, this.given, this.#request.env)
         : [];
       if (endpoints.length === 0) throw error;
       client.endpoints = endpoints;
-      return this.look();
+      return this.fetchMembership();
     }
   }
 
@@ -251,9 +251,9 @@ export class ReplacementPlanner {
         `there is a member called ${toPrintableText(this.name)} already, at ${namesake.peerURLs.join(',')}: give the new one another --name`,
       );
     if (old === undefined || was?.mayLive !== true) return;
-    const isSamePlace = old.peerURLs.some((url) => this.urls.includes(url));
-    if (!isSamePlace && (old.name !== this.name || mustRemoveOldMemberFirst(was))) return;
-    const same = isSamePlace
+    const isSameAddress = old.peerURLs.some((url) => this.urls.includes(url));
+    if (!isSameAddress && (old.name !== this.name || mustRemoveOldMemberFirst(was))) return;
+    const same = isSameAddress
       ? `${this.urls.join(',')} are the peer URLs of the old member itself`
       : `the old member itself is called ${toPrintableText(this.name)}`;
     throw new OperationError(
@@ -286,7 +286,7 @@ export class ReplacementPlanner {
     const remove = `remove ${toPrintableText(this.old)}${why}`;
     const anew = stray === undefined ? [add] : [`remove ${describeStrayMember(stray)}`, add];
     const steps = old === undefined ? anew : mustRemoveOldMemberFirst(old) ? [remove, ...anew] : [...anew, remove];
-    return { deed: `change a cluster of ${members.length}, in this order`, items: [...steps, change.text] };
+    return { action: `change a cluster of ${members.length}, in this order`, items: [...steps, change.text] };
   }
 }
 

@@ -79,16 +79,16 @@ export class Replacement {
     const { env } = this.#options;
     const plan = await this.#planner.plan();
     const { old, next, stray, was, health, change } = plan;
-    let isAsked = false;
-    const outlook = (): Promise<ActionPreview> => {
-      isAsked = true;
+    let wasPrompted = false;
+    const preview = (): Promise<ActionPreview> => {
+      wasPrompted = true;
       return Promise.resolve(this.#planner.previewAction(plan));
     };
-    if (!(await this.#options.confirm(outlook))) {
+    if (!(await this.#options.confirm(preview))) {
       if (this.#options.isDryRun) this.#planner.checkFaultTolerance(change);
       return;
     }
-    if (isAsked) await this.#planner.checkAgain(plan);
+    if (wasPrompted) await this.#planner.checkAgain(plan);
     this.#planner.checkFaultTolerance(change);
     this.#reporter.log(change.text);
 
@@ -142,7 +142,7 @@ export class Replacement {
 
   async #remove(old: Member, text: string): Promise<void> {
     await this.#retryUntil(`the cluster to remove ${text}`, retryTimeoutMs, async () => {
-      const { members } = await this.#planner.look();
+      const { members } = await this.#planner.fetchMembership();
       if (!members.some((m) => m.ID === old.ID)) return true;
       try {
         await callCluster(this.#cluster, Cluster.memberRemove, { ID: old.ID });
@@ -163,7 +163,7 @@ export class Replacement {
   async #add(): Promise<boolean> {
     let isToGoFirst = false;
     await this.#retryUntil('the cluster to accept a new member', retryTimeoutMs, async () => {
-      if (this.#planner.findSuccessor((await this.#planner.look()).members) !== undefined) return true;
+      if (this.#planner.findSuccessor((await this.#planner.fetchMembership()).members) !== undefined) return true;
       try {
         await callCluster(this.#cluster, Cluster.memberAdd, { peerURLs: [...this.#planner.urls], isLearner: true });
       } catch (error) {
@@ -182,18 +182,18 @@ export class Replacement {
   }
 
   /** Reports once which down member prevents adding a new one. The user may have meant to replace that member. */
-  #reportBlockingMember(away: MemberHealth | undefined): void {
-    if (away === undefined || this.#isBlockerReported) return;
+  #reportBlockingMember(down: MemberHealth | undefined): void {
+    if (down === undefined || this.#isBlockerReported) return;
     this.#isBlockerReported = true;
-    const name = away.name === '' ? formatUnpaddedHexId(away.id) : toPrintableText(away.name);
+    const name = down.name === '' ? formatUnpaddedHexId(down.id) : toPrintableText(down.name);
     this.#reporter.log(
-      `${name} is down (${toPrintableText(away.why)}), and until it is running the cluster accepts no new member: start it, or replace that one first`,
+      `${name} is down (${toPrintableText(down.why)}), and until it is running the cluster accepts no new member: start it, or replace that one first`,
     );
   }
 
   /** Prints the command to start the new member, unless already done, and waits until it runs. */
   async #waitUntilStarted(replaced: readonly string[], health: readonly MemberHealth[]): Promise<boolean> {
-    const { members } = await this.#planner.look();
+    const { members } = await this.#planner.fetchMembership();
     const next = this.#planner.findSuccessor(members);
     if (next === undefined) throw new OperationError('failed', `${this.#name} was removed again by somebody else`);
     if (next.name !== '') return true;
@@ -209,7 +209,7 @@ export class Replacement {
     return this.#retryUntil(
       `${this.#name} to start`,
       limitMs,
-      async () => (this.#planner.findSuccessor((await this.#planner.look()).members)?.name ?? '') !== '',
+      async () => (this.#planner.findSuccessor((await this.#planner.fetchMembership()).members)?.name ?? '') !== '',
     );
   }
 
@@ -227,7 +227,7 @@ export class Replacement {
    */
   async #waitForSuccessor(): Promise<void> {
     await this.#retryUntil(`${this.#name} to run`, Math.max(retryTimeoutMs, this.#options.waitMs), async () => {
-      const { members, clusterId } = await this.#planner.look();
+      const { members, clusterId } = await this.#planner.fetchMembership();
       const next = this.#planner.findSuccessor(members);
       const present = await probeMemberPresence(this.#cluster, members, clusterId);
       const found = present.find((m) => m.id === next?.ID);
@@ -243,7 +243,7 @@ export class Replacement {
   async #waitForSuccessorPeers(old: Member): Promise<void> {
     if (this.#options.allowsLowerTolerance) return;
     const missed = async (): Promise<readonly MemberHealth[]> => {
-      const { members, clusterId } = await this.#planner.look();
+      const { members, clusterId } = await this.#planner.fetchMembership();
       const present = await probeMemberPresence(this.#cluster, members, clusterId, true);
       const next = present.find((m) => m.id === this.#planner.findSuccessor(members)?.ID);
       return next === undefined ? [] : peersMissingFromSuccessor(next, old.ID, present);
@@ -266,7 +266,7 @@ export class Replacement {
     await this.#waitForSuccessor();
     if (old !== undefined) await this.#waitForSuccessorPeers(old);
     await this.#retryUntil(`${this.#name} to catch up`, Math.max(retryTimeoutMs, this.#options.waitMs), async () => {
-      const next = this.#planner.findSuccessor((await this.#planner.look()).members);
+      const next = this.#planner.findSuccessor((await this.#planner.fetchMembership()).members);
       if (next?.isLearner === true) await promoteLearner(this.#cluster, next.ID);
       return next !== undefined;
     });
@@ -285,7 +285,7 @@ export class Replacement {
   }
 
   async #transferLeadership(old: Member, endpoint: string): Promise<void> {
-    const to = this.#planner.findSuccessor((await this.#planner.look()).members);
+    const to = this.#planner.findSuccessor((await this.#planner.fetchMembership()).members);
     const client = await this.#cluster.connect(endpoint);
     try {
       const { leader } = await client.call(Maintenance.status, {}, { timeoutMs: probeMs });

@@ -27,7 +27,7 @@ interface MemberReading {
   readonly metrics?: ScrapedMetrics | undefined;
   /** Why the member's status is missing. */
   readonly away?: string | undefined;
-  readonly sighting?: Observation | undefined;
+  readonly observation?: Observation | undefined;
 }
 
 /** Requests per second. */
@@ -85,8 +85,8 @@ export class ClusterLoadSampler {
   #leases: number | undefined;
   #leasesDue = 0;
 
-  constructor(looking: ProbeOptions, cluster: Client) {
-    this.#probeOptions = looking;
+  constructor(probeOptions: ProbeOptions, cluster: Client) {
+    this.#probeOptions = probeOptions;
     this.#cluster = cluster;
   }
 
@@ -95,7 +95,7 @@ export class ClusterLoadSampler {
    * @throws RpcError when the first call finds no member that lists the others
    */
   async next(): Promise<ClusterLoad> {
-    const { lookMs: timeoutMs } = this.#probeOptions;
+    const { probeTimeoutMs: timeoutMs } = this.#probeOptions;
     const leases = this.#countLeases();
     try {
       const { members } =
@@ -112,7 +112,7 @@ export class ClusterLoadSampler {
     const newest = Math.max(0, ...readings.map((r) => r.status?.raftIndex ?? 0));
     const found = classifyMembers(
       this.#members,
-      readings.flatMap((r) => r.sighting ?? []),
+      readings.flatMap((r) => r.observation ?? []),
       [],
     );
     const members = readings.map((reading, i) => {
@@ -131,11 +131,11 @@ export class ClusterLoadSampler {
     for (const client of this.#clients.values()) client.close();
   }
 
-  #clientOf(endpoint: string): Client {
+  #getClient(endpoint: string): Client {
     let client = this.#clients.get(endpoint);
     if (client === undefined) {
-      const { client: options, lookMs } = this.#probeOptions;
-      client = new Client({ ...options, endpoints: [endpoint], connectTimeoutMs: lookMs, failFast: true });
+      const { client: options, probeTimeoutMs } = this.#probeOptions;
+      client = new Client({ ...options, endpoints: [endpoint], connectTimeoutMs: probeTimeoutMs, failFast: true });
       this.#clients.set(endpoint, client);
     }
     return client;
@@ -151,7 +151,7 @@ export class ClusterLoadSampler {
   }
 
   #status(endpoint: string): Promise<StatusResponse> {
-    return this.#clientOf(endpoint).call(Maintenance.status, {}, { timeoutMs: this.#probeOptions.lookMs });
+    return this.#getClient(endpoint).call(Maintenance.status, {}, { timeoutMs: this.#probeOptions.probeTimeoutMs });
   }
 
   async #read(member: Member): Promise<MemberReading> {
@@ -164,7 +164,7 @@ export class ClusterLoadSampler {
     // Behind a load balancer, each connection may lead to another member.
     const own = advertised === undefined || advertised === given ? undefined : await this.#readAt(member, advertised);
     if (own?.status === undefined || !isReadingFromMember(member, own)) return { ...reading, metrics: undefined };
-    this.#given.set(member.ID, own.sighting?.endpoint ?? endpoint);
+    this.#given.set(member.ID, own.observation?.endpoint ?? endpoint);
     return own;
   }
 
@@ -181,23 +181,23 @@ export class ClusterLoadSampler {
         atMs,
         status,
         metrics,
-        sighting: { endpoint, address: canonicalEndpointAddress(target), status, metrics },
+        observation: { endpoint, address: canonicalEndpointAddress(target), status, metrics },
       };
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      const { trouble = { kind: 'failing', text: formatRpcError(error) } } = await http;
+      const { failure = { kind: 'failing', text: formatRpcError(error) } } = await http;
       return {
         member,
         atMs,
-        away: trouble.text,
-        sighting: { endpoint, address: canonicalEndpointAddress(target), trouble },
+        away: failure.text,
+        observation: { endpoint, address: canonicalEndpointAddress(target), failure },
       };
     }
   }
 
   async #countLeases(): Promise<void> {
     if (performance.now() < this.#leasesDue) return;
-    const { lookMs: timeoutMs } = this.#probeOptions;
+    const { probeTimeoutMs: timeoutMs } = this.#probeOptions;
     this.#leases = await this.#cluster.call(Lease.leaseLeases, {}, { timeoutMs }).then(
       (r) => r.leases.length,
       () => undefined,

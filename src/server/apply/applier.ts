@@ -69,7 +69,7 @@ export interface ApplierDeps {
   /**
    * Whether the CORRUPT alarm only concerns individual corrupt rows of this member, which still serves all other rows.
    */
-  readonly servesDamaged?: (() => boolean) | undefined;
+  readonly servesCorruptRows?: (() => boolean) | undefined;
 }
 
 export class Applier implements TxnCheckContext {
@@ -92,7 +92,7 @@ export class Applier implements TxnCheckContext {
     this.#auth = deps.auth;
     this.#cluster = deps.cluster;
     this.#quota = deps.quota;
-    this.#servesCorruptRows = deps.servesDamaged ?? (() => false);
+    this.#servesCorruptRows = deps.servesCorruptRows ?? (() => false);
   }
 
   /**
@@ -106,11 +106,11 @@ export class Applier implements TxnCheckContext {
   /**
    * Like `apply`, but may pause.
    *
-   * @returns undefined if the time slice (`pace`) ran out first: then call `goOn` before anything else is applied
+   * @returns undefined if the time slice (`budget`) ran out first: then call `goOn` before anything else is applied
    * @throws RowRepairPendingError if the request needs a row that is being fetched from another member. The request has
    * had no effect: call `begin` with it again before anything else is applied
    */
-  begin(request: InternalRaftRequest, pace: TimeSliceBudget): ApplyResult | undefined {
+  begin(request: InternalRaftRequest, budget: TimeSliceBudget): ApplyResult | undefined {
     const refused = this.#alarmRefusal(request);
     if (refused !== undefined) return errorResult(refused);
     if (this.#auth.enabled) {
@@ -118,7 +118,7 @@ export class Applier implements TxnCheckContext {
       if (denied !== undefined) return errorResult(denied);
     }
     if (request.put !== undefined) return this.#put(request.put);
-    this.#work = this.#startLongRequest(request, pace);
+    this.#work = this.#startLongRequest(request, budget);
     return this.#work === undefined ? this.#applyShort(request) : this.goOn();
   }
 
@@ -144,10 +144,10 @@ export class Applier implements TxnCheckContext {
   }
 
   /** Starts a request whose work grows with the number of keys. */
-  #startLongRequest(request: InternalRaftRequest, pace: TimeSliceBudget): PausableSteps<ApplyResult> | undefined {
-    if (request.txn !== undefined) return isReadOnlyTxn(request.txn) ? undefined : this.#txn(request.txn, pace);
-    if (request.deleteRange !== undefined) return this.#deleteRange(request.deleteRange, pace);
-    if (request.leaseRevoke !== undefined) return this.#leaseRevoke(request.leaseRevoke, pace);
+  #startLongRequest(request: InternalRaftRequest, budget: TimeSliceBudget): PausableSteps<ApplyResult> | undefined {
+    if (request.txn !== undefined) return isReadOnlyTxn(request.txn) ? undefined : this.#txn(request.txn, budget);
+    if (request.deleteRange !== undefined) return this.#deleteRange(request.deleteRange, budget);
+    if (request.leaseRevoke !== undefined) return this.#leaseRevoke(request.leaseRevoke, budget);
     return undefined;
   }
 
@@ -228,7 +228,7 @@ export class Applier implements TxnCheckContext {
 
   #put(r: PutRequest): ApplyResult {
     if (r.lease !== 0n && !this.#lessor.has(r.lease)) return errorResult(errors.leaseNotFound);
-    const room = this.#quota.available(putQuotaCost(r));
+    const hasQuota = this.#quota.available(putQuotaCost(r));
     const write = this.#kv.write();
     let rev: number;
     let body = noBody;
@@ -255,37 +255,37 @@ export class Applier implements TxnCheckContext {
       }
     }
     write.end();
-    return room ? successResult(rev, body) : errorResult(errors.noSpace);
+    return hasQuota ? successResult(rev, body) : errorResult(errors.noSpace);
   }
 
-  *#deleteRange(r: DeleteRangeRequest, pace: TimeSliceBudget): PausableSteps<ApplyResult> {
+  *#deleteRange(r: DeleteRangeRequest, budget: TimeSliceBudget): PausableSteps<ApplyResult> {
     const write = this.#kv.write();
     let outcome: DeleteOutcome;
     try {
-      outcome = yield* executeDeleteRange(write, r, pace);
+      outcome = yield* executeDeleteRange(write, r, budget);
     } catch (error) {
       return abortBeforeWrite(write, error);
     }
     const w = new ProtoWriter(64);
-    yield* writeDeleteRangeResponse(outcome, w, pace);
+    yield* writeDeleteRangeResponse(outcome, w, budget);
     write.end();
     this.counted(countDeleteStoreOps(r));
     return successResult(outcome.rev, [w.buf.subarray(0, w.pos)]);
   }
 
-  *#txn(r: TxnRequest, pace: TimeSliceBudget): PausableSteps<ApplyResult> {
-    const room = this.#quota.available(txnQuotaCost(r));
+  *#txn(r: TxnRequest, budget: TimeSliceBudget): PausableSteps<ApplyResult> {
+    const hasQuota = this.#quota.available(txnQuotaCost(r));
     const write = this.#kv.write();
     let outcome: TxnOutcome;
     try {
-      outcome = yield* executeWriteTxn(write, r, this, pace);
+      outcome = yield* executeWriteTxn(write, r, this, budget);
     } catch (error) {
       return abortBeforeWrite(write, error);
     }
     write.end();
     if (outcome.error !== undefined) return errorResult(outcome.error);
-    if (write.damaged !== undefined) return errorResult(readErrorStatusOrThrow(write.damaged));
-    return room ? successResult(this.#kv.currentRev, [outcome.body]) : errorResult(errors.noSpace);
+    if (write.corruptRow !== undefined) return errorResult(readErrorStatusOrThrow(write.corruptRow));
+    return hasQuota ? successResult(this.#kv.currentRev, [outcome.body]) : errorResult(errors.noSpace);
   }
 
   #range(r: RangeRequest): ApplyResult {
@@ -316,10 +316,10 @@ export class Applier implements TxnCheckContext {
   }
 
   #leaseGrant(r: LeaseGrantRequest): ApplyResult {
-    const room = this.#quota.available(leaseGrantCostBytes);
+    const hasQuota = this.#quota.available(leaseGrantCostBytes);
     const { error, lease } = this.#lessor.grant(r.ID, r.TTL);
     if (error !== undefined) return errorResult(error);
-    if (!room) return errorResult(errors.noSpace);
+    if (!hasQuota) return errorResult(errors.noSpace);
     return successResult(this.#kv.currentRev, [LeaseGrantResponse.encode({ ID: r.ID, TTL: lease?.ttl ?? 0 })]);
   }
 
@@ -327,7 +327,7 @@ export class Applier implements TxnCheckContext {
    * Deletes the lease and all keys attached to it in one revision, in the order of keys. Without
    * keys, the revision does not change (G-L-3).
    */
-  *#leaseRevoke(r: LeaseRevokeRequest, pace: TimeSliceBudget): PausableSteps<ApplyResult> {
+  *#leaseRevoke(r: LeaseRevokeRequest, budget: TimeSliceBudget): PausableSteps<ApplyResult> {
     if (!this.#lessor.has(r.ID)) return errorResult(errors.leaseNotFound);
     let keys = this.#backend.leaseKeys(r.ID, keysPerStep);
     if (keys.length !== 0) {
@@ -338,7 +338,7 @@ export class Applier implements TxnCheckContext {
         for (const key of keys) write.deleteRange(singleKeyRange(key));
         deleted += keys.length;
         if (keys.length < keysPerStep) break;
-        if (pace.isOver()) yield;
+        if (budget.isOver()) yield;
         keys = this.#backend.leaseKeys(r.ID, keysPerStep);
       }
       write.end();
@@ -362,8 +362,8 @@ export class Applier implements TxnCheckContext {
     else if (r.action === AlarmRequest_AlarmAction.ACTIVATE) {
       if (r.alarm !== AlarmType.NONE) alarms = [this.#alarms.activate(r.memberID, r.alarm)];
     } else if (r.action === AlarmRequest_AlarmAction.DEACTIVATE) {
-      const gone = this.#alarms.deactivate(r.memberID, r.alarm);
-      if (gone !== undefined) alarms = [gone];
+      const removed = this.#alarms.deactivate(r.memberID, r.alarm);
+      if (removed !== undefined) alarms = [removed];
     }
     if (alarms.length === 0) return this.#done();
     const members = alarms.map((a) => ({ memberID: a.memberId, alarm: a.alarm }));

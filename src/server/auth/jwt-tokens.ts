@@ -106,10 +106,10 @@ export class JwtTokenProvider extends StatelessTokenProvider {
     const signature = decodeBase64url(token.slice(second + 1));
     if (signature === undefined || !this.#verifies(token.slice(0, second), signature)) return undefined;
     const claims = parseJwtPart(token.slice(first + 1, second));
-    return claims === undefined ? undefined : this.#infoOf(claims);
+    return claims === undefined ? undefined : this.#claimsToAuthInfo(claims);
   }
 
-  #infoOf(claims: Readonly<Record<string, unknown>>): AuthInfo | undefined {
+  #claimsToAuthInfo(claims: Readonly<Record<string, unknown>>): AuthInfo | undefined {
     const { username, revision, exp, nbf } = claims;
     const nowSeconds = this.#clock.wall() / 1000;
     if (typeof exp !== 'number' || !(exp > nowSeconds)) return undefined;

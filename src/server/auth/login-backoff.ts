@@ -42,7 +42,7 @@ interface LoginCredentials extends LoginCaller {
 
 export interface LoginAttempt extends LoginCredentials {
   /** Whether the caller has disconnected meanwhile. */
-  readonly gone: () => boolean;
+  readonly isAbandoned: () => boolean;
   /**
    * Called when it is this attempt's turn. Afterwards, `left` must be called once with the outcome.
    */
@@ -104,7 +104,7 @@ export class LoginBackoff {
   enter(attempt: LoginAttempt): boolean {
     const known = this.#known.has(attempt);
     if (this.#waiting >= queuedLoginsMax)
-      for (const guess of this.#guesses.values()) this.#drop(guess, (w) => w.gone());
+      for (const guess of this.#guesses.values()) this.#drop(guess, (w) => w.isAbandoned());
     if (this.#waiting >= queuedLoginsMax) {
       this.refused++;
       if (!this.#evictFor(attempt, known)) return false;
@@ -251,7 +251,7 @@ export class LoginBackoff {
   #send({ group, callers }: PasswordGroup, now: number): void {
     this.#guesses.delete(group);
     for (const w of callers) this.#leave(w);
-    const left = callers.filter((w) => !w.gone());
+    const left = callers.filter((w) => !w.isAbandoned());
     if (left.length === 0) return;
     this.#comparing.set(group, (this.#comparing.get(group) ?? 0) + left.length);
     for (const { sender } of left) this.#failures.pause(sender.keys, now);

@@ -190,23 +190,23 @@ const rules: Readonly<Record<MethodPath | NonEtcdMethodPath, RpcAuthRule>> = {
   '/grpc.health.v1.Health/Watch': anybody,
 };
 
-function ruleOf(method: MethodDef): RpcAuthRule | undefined {
+function findAuthRule(method: MethodDef): RpcAuthRule | undefined {
   return Object.hasOwn(rules, method.path) ? rules[method.path as MethodPath] : undefined;
 }
 
 /** @throws InvariantError for a method without a rule, which keeps the server from starting */
 export function assertHasAuthRule(method: MethodDef): void {
-  invariant(ruleOf(method) !== undefined, 'every method that is served has a rule', { method: method.path });
+  invariant(findAuthRule(method) !== undefined, 'every method that is served has a rule', { method: method.path });
 }
 
 /** Whether this request needs no identified caller. */
 export function allowsAnonymousCall(method: MethodDef, request: unknown): boolean {
-  return ruleOf(method)?.anonymous?.(request as never) ?? false;
+  return findAuthRule(method)?.anonymous?.(request as never) ?? false;
 }
 
 /** The kind of rule that a method has; undefined without one. */
 export function rpcAuthRequirement(method: MethodDef): RpcAuthRequirement | undefined {
-  return ruleOf(method)?.need;
+  return findAuthRule(method)?.need;
 }
 
 /**
@@ -220,6 +220,6 @@ export function authorizeRpc(
   request: unknown,
 ): Status | undefined {
   if (!scope.auth.enabled) return undefined;
-  const found = ruleOf(method);
+  const found = findAuthRule(method);
   return found === undefined ? errors.permissionDenied : found.refusal(scope, info, request as never);
 }

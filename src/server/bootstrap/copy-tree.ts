@@ -18,9 +18,9 @@ export function copyFileDurably(disk: Disk, from: string, to: string, mode = 0o6
     for (let at = 0; ;) {
       const n = source.read(buffer, at);
       if (n === 0) break;
-      const piece = buffer.subarray(0, n);
+      const chunk = buffer.subarray(0, n);
       // Skip the zero-filled tail of a WAL segment, so that the copy is sparse.
-      if (!piece.equals(zeros.subarray(0, n))) target.write(piece, at);
+      if (!chunk.equals(zeros.subarray(0, n))) target.write(chunk, at);
       at += n;
     }
     if (target.size() < size) target.truncate(size);

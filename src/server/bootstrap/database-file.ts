@@ -90,12 +90,12 @@ export function resolveDatabasePath(disk: Disk, db: string): string {
  * @throws DiskError
  */
 export function setAsideCorruptDatabase(disk: Disk, snapDir: string): string | undefined {
-  const { db, store, damaged } = databasePathsIn(snapDir);
+  const { db, store, corruptPath } = databasePathsIn(snapDir);
   if (!isCompleteStore(disk, store)) return undefined;
-  disk.rename(db, damaged);
+  disk.rename(db, corruptPath);
   disk.syncDir(snapDir);
   replaceByPlaceholder(disk, snapDir);
-  return damaged;
+  return corruptPath;
 }
 
 /**
@@ -253,10 +253,10 @@ export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }:
   try {
     const file = disk.open(export_, { write: true, create: true, truncate: true, mode: 0o600 });
     try {
-      for (let piece = await snapshot.next(); piece !== undefined; piece = await snapshot.next()) {
-        head ??= piece.slice(0, metaPagesBytes);
-        file.write(piece, at);
-        at += piece.length;
+      for (let chunk = await snapshot.next(); chunk !== undefined; chunk = await snapshot.next()) {
+        head ??= chunk.slice(0, metaPagesBytes);
+        file.write(chunk, at);
+        at += chunk.length;
       }
       file.sync();
     } finally {
@@ -297,7 +297,7 @@ interface DatabasePaths {
   readonly exported: string;
   readonly export_: string;
   readonly adopted: string;
-  readonly damaged: string;
+  readonly corruptPath: string;
 }
 
 function databasePathsIn(snapDir: string): DatabasePaths {
@@ -308,7 +308,7 @@ function databasePathsIn(snapDir: string): DatabasePaths {
     exported: `${db}.exported`,
     export_: `${db}.export`,
     adopted: `${db}.adopted`,
-    damaged: `${db}.damaged`,
+    corruptPath: `${db}.damaged`,
   };
 }
 

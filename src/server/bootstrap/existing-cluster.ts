@@ -216,10 +216,10 @@ async function checkVersions(
     if (cluster !== 'not_decided') found.push({ member, cluster });
   }
   // Only a cluster with a quorum can answer, and a single member that has just added this one has none.
-  const patienceMs = found.some(({ cluster }) => compareMinorVersions(cluster, serverVersion) > 0)
+  const waitLimitMs = found.some(({ cluster }) => compareMinorVersions(cluster, serverVersion) > 0)
     ? remoteVersionMs
     : remoteDowngradeMs;
-  const answers = await Promise.all(found.map(({ member }) => remote.downgradeEnabled(member.peerUrls, patienceMs)));
+  const answers = await Promise.all(found.map(({ member }) => remote.downgradeEnabled(member.peerUrls, waitLimitMs)));
   // A cluster that is being downgraded accepts members of the target version, while its own version
   // is still the next higher one.
   const fits = answers.includes(true)

@@ -107,12 +107,12 @@ export function buildServerConfig(
     );
   }
 
-  const place = buildMemberSettings(flags, join, remarks, defaultHost);
+  const memberSettings = buildMemberSettings(flags, join, remarks, defaultHost);
   const compaction = buildCompactionSettings(flags);
   warnOfUnadvisedSettings(flags, gate, remarks);
   const tls = buildTlsSettings(flags, remarks);
   const config: ServerConfig = Object.freeze({
-    ...place,
+    ...memberSettings,
     ...buildRaftSettings(flags),
     ...buildStoreSettings(flags, gate),
     ...buildMemorySettings(flags, memoryLimitBytes, remarks),

@@ -22,7 +22,7 @@ export const serverHelpExamples = [
  * server`
  */
 export function serverUsageText(program: string): string {
-  const front = program === 'etcd' ? 'etcd ' : 'tsetcd ';
+  const prefix = program === 'etcd' ? 'etcd ' : 'tsetcd ';
   return `Usage:
 
   ${program} [flags]
@@ -49,10 +49,10 @@ export function serverUsageText(program: string): string {
   ${program} --check-config [flags]
     Print the effective configuration and any ignored settings, without starting.
 
-  ${front}gateway
+  ${prefix}gateway
     Run the stateless TCP forwarding proxy.
 
-  ${front}grpc-proxy
+  ${prefix}grpc-proxy
     Run the stateless gRPC proxy.
 `;
 }

@@ -58,7 +58,7 @@ export class EntryApplier {
   readonly #deleteFrame = emptyFrame(this.#frameHeader);
   /** An entry whose application spans several event-loop turns. */
   #paused: { readonly request: InternalRaftRequest; readonly beganMs: number; begun: boolean } | undefined;
-  readonly #pace: { untilMs: number; readonly isOver: () => boolean };
+  readonly #budget: { untilMs: number; readonly isOver: () => boolean };
   /** Time at which the previous entry was finished, monotonic ms. */
   #sliceMs = 0;
   /** Time at which the slice began. */
@@ -71,7 +71,7 @@ export class EntryApplier {
   constructor(options: EntryApplierOptions) {
     this.#options = options;
     const { clock } = options;
-    this.#pace = { untilMs: 0, isOver: () => clock.mono() >= this.#pace.untilMs };
+    this.#budget = { untilMs: 0, isOver: () => clock.mono() >= this.#budget.untilMs };
   }
 
   /**
@@ -96,14 +96,14 @@ export class EntryApplier {
    * effect, so pass it again in this case too
    */
   apply(entry: Entry, untilMs: number): boolean {
-    this.#pace.untilMs = untilMs;
+    this.#budget.untilMs = untilMs;
     const paused = this.#paused;
     if (paused !== undefined) {
       const { applier } = this.#options;
       const { begun } = paused;
       // This stays false if the next line throws.
       paused.begun = false;
-      const result = begun ? applier.goOn() : applier.begin(paused.request, this.#pace);
+      const result = begun ? applier.goOn() : applier.begin(paused.request, this.#budget);
       paused.begun = true;
       if (result === undefined) return false;
       this.#paused = undefined;
@@ -136,7 +136,7 @@ export class EntryApplier {
     const versionBefore = cluster.version;
     let result: ApplyResult | undefined;
     try {
-      result = this.#options.applier.begin(request, this.#pace);
+      result = this.#options.applier.begin(request, this.#budget);
     } catch (error) {
       this.#paused = { request, beganMs: this.#sliceMs, begun: false };
       throw error;

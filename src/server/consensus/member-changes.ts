@@ -40,7 +40,7 @@ export interface SingleMemberCorruption {
 export interface MembershipChangerOptions extends MemberComponentOptions {
   readonly proposals: ProposalTracker;
   readonly ids: RequestIdGenerator;
-  readonly damagedRows?: SingleMemberCorruption | undefined;
+  readonly corruptRows?: SingleMemberCorruption | undefined;
   /**
    * Called when this member was removed. `mayBeNeeded`: the remaining members may need its vote
    * once more if they restart before they learn of the removal.
@@ -58,17 +58,17 @@ export class MembershipChanger {
   }
 
   add(peerUrls: readonly string[], isLearner: boolean, done: MemberChangeCallback): void {
-    const { cluster, damagedRows } = this.#options;
+    const { cluster, corruptRows } = this.#options;
     // The second member of a cluster copies its data from the first. If the first has a corrupt row, the new voter
     // could never join, nor be removed again.
-    if (damagedRows !== undefined && cluster.members().length === 1)
-      damagedRows.inspect(() => this.#add(peerUrls, isLearner, done));
+    if (corruptRows !== undefined && cluster.members().length === 1)
+      corruptRows.inspect(() => this.#add(peerUrls, isLearner, done));
     else this.#add(peerUrls, isLearner, done);
   }
 
   #add(peerUrls: readonly string[], isLearner: boolean, done: MemberChangeCallback): void {
-    const { config, clock, damagedRows } = this.#options;
-    if (damagedRows?.areServed === true) {
+    const { config, clock, corruptRows } = this.#options;
+    if (corruptRows?.areServed === true) {
       done(errors.memberWasDamaged, undefined);
       return;
     }
@@ -182,7 +182,7 @@ export class MembershipChanger {
     const old = leadership.lead;
     const start = clock.mono();
     const end = start + timeoutMs;
-    const look = (): void => {
+    const check = (): void => {
       if (leadership.lead === to) {
         log.info('leadership transfer finished', {
           'local-member-id': memberId,
@@ -198,10 +198,10 @@ export class MembershipChanger {
         });
         done(errors.timeoutLeaderTransfer);
       } else {
-        clock.after(retryMs, look);
+        clock.after(retryMs, check);
       }
     };
-    look();
+    check();
   }
 
   /**
@@ -255,17 +255,17 @@ export class MembershipChanger {
         break;
       }
       case ConfChangeType.ConfChangeRemoveNode: {
-        const gone = cluster.member(change.nodeId);
+        const removed = cluster.member(change.nodeId);
         cluster.remove(change.nodeId);
         log.info('removed member', {
           'cluster-id': cluster.clusterId,
           'local-member-id': memberId,
           'removed-remote-peer-id': change.nodeId,
-          'removed-remote-peer-urls': gone?.peerUrls ?? [],
-          'removed-remote-peer-is-learner': gone?.isLearner ?? false,
+          'removed-remote-peer-urls': removed?.peerUrls ?? [],
+          'removed-remote-peer-is-learner': removed?.isLearner ?? false,
         });
         if (change.nodeId === memberId)
-          this.#options.onRemoved(led || (gone?.isLearner === false && confState.voters.length === 1));
+          this.#options.onRemoved(led || (removed?.isLearner === false && confState.voters.length === 1));
         else transport.removePeer(change.nodeId);
         break;
       }

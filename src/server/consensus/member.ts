@@ -95,7 +95,7 @@ export interface MemberOptions {
   readonly alarms: AlarmStore;
   readonly cluster: ClusterMembership & { v2Snapshot(): Uint8Array };
   readonly applier: Applier;
-  readonly damagedRows?: SingleMemberCorruption | undefined;
+  readonly corruptRows?: SingleMemberCorruption | undefined;
   /**
    * Replaces the backend's content by a received snapshot. `done` runs in the same event-loop turn as the swap, after
    * mvcc, leases, auth, alarms and members were reloaded.
@@ -255,7 +255,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
       ...this.#componentOptions,
       proposals: this.proposals,
       ids: this.#ids,
-      damagedRows: this.#options.damagedRows,
+      corruptRows: this.#options.corruptRows,
       onRemoved: (mayBeNeeded) => this.#removed(mayBeNeeded),
     });
   }
@@ -549,8 +549,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     const now = this.loop.lastTickMs;
     const monoMs = this.clock.mono();
     const wallMs = this.clock.wall();
-    const awayMs = Math.max(now - this.#leaderHeardMs, wallMs - this.#leaderHeardWallMs);
-    if (awayMs > electionMs) [this.#wasPartitioned, this.#reconnectedMs] = [true, monoMs];
+    const downMs = Math.max(now - this.#leaderHeardMs, wallMs - this.#leaderHeardWallMs);
+    if (downMs > electionMs) [this.#wasPartitioned, this.#reconnectedMs] = [true, monoMs];
     // No MsgApp followed the reconnect, so there were no entries to catch up on.
     else if (monoMs - this.#reconnectedMs > resentMs) this.#wasPartitioned = false;
     this.#leaderHeardMs = now;

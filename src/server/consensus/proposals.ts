@@ -153,13 +153,13 @@ export class ProposalTracker {
     const header =
       auth === undefined || auth.username === '' ? undefined : RequestHeader.encode(this.#makeHeader(low, time, auth));
     // Two tags of at most two bytes, two lengths of at most five, an id of at most eleven, and a time of at most ten.
-    const room = request.length + 14 + (header?.length ?? 21);
-    const share = room <= blockShareMax;
-    if (share && this.#blockUsed + room > blockBytes) {
+    const capacity = request.length + 14 + (header?.length ?? 21);
+    const share = capacity <= blockShareMax;
+    if (share && this.#blockUsed + capacity > blockBytes) {
       this.#block = Buffer.allocUnsafeSlow(blockBytes);
       this.#blockUsed = 0;
     }
-    const out = share ? this.#block : Buffer.allocUnsafeSlow(room);
+    const out = share ? this.#block : Buffer.allocUnsafeSlow(capacity);
     const start = share ? this.#blockUsed : 0;
     let at = writeVarint(out, start, field * 8 + 2);
     at = writeVarint(out, at, request.length);

@@ -24,7 +24,7 @@ interface ReadIndexRound {
   readonly context: Uint8Array;
   readonly readers: LinearizableReadCallback[];
   readonly startMs: number;
-  askedMs: number;
+  requestedMs: number;
 }
 
 interface ConfirmedRound {
@@ -91,7 +91,7 @@ export class ReadIndex {
     const id = this.#options.ids.id(this.#options.ids.nextLow());
     const context = Buffer.alloc(8);
     context.writeBigUInt64BE(id);
-    this.#round = { id, context, readers: this.#next, startMs: now, askedMs: now };
+    this.#round = { id, context, readers: this.#next, startMs: now, requestedMs: now };
     this.#next = [];
     this.#options.raft.readIndex(context);
   }
@@ -192,7 +192,7 @@ export class ReadIndex {
       });
       for (const done of round.readers) done(errors.timeout);
       if (this.#next.length > 0) this.#options.wake();
-    } else if (now - round.askedMs >= retryMs) {
+    } else if (now - round.requestedMs >= retryMs) {
       this.#options.logger.warn('waiting for ReadIndex response took too long, retrying', {
         'sent-request-id': round.id,
         'retry-timeout': formatDuration(retryMs),
@@ -202,7 +202,7 @@ export class ReadIndex {
   }
 
   #sendReadIndex(round: ReadIndexRound): void {
-    round.askedMs = this.#options.clock.mono();
+    round.requestedMs = this.#options.clock.mono();
     this.#options.raft.readIndex(round.context);
     this.#options.wake();
   }

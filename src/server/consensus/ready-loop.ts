@@ -409,7 +409,7 @@ export class ReadyLoop {
       if (message.type === MessageType.MsgProp) this.#peerProposals.offer(message, this.#lastTick);
       else if (this.#raft.step(message) === 'log-lost') return this.#handleLostLog(message);
     }
-    if (inbox.length > 0) this.#logSender.look();
+    if (inbox.length > 0) this.#logSender.check();
     this.#peerProposals.retry(this.#lastTick, false);
     this.#options.events.feed();
     this.#drain();

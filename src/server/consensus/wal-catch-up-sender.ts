@@ -74,13 +74,13 @@ export class WalCatchUpSender {
   }
 
   /** Call this after messages from other members were handled: acknowledgements may have freed the send window. */
-  look(): void {
+  check(): void {
     for (const goOn of this.#waiting) goOn();
   }
 
   stop(): void {
     this.#stopped = true;
-    this.look();
+    this.check();
   }
 
   async #sendAll(to: MemberId, after: number, history: WalEntryReader): Promise<boolean> {

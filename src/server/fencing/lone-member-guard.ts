@@ -25,7 +25,7 @@ type Headers = Pick<ReadonlyMap<string, string>, 'get'>;
 export interface LocalMemberInfo extends MemberIdentity {
   readonly cluster: Pick<ClusterMembership, 'members' | 'isRemoved'>;
   /** The number of members in its configuration if that describes a new cluster, else 0. */
-  readonly founders: number;
+  readonly bootstrapSize: number;
   /** Whether the operator has asked for this start: `--force-new-cluster` with data, or `--unsafe-skip-fencing`. */
   readonly isForced: boolean;
   readonly raft: Pick<RaftConfig['initial'], 'entries' | 'snapshotTerm'>;
@@ -58,7 +58,8 @@ export class LoneMemberGuard {
   recovered(own: LocalMemberInfo): void {
     const [first, second] = own.cluster.members();
     this.#own = own;
-    this.#hasHadOthers = first === undefined ? own.founders !== 1 : first.id !== own.memberId || second !== undefined;
+    this.#hasHadOthers =
+      first === undefined ? own.bootstrapSize !== 1 : first.id !== own.memberId || second !== undefined;
     // Until a restored member has served clients, it has nothing to lose, and stops at each start while others run.
     this.#isAloneByChoice ||= own.isForced || (wasRestored(own.raft) && !own.raft.entries.every(isForcedStartEntry));
     for (const headers of this.#earlyRequests.splice(0)) this.refuses({ headers });

@@ -118,21 +118,21 @@ export class PeerAdmission {
 
   async #gather(peerId: MemberId, role: Role): Promise<Pick<Evidence['message'], 'theirs' | 'write' | 'witnesses'>> {
     const { memberId, members, transport } = this.#options;
-    const ask = (id: MemberId): Promise<Members | undefined> =>
+    const call = (id: MemberId): Promise<Members | undefined> =>
       new Promise((resolve) => transport.requestMembers(id, resolve));
-    const theirs = await ask(peerId);
+    const theirs = await call(peerId);
     if (role === 'voter' && theirs !== undefined) {
       if (hasServedIn(voters(members()), peerId) && !theirs.some(hasServed)) this.#emptied.add(peerId);
       else this.#emptied.delete(peerId);
     }
     const isDoubted = role !== 'peer' && hasServedIn(theirs, peerId) && this.#mayBeFormerMember(peerId);
     const others = isDoubted ? voters(members()).filter(({ id }) => id !== memberId && id !== peerId) : [];
-    const witnesses = await Promise.all(others.map(({ id }) => ask(id)));
+    const witnesses = await Promise.all(others.map(({ id }) => call(id)));
     const write = missedFirstStart({ role, theirs, peerId, memberId })
       ? await this.#findNewestWrite(peerId)
       : 'unknown';
     // Ask again: the write predates this member's first start only if the peer has not caught up in the meantime.
-    const now = write === 'missing' || write === 'compacted' ? await ask(peerId) : theirs;
+    const now = write === 'missing' || write === 'compacted' ? await call(peerId) : theirs;
     return { theirs: now ?? theirs, write: now === undefined ? 'unknown' : write, witnesses };
   }
 

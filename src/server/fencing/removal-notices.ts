@@ -41,7 +41,7 @@ export class RemovalNoticeHandler {
   readonly #senders = new Map<MemberId, number>();
   readonly #startedMs: number;
   #hadOtherLeader = false;
-  #isAsking = false;
+  #isQuerying = false;
 
   constructor(options: RemovalNoticeHandlerOptions) {
     this.#options = options;
@@ -94,18 +94,18 @@ export class RemovalNoticeHandler {
   }
 
   #decideWithReports(known: Evidence['notice']): void {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
+    if (this.#isQuerying) return;
+    this.#isQuerying = true;
     const { transport, report, absences, onRemoved } = this.#options;
     const { memberId, peerId, own } = known;
-    const asked = new Set([peerId, ...own.map((m) => m.id).filter((id) => id !== memberId)]);
+    const queried = new Set([peerId, ...own.map((m) => m.id).filter((id) => id !== memberId)]);
     const reports = new Map([[memberId, report()]]);
-    let left = asked.size;
-    for (const id of asked)
+    let left = queried.size;
+    for (const id of queried)
       transport.requestPartitionReport(id, (answer) => {
         if (answer !== undefined) reports.set(id, answer);
         if (--left > 0) return;
-        this.#isAsking = false;
+        this.#isQuerying = false;
         const evidence = { ...known, reports, secondsWithLeader: absences.secondsWithLeader };
         const { action, rule } = decide('notice', evidence);
         if (rule === 'forced-while-led') this.#markDiverged(peerId);

@@ -177,15 +177,15 @@ async function gatherForcedStart(
   const own = [...stored, ...left.filter(({ id }) => !stored.some(byId(id)))];
   const others = own.filter((m) => m.id !== memberId);
   const [ownUrls, urls] = [own.find(byId(memberId))?.peerUrls ?? [], otherUrls(own, memberId)];
-  const asked = remote?.serves !== undefined && ownUrls.length > 0 && urls.length > 0 ? remote : undefined;
-  if (asked !== undefined)
+  const requested = remote?.serves !== undefined && ownUrls.length > 0 && urls.length > 0 ? remote : undefined;
+  if (requested !== undefined)
     log.info('checking whether other members are running, since forcing a new cluster would remove them', {
       'peer-urls': urls,
     });
   const runs = async ({ peerUrls }: ClusterMember): Promise<boolean> => {
     const [known, starts] = await Promise.all([
-      asked?.members(peerUrls, peerGraceMs, true),
-      asked?.isStartingAt?.(peerUrls, peerGraceMs),
+      requested?.members(peerUrls, peerGraceMs, true),
+      requested?.isStartingAt?.(peerUrls, peerGraceMs),
     ]);
     // A member that lost its data lists no member as having served. It has no writes, and does not count toward a majority.
     const hasData = known?.clusterId === clusterId && known.members.some(hasServed);
@@ -198,10 +198,10 @@ async function gatherForcedStart(
   const [isAtOwnAddress = false, url, areRunning, areStopped] = await Promise.all([
     // The advertised address has no effect after the first start, so it may differ from the real one.
     [...ownUrls].sort().join() === [...config.initialAdvertisePeerUrls].sort().join() ||
-      asked?.isStartingAt?.(ownUrls, peerGraceMs),
-    asked?.serves?.(clusterId, urls, peerGraceMs),
+      requested?.isStartingAt?.(ownUrls, peerGraceMs),
+    requested?.serves?.(clusterId, urls, peerGraceMs),
     Promise.all(others.map(runs)),
-    earlierUrls.length > 0 && asked?.isStoppedAt?.(earlierUrls, peerGraceMs),
+    earlierUrls.length > 0 && requested?.isStoppedAt?.(earlierUrls, peerGraceMs),
   ]);
   return {
     memberId,
@@ -210,7 +210,8 @@ async function gatherForcedStart(
     hasLeft: left.length > 0,
     newerCopy,
     isAtOwnAddress,
-    serving: url === undefined ? undefined : { url, theirs: (await asked?.members([url], peerGraceMs, true))?.members },
+    serving:
+      url === undefined ? undefined : { url, theirs: (await requested?.members([url], peerGraceMs, true))?.members },
     running: others.filter((_, i) => areRunning[i]),
     earlier: ranBefore === undefined ? 'none' : areStopped === true ? 'stopped' : 'unknown',
   };

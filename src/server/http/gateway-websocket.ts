@@ -18,7 +18,7 @@ export function upgradeGatewayWebSocket(
     return;
   }
   acceptWebSocket(request, socket, head, {
-    handler: (asked, response) => gateway.handle(asked, response),
+    handler: (request, response) => gateway.handle(request, response),
     bytesMax: gateway.bodyBytesMax,
     single: gateway.route(request.path)?.requestStream !== true,
   });

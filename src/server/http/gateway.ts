@@ -127,12 +127,12 @@ export class JsonGateway {
     const verb =
       request.method === 'POST' && form ? (request.headers.get('x-http-method-override') ?? 'POST') : request.method;
     if (verb.toUpperCase() !== 'POST') return refuse(response, wrongMethod);
-    const asked = callOptionsFromHeaders(request.headers);
-    if ('code' in asked) return refuse(response, asked);
+    const callOptions = callOptionsFromHeaders(request.headers);
+    if ('code' in callOptions) return refuse(response, callOptions);
     request.waits = isLongLivedMethod(method);
     // As in etcd, a certificate's common name does not authenticate a user through the gateway.
     const options = {
-      ...asked,
+      ...callOptions,
       peer: { ...request.peer, commonName: undefined, holder: request.peer.commonName, viaGateway: true },
     };
     if (method.responseStream) this.#stream(method, request, response, options);

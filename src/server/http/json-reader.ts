@@ -119,13 +119,13 @@ export class JsonReader {
   }
 
   #encodingError({ at, behindHalf }: { readonly at: number; readonly behindHalf: number | undefined }): JsonError {
-    const place = formatJsonPosition(this.#text, at);
-    if (behindHalf === undefined) return new JsonError(`proto: syntax error ${place}: invalid UTF-8 in string`, at);
+    const position = formatJsonPosition(this.#text, at);
+    if (behindHalf === undefined) return new JsonError(`proto: syntax error ${position}: invalid UTF-8 in string`, at);
     // Go expects the second surrogate here, and its message quotes the text that it finds instead.
     const other = Buffer.from(this.#text.slice(behindHalf, Math.min(this.position, behindHalf + escapeLength)));
     if (other.length < escapeLength) return new JsonError('proto: unexpected EOF', at);
     return new JsonError(
-      `proto: syntax error ${place}: invalid escape code ${goQuote(other.subarray(0, escapeLength))} in string`,
+      `proto: syntax error ${position}: invalid escape code ${goQuote(other.subarray(0, escapeLength))} in string`,
       at,
     );
   }

@@ -43,13 +43,13 @@ export class ChunkedJsonResponse {
     clock: Clock,
     response: HttpResponse,
     headers: HttpHeaders,
-    pieces: Iterator<string, void>,
+    chunks: Iterator<string, void>,
     over: () => void,
   ) {
     this.#clock = clock;
     this.#response = response;
     this.#headers = headers;
-    this.#chunks = pieces;
+    this.#chunks = chunks;
     this.#onDone = over;
   }
 
@@ -85,9 +85,9 @@ export class ChunkedJsonResponse {
   #next(): { readonly text: string; readonly last: boolean } {
     let text = '';
     while (text.length < chunkChars) {
-      const piece = this.#chunks.next();
-      if (piece.done === true) return { text, last: true };
-      text += piece.value;
+      const chunk = this.#chunks.next();
+      if (chunk.done === true) return { text, last: true };
+      text += chunk.value;
     }
     return { text, last: false };
   }

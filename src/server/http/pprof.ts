@@ -47,8 +47,8 @@ export function createPprofHandler({ argv, log }: PprofOptions): HttpHandler {
     fallback: number,
     take: ProfileRecorder,
   ): void => {
-    const asked = new URLSearchParams(request.path.split('?')[1] ?? '').get('seconds');
-    const seconds = asked === null ? fallback : Number(asked);
+    const parameters = new URLSearchParams(request.path.split('?')[1] ?? '').get('seconds');
+    const seconds = parameters === null ? fallback : Number(parameters);
     if (!(seconds > 0 && seconds <= secondsMax))
       return sendTextResponse(response, 400, `seconds must be above 0 and at most ${secondsMax}`);
     if (busy) return sendTextResponse(response, 503, 'another profile is being taken');

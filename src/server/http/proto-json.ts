@@ -34,7 +34,7 @@ function getMessageShape(typeName: string): MessageShape {
 
 const enumNames = new Map<string, ReadonlyMap<number, string>>();
 
-function enumNameOf(typeName: string, value: number): string | undefined {
+function findEnumName(typeName: string, value: number): string | undefined {
   let names = enumNames.get(typeName);
   if (names === undefined)
     enumNames.set(
@@ -137,7 +137,7 @@ function valueToJson([, , , kind, typeName]: FieldRow, value: unknown): string {
     case 'uint32':
       return String(value as number);
     case 'enum': {
-      const name = enumNameOf(typeName, value as number);
+      const name = findEnumName(typeName, value as number);
       return name === undefined ? String(value as number) : `"${name}"`;
     }
     default:
@@ -182,7 +182,7 @@ export function messageFromJson(typeName: string, node: JsonNode, text: string):
   return out;
 }
 
-function tokenOf(node: JsonNode, text: string): string {
+function sourceToken(node: JsonNode, text: string): string {
   switch (node.kind) {
     case 'array':
       return '[';
@@ -199,14 +199,14 @@ function tokenOf(node: JsonNode, text: string): string {
 function invalidValueError([, wireName, , kind]: FieldRow, node: JsonNode, text: string): JsonError {
   const type = kind === 'bigInt64' ? 'int64' : kind === 'bigUint64' ? 'uint64' : kind;
   return new JsonError(
-    `proto: ${formatJsonPosition(text, node.at)}: invalid value for ${type} field ${jsonName(wireName)}: ${tokenOf(node, text)}`,
+    `proto: ${formatJsonPosition(text, node.at)}: invalid value for ${type} field ${jsonName(wireName)}: ${sourceToken(node, text)}`,
     node.at,
   );
 }
 
 function unexpectedToken(node: JsonNode, text: string): JsonError {
   return new JsonError(
-    `proto: syntax error ${formatJsonPosition(text, node.at)}: unexpected token ${tokenOf(node, text)}`,
+    `proto: syntax error ${formatJsonPosition(text, node.at)}: unexpected token ${sourceToken(node, text)}`,
     node.at,
   );
 }

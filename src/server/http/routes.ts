@@ -170,7 +170,7 @@ function serveRevision(
     return;
   }
   const ago = Number(query.get('ago'));
-  const askedMs = member.clock.mono();
+  const requestedMs = member.clock.mono();
   const answer = (error: Status | undefined): void => {
     if (error === errors.leaderChanged) return member.linearizableRead(answer);
     if (error !== undefined) {
@@ -178,7 +178,7 @@ function serveRevision(
       return sendHttpResponse(response, 200, 'application/json', `${JSON.stringify(refusal)}\n`);
     }
     // `ago` is relative to the arrival of the request. Revision times have a resolution of one second.
-    if (query.has('ago')) query.set('ago', String(ago + Math.floor((member.clock.mono() - askedMs) / 1000)));
+    if (query.has('ago')) query.set('ago', String(ago + Math.floor((member.clock.mono() - requestedMs) / 1000)));
     sendHttpResponse(response, 200, 'application/json', revisionAt(query) ?? now);
   };
   member.linearizableRead(answer);

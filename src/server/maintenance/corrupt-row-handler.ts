@@ -85,9 +85,9 @@ export class CorruptRowHandler {
   #continueWithoutRow(error: StoreCorruptError): void {
     const { clock, log } = this.#options;
     // A single-row read reports only the row's position; the scan that follows finds its key.
-    const place = `${error.path}:${String(error.offset)}:${String(error.key !== undefined)}`;
-    if (!this.#logged.has(place) && this.#logged.size < loggedRowsMax) {
-      this.#logged.add(place);
+    const location = `${error.path}:${String(error.offset)}:${String(error.key !== undefined)}`;
+    if (!this.#logged.has(location) && this.#logged.size < loggedRowsMax) {
+      this.#logged.add(location);
       log.error('a record is corrupt; the member continues without it: write or delete its key, or restore a backup', {
         path: error.path,
         offset: error.offset,

@@ -76,46 +76,46 @@ export class PeerRowRepairer {
 
   #fetchRow(error: StoreCorruptError, revision: Revision): boolean {
     const { path, offset } = error;
-    const place = `${path}:${String(offset)}`;
+    const location = `${path}:${String(offset)}`;
     const store = this.#options.store();
-    const known = this.#rows.get(place);
+    const known = this.#rows.get(location);
     if (known?.store === store) return !known.isLost;
     if (this.#rows.size >= rowsMax) return true;
     const fields = { path, offset, revision: revision.main };
     this.#options.log.warn('a record is corrupt; fetching it from another member', { ...fields, error: error.message });
     const row = { error, revision, store, fields, isRefused: false, triesSinceRefusal: 0, isLost: false };
-    this.#rows.set(place, row);
+    this.#rows.set(location, row);
     // Deferred, since this may be in the middle of applying an entry.
-    this.#options.clock.defer(() => this.#requestRow(place, row));
+    this.#options.clock.defer(() => this.#requestRow(location, row));
     return true;
   }
 
-  #requestRow(place: string, row: PendingRowRepair): void {
-    if (this.#closed || this.#rows.get(place) !== row) return;
+  #requestRow(location: string, row: PendingRowRepair): void {
+    if (this.#closed || this.#rows.get(location) !== row) return;
     const { clock, log, store } = this.#options;
     if (store() !== row.store) {
-      this.#rows.delete(place);
+      this.#rows.delete(location);
       return;
     }
     if (row.isRefused && ++row.triesSinceRefusal >= triesMax) {
       row.isLost = true;
       log.error('no other member has the corrupt record; replace this member, or write or delete the key', row.fields);
-      clock.after(lostRowRetryMs, () => this.#rows.delete(place));
+      clock.after(lostRowRetryMs, () => this.#rows.delete(location));
       return;
     }
-    this.#transport?.row(row.revision, (copy) => this.#applyCopy(place, row, copy));
-    clock.after(retryMs, () => this.#requestRow(place, row));
+    this.#transport?.row(row.revision, (copy) => this.#applyCopy(location, row, copy));
+    clock.after(retryMs, () => this.#requestRow(location, row));
   }
 
-  #applyCopy(place: string, row: PendingRowRepair, copy: Uint8Array | undefined): void {
-    if (this.#closed || this.#rows.get(place) !== row || row.isLost) return;
+  #applyCopy(location: string, row: PendingRowRepair, copy: Uint8Array | undefined): void {
+    if (this.#closed || this.#rows.get(location) !== row || row.isLost) return;
     if (copy === undefined) {
       row.isRefused = true;
       return;
     }
     row.store.repairRow(row.error, copy, (result) => {
       if (result === 'unfit') row.isRefused = true;
-      if ((result !== 'repaired' && result !== 'gone') || !this.#rows.delete(place)) return;
+      if ((result !== 'repaired' && result !== 'gone') || !this.#rows.delete(location)) return;
       if (result === 'repaired')
         this.#options.log.info('repaired a corrupt record with the copy of another member', row.fields);
     });

@@ -151,7 +151,7 @@ export class UnsyncedWatcherCatchUp {
     const { currentRev, compactRev } = this.#store;
     const members: Watcher[] = [];
     let reach = 0;
-    for (let looked = 0; looked < catchUpWatchersPerPassMax; looked++) {
+    for (let checked = 0; checked < catchUpWatchersPerPassMax; checked++) {
       const w = this.#waiting.peek(end);
       if (w === undefined) break;
       const ahead = w.nextRev > currentRev || w.stream.blocked;
@@ -193,7 +193,7 @@ export class WatcherCatchUpPass {
       from = Math.min(from, w.nextRev);
     }
     this.#scan = options.store.backend.scan(Math.max(from, 0), this.#end, {
-      onCorrupt: (error) => void options.store.damaged(error, true),
+      onCorrupt: (error) => void options.store.reportCorruptRow(error, true),
       pauses: true,
     });
   }
@@ -325,5 +325,5 @@ export interface WatchHistorySource {
   readonly backend: Backend;
   readonly currentRev: number;
   readonly compactRev: number;
-  readonly damaged: ReportCorruptRow;
+  readonly reportCorruptRow: ReportCorruptRow;
 }

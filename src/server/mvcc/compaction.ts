@@ -70,7 +70,7 @@ export interface CompactionOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly pins: ReadRevisionPins;
-  readonly watchers: Pick<WatchHub, 'toldRev'>;
+  readonly watchers: Pick<WatchHub, 'notifiedRev'>;
   readonly rev: number;
   /**
    * The previous compacted revision, whose compaction has finished when this one starts; −1 = none.
@@ -81,7 +81,7 @@ export interface CompactionOptions {
   /** Number of rows read or processed between two pauses. */
   readonly batchRows: number;
   /** Reports a corrupt row. If this returns, the compaction skips the row. */
-  readonly damaged: ReportCorruptRow;
+  readonly reportCorruptRow: ReportCorruptRow;
   readonly sleepMs: number;
   /** Reports how long each slice of work held the event loop, in ms. */
   readonly paused: (ms: number) => void;
@@ -178,7 +178,7 @@ export class Compaction {
     yield failpointStep('compactAfterCommitScheduledCompact');
     yield (next) => pins.whenNoneBelow(this.rev, next);
     // Synced watchers with undelivered events still need the previous values.
-    while (watchers.toldRev < this.rev) yield sleep(watcherPollMs);
+    while (watchers.notifiedRev < this.rev) yield sleep(watcherPollMs);
 
     this.#openScan();
     for (;;) {
@@ -229,9 +229,9 @@ export class Compaction {
   #openScan(): RowScan {
     this.#scan?.close();
     this.#scanOpenedMs = this.#options.clock.mono();
-    const { backend, damaged } = this.#options;
+    const { backend, reportCorruptRow } = this.#options;
     const onCorrupt = (error: StoreCorruptError): void => {
-      if (damaged(error) === true) throw new RowRepairPendingError(error.message, { cause: error });
+      if (reportCorruptRow(error) === true) throw new RowRepairPendingError(error.message, { cause: error });
       // No member can repair this row. The index sweep deletes it, unless it is still visible to readers.
       this.#hasSkippedCorruptRow = true;
     };

@@ -187,11 +187,16 @@ export class BackendHashTask implements TimeSlicedTask {
   #entries: { readonly bucket: BucketName; readonly from: Uint8Array } | undefined;
   #rows: RowScan | undefined;
 
-  constructor(options: { backend: Backend; clock: Clock; damaged: ReportCorruptRow; done: (hash: number) => void }) {
+  constructor(options: {
+    backend: Backend;
+    clock: Clock;
+    reportCorruptRow: ReportCorruptRow;
+    done: (hash: number) => void;
+  }) {
     this.#clock = options.clock;
     this.#done = options.done;
     this.#view = options.backend.view();
-    this.#reportCorruption = options.damaged;
+    this.#reportCorruption = options.reportCorruptRow;
   }
 
   slice(until: number): boolean {

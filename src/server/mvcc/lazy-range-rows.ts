@@ -21,7 +21,7 @@ export interface LazyRangeRowsOptions {
   readonly measured: RowSizeTotals;
   /** Whether the store that was measured has been replaced. */
   readonly isReplaced: () => boolean;
-  readonly damaged: ReportCorruptRow;
+  readonly reportCorruptRow: ReportCorruptRow;
 }
 
 export class LazyRangeRows {
@@ -89,7 +89,7 @@ export class LazyRangeRows {
         found = this.#reader.read(gather, this.#rows - gather.count);
       } catch (error) {
         if (!(error instanceof StoreCorruptError)) throw error;
-        this.#options.damaged(error);
+        this.#options.reportCorruptRow(error);
         return undefined;
       }
       invariant(found, 'rows that were measured are there', { left: this.#rows - gather.count });

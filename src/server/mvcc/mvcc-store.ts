@@ -45,7 +45,7 @@ export interface MvccStore {
   readonly watchers: WatchHub;
   readonly compactionPauses: { readonly rows: Histogram; readonly index: Histogram };
   readonly stats: MvccStats;
-  readonly damaged: ReportCorruptRow;
+  readonly reportCorruptRow: ReportCorruptRow;
   /**
    * Call this after the backend's content was replaced by a received snapshot. Watchers become
    * unsynced, and continue at their own revisions. `backend`: the new backend, if it is another

@@ -67,7 +67,7 @@ export interface MvccStoreOptions {
   /** See `mvccStoreDefaults.hashedKeysMax`. */
   readonly hashedKeysMax?: number | undefined;
   /** By default, any corrupt row stops the member. */
-  readonly damaged?: ReportCorruptRow;
+  readonly reportCorruptRow?: ReportCorruptRow;
 }
 
 const everyKey: KeyRange = { key: emptyBytes, end: emptyBytes };
@@ -90,7 +90,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   readonly #counts = new RangeCountCache();
   readonly #hashes = new CompactionHashCache();
   readonly #pins = new ReadRevisionPins();
-  readonly damaged: ReportCorruptRow;
+  readonly reportCorruptRow: ReportCorruptRow;
   readonly #batchRows: number;
   readonly #sleepMs: number;
   readonly #hashedKeysMax: number;
@@ -109,8 +109,8 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     this.#clock = options.clock;
     this.#log = options.log;
     this.#batchRows = options.compactionBatchRows ?? compactionBatchRowsDefault;
-    this.damaged =
-      options.damaged ??
+    this.reportCorruptRow =
+      options.reportCorruptRow ??
       ((error) => {
         throw error;
       });
@@ -215,7 +215,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
    */
   refusal(error: unknown): CorruptRowError {
     if (!(error instanceof StoreCorruptError)) throw error;
-    const Refusal = this.damaged(error) === true ? RowRepairPendingError : CorruptRowError;
+    const Refusal = this.reportCorruptRow(error) === true ? RowRepairPendingError : CorruptRowError;
     return new Refusal(error.message, { cause: error });
   }
 
@@ -298,7 +298,12 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   }
 
   hash(done: (hash: number) => void): void {
-    const hash = new BackendHashTask({ backend: this.#backend, clock: this.#clock, damaged: this.damaged, done });
+    const hash = new BackendHashTask({
+      backend: this.#backend,
+      clock: this.#clock,
+      reportCorruptRow: this.reportCorruptRow,
+      done,
+    });
     this.#runPinned(undefined, {
       slice: (until) => hash.slice(until),
       abandon: () => {
@@ -378,7 +383,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       rev,
       prevRev,
       hashed: complete && this.#backend.countLatest(everyKey) <= this.#hashedKeysMax,
-      damaged: this.damaged,
+      reportCorruptRow: this.reportCorruptRow,
       batchRows: this.#batchRows,
       sleepMs: this.#sleepMs,
       paused: (ms) => {
@@ -468,7 +473,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       rev,
       measured: scan.unread.measured,
       isReplaced: () => this.#epoch !== epoch,
-      damaged: this.damaged,
+      reportCorruptRow: this.reportCorruptRow,
     });
     return { unread };
   }

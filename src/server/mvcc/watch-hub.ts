@@ -184,7 +184,8 @@ export class WatchHub {
       return backend.read(version);
     } catch (error) {
       if (!(error instanceof StoreCorruptError)) throw error;
-      if (this.#store.damaged(error) === true) throw new RowRepairPendingError(error.message, { cause: error });
+      if (this.#store.reportCorruptRow(error) === true)
+        throw new RowRepairPendingError(error.message, { cause: error });
       return undefined;
     }
   }
@@ -418,10 +419,10 @@ export class WatchHub {
    * written meanwhile.
    */
   *#regroupAll(oldRev: number, done: () => void): CooperativeTask {
-    let looked = 0;
+    let checked = 0;
     for (const stream of this.#streams) {
       for (const w of stream.watchers.values()) {
-        if (++looked % watchersPerStep === 0) yield;
+        if (++checked % watchersPerStep === 0) yield;
         if (w.state !== 'synced') continue;
         this.#synced.delete(w);
         w.nextRev = Math.max(w.nextRev, oldRev + 1);
@@ -441,7 +442,7 @@ export class WatchHub {
   }
 
   /** The revision up to which all synced watchers have their events; 0 while the content is replaced. */
-  get toldRev(): number {
+  get notifiedRev(): number {
     return this.#restores > 0 ? 0 : Math.min(this.rev, this.#notifier.firstUndeliveredRev - 1);
   }
 

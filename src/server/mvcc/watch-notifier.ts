@@ -185,7 +185,7 @@ export class SyncedWatcherNotifier {
     this.#synced.find(bytesToLatin1(change.key), found);
     if (found.length === 0) return;
     const events = new SharedWatchEvents(this.#hub, change, rev);
-    const tell: NotifyWatcher = (w) => {
+    const notify: NotifyWatcher = (w) => {
       if (rev < w.nextRev || !w.wants(change.tombstone)) return 0;
       if (this.#awaitsPrevious(w, events, rev)) return 0;
       this.#hub.send(w, events.list(w.prevKv), rev);
@@ -193,8 +193,8 @@ export class SyncedWatcherNotifier {
     };
     if (found.length > watchersPerStep) {
       this.#notifying = [{ changes: [change], rev }];
-      this.#begin(this.#notifyWatchers(found.slice(), tell));
-    } else for (const w of found) tell(w);
+      this.#begin(this.#notifyWatchers(found.slice(), notify));
+    } else for (const w of found) notify(w);
   }
 
   #add(changes: readonly WrittenKeyChange[], rev: number): void {
@@ -253,13 +253,13 @@ export class SyncedWatcherNotifier {
     this.#pendingBytes = 0;
     const touched: Watcher[] = [];
     const found: Watcher[] = [];
-    let looked = 0;
+    let checked = 0;
     for (const { changes, rev } of revisions)
       for (const change of changes) {
         this.#synced.find(bytesToLatin1(change.key), found);
         const events = new SharedWatchEvents(this.#hub, change, rev);
         for (const w of found) {
-          if (++looked % watchersPerStep === 0) yield;
+          if (++checked % watchersPerStep === 0) yield;
           if (rev < w.nextRev || !w.wants(change.tombstone)) continue;
           if (this.#awaitsPrevious(w, events, revisions[0]?.rev ?? rev)) continue;
           if (w.news === undefined) touched.push(w);
@@ -279,14 +279,14 @@ export class SyncedWatcherNotifier {
     });
   }
 
-  *#notifyWatchers(watchers: readonly Watcher[], tell: NotifyWatcher): CooperativeTask {
-    let told = 0;
+  *#notifyWatchers(watchers: readonly Watcher[], notify: NotifyWatcher): CooperativeTask {
+    let notified = 0;
     let events = 0;
     for (const some of watchers.length > watchersPerStep ? yield* groupByStream(watchers) : [watchers])
       for (const w of some) {
-        events += tell(w);
-        if (++told < watchersPerStep && events < eventsPerStep) continue;
-        told = 0;
+        events += notify(w);
+        if (++notified < watchersPerStep && events < eventsPerStep) continue;
+        notified = 0;
         events = 0;
         yield;
       }
@@ -312,12 +312,12 @@ function covers(w: Watcher, key: string): boolean {
  */
 function* groupByStream(watchers: readonly Watcher[]): Generator<undefined, Iterable<readonly Watcher[]>, undefined> {
   const streams = new Map<WatchStream, Watcher[]>();
-  let looked = 0;
+  let checked = 0;
   for (const w of watchers) {
     const others = streams.get(w.stream);
     if (others === undefined) streams.set(w.stream, [w]);
     else others.push(w);
-    if (++looked % eventsPerStep === 0) yield;
+    if (++checked % eventsPerStep === 0) yield;
   }
   return streams.values();
 }

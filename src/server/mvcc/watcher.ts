@@ -17,7 +17,7 @@ export type WatcherState = 'synced' | 'unsynced' | 'victim' | 'parked' | 'closed
 /** What a stream needs from `WatchHub`. */
 export interface WatchStreamHub {
   readonly rev: number;
-  readonly toldRev: number;
+  readonly notifiedRev: number;
   enter(w: Watcher): void;
   remove(w: Watcher): void;
   retry(stream: WatchStream): void;
@@ -139,9 +139,9 @@ export class WatchStream {
 
   /** Like `progressRev`, for one watcher. A synced watcher may have received newer events than others. */
   #progressOf(w: Watcher): number {
-    const { toldRev } = this.hub;
-    const rev = Math.max(toldRev, w.nextRev - 1);
-    return toldRev === 0 || !w.synced || w.startRev > rev ? 0 : rev;
+    const { notifiedRev } = this.hub;
+    const rev = Math.max(notifiedRev, w.nextRev - 1);
+    return notifiedRev === 0 || !w.synced || w.startRev > rev ? 0 : rev;
   }
 
   /**

@@ -27,7 +27,7 @@ export interface WriteTxnStore {
    * Reads a range with `rev` as the newest revision; `final` if nothing more will be written at it.
    */
   rangeAt(query: RangeQuery, rev: number, final: boolean): RangeResult;
-  readonly damaged: ReportCorruptRow;
+  readonly reportCorruptRow: ReportCorruptRow;
   /**
    * Receives a batch of changes while the transaction is still being written, and keeps only those of watched keys,
    * since a transaction may have millions.
@@ -55,7 +55,7 @@ export class WriteTxn {
    * Set when a read after the first write hit a corrupt row. The transaction must not stop halfway, so all of it takes
    * effect, and the client gets this error.
    */
-  damaged: CorruptRowError | undefined;
+  corruptRow: CorruptRowError | undefined;
   #sub = 0;
   #ended = false;
 
@@ -85,10 +85,10 @@ export class WriteTxn {
       if (!(error instanceof CorruptRowError)) throw error;
       if (!changed) {
         // The following writes may depend on this row.
-        this.#owner.damaged(error.cause as StoreCorruptError, true);
+        this.#owner.reportCorruptRow(error.cause as StoreCorruptError, true);
         throw error;
       }
-      this.damaged = new CorruptRowError(error.message, { cause: error.cause });
+      this.corruptRow = new CorruptRowError(error.message, { cause: error.cause });
       return { kvs: [], count: 0, rev: this.startRev + 1 };
     }
   }
@@ -140,7 +140,7 @@ export class WriteTxn {
       return readKeyValueFields(this.#backend.read(version));
     } catch (error) {
       if (!(error instanceof StoreCorruptError)) throw error;
-      if (this.#owner.damaged(error, this.#sub === 0) === true) throw error;
+      if (this.#owner.reportCorruptRow(error, this.#sub === 0) === true) throw error;
       return undefined;
     }
   }

@@ -80,7 +80,7 @@ export class AuditLog {
   }
 
   /** Records a message of a stream. `refused` is the reason if it was refused. */
-  asked(
+  requested(
     method: MethodDef,
     peer: CallPeerInfo,
     user: string | undefined,

@@ -122,15 +122,15 @@ function keysOfOperation({
 /** All other fields of the line. */
 export function extractAuditFields({ method, request, response }: AuditedCall): Fields {
   if (request === undefined) return {};
-  const asked = request as Fields;
+  const requestFields = request as Fields;
   const fields: Record<string, unknown> = {};
   for (const name of shownFields) {
-    const value = asked[name];
+    const value = requestFields[name];
     if (value instanceof Uint8Array) Object.assign(fields, textOrBase64(name, value));
     else if (value !== undefined) fields[name] = typeof value === 'bigint' ? hexId(value) : value;
   }
-  if (userChangeMethods.has(method.path)) fields['for-user'] = asked['user'] ?? asked['name'];
-  const { perm } = asked as { perm?: Permission };
+  if (userChangeMethods.has(method.path)) fields['for-user'] = requestFields['user'] ?? requestFields['name'];
+  const { perm } = requestFields as { perm?: Permission };
   if (perm !== undefined) fields['permission'] = enumName(Permission_Type, perm.permType);
   const chosen =
     method.path === Cluster.memberAdd.path ? (response as MemberAddResponse | undefined)?.member : response;
@@ -138,9 +138,9 @@ export function extractAuditFields({ method, request, response }: AuditedCall): 
   if (typeof ID === 'bigint') fields['ID'] = hexId(ID);
   const leader = leaderKeyOf(response) ?? leaderKeyOf(request);
   if (leader !== undefined) Object.assign(fields, textOrBase64('name', leader.name));
-  const lease = leader?.lease ?? (asked as Partial<PutRequest>).lease ?? 0n;
+  const lease = leader?.lease ?? (requestFields as Partial<PutRequest>).lease ?? 0n;
   if (lease !== 0n) fields['lease'] = hexId(lease);
-  else if (asked['ignoreLease'] === true) fields['lease'] = keptLease;
+  else if (requestFields['ignoreLease'] === true) fields['lease'] = keptLease;
   // When a lock is requested without a lease, the member creates one. The key ends with its id.
   else if (method.path === Lock.lock.path && response !== undefined)
     fields['lease'] = asBuffer((response as LockResponse).key)

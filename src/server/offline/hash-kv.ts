@@ -31,14 +31,14 @@ export function computeOfflineHashKv(tool: OfflineToolContext, path: string, rev
   });
 }
 
-async function hashStore(tool: OfflineToolContext, store: ReadOnlyStore, asked: number): Promise<HashResult> {
+async function hashStore(tool: OfflineToolContext, store: ReadOnlyStore, requested: number): Promise<HashResult> {
   const compactRev = readCompactedRevision(store);
   // Keys that are visible at the compacted revision are kept, even when an interrupted compaction resumes.
-  const first = await indexNewestRowsAt(tool, store, [asked === 0 ? Infinity : asked, compactRev]);
+  const first = await indexNewestRowsAt(tool, store, [requested === 0 ? Infinity : requested, compactRev]);
   const current = Math.max(1, first.lastMain);
-  if (asked > current) throw new OfflineToolError(bareErrorText(errors.futureRev));
-  if (asked > 0 && asked < compactRev) throw new OfflineToolError(bareErrorText(errors.compacted));
-  const rev = asked === 0 ? current : asked;
+  if (requested > current) throw new OfflineToolError(bareErrorText(errors.futureRev));
+  if (requested > 0 && requested < compactRev) throw new OfflineToolError(bareErrorText(errors.compacted));
+  const rev = requested === 0 ? current : requested;
   const hasher = new KvHasher({ rev, compactRev });
   const rows = store.rows();
   let count = 0;

@@ -90,7 +90,7 @@ export function migrateFromEtcd(
 function refuseOldCluster(tool: OfflineToolContext, database: string): void {
   const file = tool.disk.open(database, { write: false });
   try {
-    const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
+    const store = new BoltStore(new BoltReader(file, { onCorruption: tool.salvage?.leftOut }));
     const version = readClusterVersion(store);
     if (version === undefined || checkJoinableClusterVersion(version) === undefined || readMembers(store).length < 2)
       return;
@@ -111,7 +111,7 @@ function refuseOldCluster(tool: OfflineToolContext, database: string): void {
 export function refuseNewerEtcd(tool: OfflineToolContext, database: string): void {
   const file = tool.disk.open(database, { write: false });
   try {
-    const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
+    const store = new BoltStore(new BoltReader(file, { onCorruption: tool.salvage?.leftOut }));
     const newer = [readStorageVersion(store.entries('meta')), readClusterVersion(store) ?? ''].find(
       (version) => compareMinorVersions(version, etcdServerVersion) > 0,
     );
@@ -139,7 +139,7 @@ export async function buildStoreFromEtcdDb(
 ): Promise<{ readonly rows: number; readonly revision: number; readonly consistentIndex: number }> {
   const file = tool.disk.open(findEtcdDatabase(tool, old, raft), { write: false });
   try {
-    const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
+    const store = new BoltStore(new BoltReader(file, { onCorruption: tool.salvage?.leftOut }));
     const position = readStorePosition(store, raft);
     const confState = confStateAt(raft, store, position.index);
     const builder = buildBackend({

@@ -63,11 +63,11 @@ export function ensureRescueCopy(
   const kept = findMatchingCopy(tool, paths.dataDir, { wanted, logIsElsewhere }, readRaftState(tool, paths));
   if (kept !== undefined) return kept.copy;
   const inside = innerRescueCopyPath(paths.dataDir);
-  const places = canCreateCopyAt(disk, paths.dataDir, wanted) ? [wanted] : [inside, wanted];
+  const locations = canCreateCopyAt(disk, paths.dataDir, wanted) ? [wanted] : [inside, wanted];
   let full: DiskError | undefined;
-  for (const place of places)
+  for (const location of locations)
     try {
-      return copyTo(tool, paths, logIsElsewhere, place);
+      return copyTo(tool, paths, logIsElsewhere, location);
     } catch (error) {
       // The volume may be full, but there may be space beside the data directory.
       if (!(error instanceof DiskError) || (full === undefined && error.code !== 'ENOSPC')) throw error;
@@ -93,31 +93,31 @@ export function measureRescueCopySpace(
   options: { readonly dataDir: string; readonly walDir: string },
 ): Promise<RescueCopySpace> {
   const { dataDir, walDir } = options;
-  const sizeOf = (path: string): number => {
+  const measureBytes = (path: string): number => {
     const stat = disk.stat(path);
-    return stat?.isDirectory === true ? sumOf(path, disk.list(path)) : (stat?.bytes ?? 0);
+    return stat?.isDirectory === true ? sumBytes(path, disk.list(path)) : (stat?.bytes ?? 0);
   };
-  const sumOf = (path: string, names: readonly string[]): number =>
-    names.reduce((sum, name) => sum + sizeOf(`${path}/${name}`), 0);
+  const sumBytes = (path: string, names: readonly string[]): number =>
+    names.reduce((sum, name) => sum + measureBytes(`${path}/${name}`), 0);
   return withOfflineToolErrors(() => ({
     bytes:
-      sumOf(
+      sumBytes(
         dataDir,
         disk.list(dataDir).filter((name) => !isForeign(name)),
-      ) + (walDir === '' ? 0 : sizeOf(walDir)),
+      ) + (walDir === '' ? 0 : measureBytes(walDir)),
     freeBytes: disk.freeBytes(dataDir),
   }));
 }
 
-function copyTo(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: boolean, place: string): string {
+function copyTo(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: boolean, location: string): string {
   const { disk } = tool;
-  const names = candidateNames(place);
+  const names = candidateNames(location);
   const isTaken = (name: string): boolean =>
     disk.stat(name) !== undefined || (logIsElsewhere && disk.stat(rescueCopyWalPath(name)) !== undefined);
   // Do not reuse the numbers of removed copies: the highest number must be the newest copy.
   const copy = names[names.findLastIndex(isTaken) + 1];
   if (copy === undefined)
-    throw new OfflineToolError(`${copiesMax} copies exist at ${place}.*: remove those that you no longer need`);
+    throw new OfflineToolError(`${copiesMax} copies exist at ${location}.*: remove those that you no longer need`);
   // Copy the directory last: its presence shows that the copy is complete.
   if (logIsElsewhere) copyDirAtomically(tool, paths.walDir, rescueCopyWalPath(copy));
   try {

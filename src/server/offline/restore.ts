@@ -275,7 +275,8 @@ async function openSource(tool: OfflineToolContext, path: string): Promise<Sourc
           });
         await verifySnapshotDigest(tool, file, parts);
       },
-      open: () => new BoltStore(new BoltReader(file, { bytes: parts.databaseBytes, onDamage: tool.salvage?.leftOut })),
+      open: () =>
+        new BoltStore(new BoltReader(file, { bytes: parts.databaseBytes, onCorruption: tool.salvage?.leftOut })),
       close: () => file.close(),
     };
   } catch (error) {
@@ -309,7 +310,7 @@ async function buildStore(
   const snapshot = source.open();
   const content = changed?.(snapshot) ?? snapshot;
   // The new member starts with an intact store, so do not copy the marker and the alarm for corrupt rows.
-  const wasDamaged = [...content.walk('meta')].some(([key]) => utf8Text(key) === corruptRowsMetaKey);
+  const wasCorrupt = [...content.walk('meta')].some(([key]) => utf8Text(key) === corruptRowsMetaKey);
   const former = [...content.walk('members')].map(([key]) => utf8Text(key));
   if (former.length > 1 && former.includes(formatIdAsHex(founding.memberId)))
     tool.log.warn(
@@ -325,7 +326,7 @@ async function buildStore(
       const alarm = bucket === 'alarm' ? decodeAlarmType(key) : AlarmType.NONE;
       const replaced =
         replacedBuckets.includes(bucket) ||
-        (wasDamaged && alarm === AlarmType.CORRUPT) ||
+        (wasCorrupt && alarm === AlarmType.CORRUPT) ||
         (bucket === 'meta' &&
           (replacedMeta.includes(utf8Text(key)) || (bump > 0 && utf8Text(key) === 'scheduledCompactRev')));
       if (!replaced && alarm !== AlarmType.NONE) alarms.add(alarm);

@@ -14,9 +14,9 @@ export class SkippedCorruptionReporter {
   readonly #seen = new Set<string>();
   readonly #report: (what: string) => void;
 
-  /** @param tell  receives one line per corruption: file, offset or page, and what is known about the row */
-  constructor(tell: (what: string) => void) {
-    this.#report = tell;
+  /** @param report  receives one line per corruption: file, offset or page, and what is known about the row */
+  constructor(report: (what: string) => void) {
+    this.#report = report;
   }
 
   get count(): number {
@@ -28,12 +28,12 @@ export class SkippedCorruptionReporter {
     this.#report(`entries of ${bucket}; check them`);
   }
 
-  readonly leftOut = (damage: StoreCorruption): void => {
-    const { message } = damage;
+  readonly leftOut = (onCorruption: StoreCorruption): void => {
+    const { message } = onCorruption;
     if (this.#seen.has(message)) return;
     this.#seen.add(message);
     if (this.#seen.size <= shownMax)
-      this.#report(message + (damage instanceof StoreCorruptError ? describeLoss(damage) : ''));
+      this.#report(message + (onCorruption instanceof StoreCorruptError ? describeLoss(onCorruption) : ''));
     else if (this.#seen.size === shownMax + 1) this.#report('and more');
   };
 }

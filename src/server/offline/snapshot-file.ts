@@ -60,11 +60,11 @@ export async function verifySnapshotDigest(
   const { databaseBytes, digest } = parts;
   if (digest === undefined) return;
   const hash = createHash('sha256');
-  const piece = Buffer.allocUnsafe(Math.min(chunkBytes, Math.max(1, databaseBytes)));
+  const chunk = Buffer.allocUnsafe(Math.min(chunkBytes, Math.max(1, databaseBytes)));
   for (let at = 0; at < databaseBytes;) {
-    const n = file.read(piece.subarray(0, Math.min(piece.length, databaseBytes - at)), at);
+    const n = file.read(chunk.subarray(0, Math.min(chunk.length, databaseBytes - at)), at);
     if (n === 0) throw new OfflineToolError(`read ${file.path}: unexpected EOF`);
-    hash.update(piece.subarray(0, n));
+    hash.update(chunk.subarray(0, n));
     at += n;
     tool.progress?.({ what: 'verify', bytes: at, totalBytes: databaseBytes });
     await yieldToEventLoop(tool);

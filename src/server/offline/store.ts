@@ -54,7 +54,7 @@ function openBolt(tool: OfflineToolContext, path: string): ReadOnlyStore {
   const file = tool.disk.open(path, { write: false });
   try {
     refuseNonSnapshotBackup(file);
-    const store = new BoltStore(new BoltReader(file, { onDamage: tool.salvage?.leftOut }));
+    const store = new BoltStore(new BoltReader(file, { onCorruption: tool.salvage?.leftOut }));
     return {
       path,
       kind: 'bbolt',
@@ -86,7 +86,7 @@ async function openRevisionLog(tool: OfflineToolContext, dir: string, locked: bo
       clock: tool.clock,
       log: tool.storageLog,
       dir,
-      opensDamaged: skip !== undefined,
+      toleratesCorruption: skip !== undefined,
       onTruncated: skip,
     });
     reportTornTail(tool, backend);

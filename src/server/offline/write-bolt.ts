@@ -32,9 +32,9 @@ export async function writeStoreAsBoltFile(
   try {
     const totalBytes = await snapshot.totalBytes();
     let at = 0;
-    for (let piece = await snapshot.next(); piece !== undefined; piece = await snapshot.next()) {
-      file.write(piece, at);
-      at += piece.length;
+    for (let chunk = await snapshot.next(); chunk !== undefined; chunk = await snapshot.next()) {
+      file.write(chunk, at);
+      at += chunk.length;
       tool.progress?.({ what: 'copy', bytes: at, totalBytes });
     }
     file.sync();

@@ -53,7 +53,7 @@ export interface PeerStreamEncoder {
 /** Decodes messages from chunks of any size. Entries reference the chunks, so these must not be modified afterwards. */
 export interface PeerStreamDecoder {
   /** @throws PeerStreamFrameError, ProtoDecodeError */
-  push(piece: Uint8Array, each: (m: Message) => void): void;
+  push(chunk: Uint8Array, each: (m: Message) => void): void;
 }
 
 export function createPeerStreamEncoder(kind: 'message' | 'msgapp'): PeerStreamEncoder {
@@ -155,10 +155,10 @@ class InputBuffer {
   #at = 0;
   #bytes = 0;
 
-  push(piece: Uint8Array): void {
-    if (piece.length === 0) return;
-    this.#chunks.push(piece);
-    this.#bytes += piece.length;
+  push(chunk: Uint8Array): void {
+    if (chunk.length === 0) return;
+    this.#chunks.push(chunk);
+    this.#bytes += chunk.length;
   }
 
   /** The next `n` bytes; undefined while they are incomplete. */
@@ -180,12 +180,12 @@ class InputBuffer {
     let filled = 0;
     let used = 0;
     while (filled < n) {
-      const piece = this.#chunks[used] as Uint8Array;
-      const part = piece.subarray(this.#at, this.#at + n - filled);
+      const chunk = this.#chunks[used] as Uint8Array;
+      const part = chunk.subarray(this.#at, this.#at + n - filled);
       out.set(part, filled);
       filled += part.length;
       this.#at += part.length;
-      if (this.#at === piece.length) {
+      if (this.#at === chunk.length) {
         used++;
         this.#at = 0;
       }
@@ -212,8 +212,8 @@ class MessageDecoder implements PeerStreamDecoder {
   readonly #in = new InputBuffer();
   #length: number | undefined;
 
-  push(piece: Uint8Array, each: (m: Message) => void): void {
-    this.#in.push(piece);
+  push(chunk: Uint8Array, each: (m: Message) => void): void {
+    this.#in.push(chunk);
     for (;;) {
       if (this.#length === undefined) {
         const length = this.#in.u64();
@@ -247,8 +247,8 @@ class MsgAppDecoder implements PeerStreamDecoder {
     this.#remote = ends.remote;
   }
 
-  push(piece: Uint8Array, each: (m: Message) => void): void {
-    this.#in.push(piece);
+  push(chunk: Uint8Array, each: (m: Message) => void): void {
+    this.#in.push(chunk);
     for (;;) {
       if (this.#kind === undefined) {
         this.#kind = this.#in.take(1)?.[0];

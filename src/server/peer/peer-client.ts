@@ -242,7 +242,7 @@ export class PeerClient {
    * Sends a request and reads the entire response; calls `done` once. If an idle connection turns out to be closed, a
    * GET is retried. A POST is not: the peer may already have received it, and a forwarded write could be applied twice.
    */
-  ask(
+  request(
     options: PeerRequestOptions,
     done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void,
   ): { cancel(): void } {

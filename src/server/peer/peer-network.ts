@@ -123,13 +123,13 @@ export function createPeerNetwork(options: PeerNetworkOptions): PeerNetwork {
     sendBytesPerSecond: config.snapshotSendBytesPerSecond,
     storeThread: () => (storeThread ??= disk.thread('snapshot-read')),
   });
-  const side: PeerNetwork = {
+  const peerNetwork: PeerNetwork = {
     transport,
     onPromoted: undefined,
     handler: (request, response) => routes?.handler(request, response),
     bind(member, fence) {
       bound = member;
-      const onPromoted: PeerRoutesOptions['onPromoted'] = (id, peer) => side.onPromoted?.(id, peer);
+      const onPromoted: PeerRoutesOptions['onPromoted'] = (id, peer) => peerNetwork.onPromoted?.(id, peer);
       routes = createPeerRoutes({
         member,
         serverVersion,
@@ -140,7 +140,7 @@ export function createPeerNetwork(options: PeerNetworkOptions): PeerNetwork {
         databasePath,
         rowCopy,
         onPromoted,
-        standing: fence.report,
+        partitionReport: fence.report,
         timesFrom: options.timesFrom,
         inbox,
       });
@@ -150,7 +150,7 @@ export function createPeerNetwork(options: PeerNetworkOptions): PeerNetwork {
         reportSnapshot: (id, ok) => member.loop.reportSnapshot(id, ok),
         isRemoved: (id) => member.cluster.isDurablyRemoved(id),
         removed: fence.removed,
-        damaged: (error) => void member.kv.damaged(error),
+        reportCorruptRow: (error) => void member.kv.reportCorruptRow(error),
       });
     },
     close() {
@@ -160,5 +160,5 @@ export function createPeerNetwork(options: PeerNetworkOptions): PeerNetwork {
       storeThread?.close();
     },
   };
-  return side;
+  return peerNetwork;
 }

@@ -43,7 +43,7 @@ export function fetchPeerVersion(
   timeoutMs: number,
   done: (version: PeerVersion | undefined, error: string) => void,
 ): void {
-  client.ask({ method: 'GET', path: '/version', timeoutMs, bytesMax: smallBytesMax }, (error, answer) => {
+  client.request({ method: 'GET', path: '/version', timeoutMs, bytesMax: smallBytesMax }, (error, answer) => {
     const version = answer?.status === 200 ? parsePeerVersion(answer.body.toString('utf8')) : undefined;
     done(version, error?.message ?? `unexpected answer with status ${answer?.status ?? 0}`);
   });
@@ -66,7 +66,7 @@ export function fetchPeerMembers(
   timeoutMs: number,
   done: (members: readonly ClusterMember[] | undefined) => void,
 ): void {
-  client.ask({ method: 'GET', path: '/members', timeoutMs, bytesMax: smallBytesMax }, (_error, answer) =>
+  client.request({ method: 'GET', path: '/members', timeoutMs, bytesMax: smallBytesMax }, (_error, answer) =>
     done(answer?.status === 200 ? parseMembersResponse(answer.body.toString('utf8')) : undefined),
   );
 }
@@ -75,9 +75,9 @@ export function fetchPeerMembers(
 export function fetchPartitionReport(
   client: PeerClient,
   timeoutMs: number,
-  done: (standing: PartitionReport | undefined) => void,
+  done: (report: PartitionReport | undefined) => void,
 ): void {
-  client.ask({ method: 'GET', path: memberIdUrlPath, timeoutMs, bytesMax: smallBytesMax }, (_error, answer) => {
+  client.request({ method: 'GET', path: memberIdUrlPath, timeoutMs, bytesMax: smallBytesMax }, (_error, answer) => {
     if (answer?.status !== 200) return done(undefined);
     const { date = '', [forceRemovedHeader]: forcedOut, [absenceLogHeader]: goneOnWithout } = answer.headers;
     done({
@@ -120,18 +120,18 @@ export function fetchPeerRevision(
   done: (revision: number | undefined) => void,
 ): void {
   const reading = { ...options, timeoutMs: readTimeoutMs ?? options.timeoutMs };
-  const askNewest = (asked: typeof options): void =>
-    fetchPeerHashKv(client, { ...asked, rev: newestRevisionOnly }, (hash) => done(hash?.revision));
-  client.ask(
+  const fetchNewest = (requestOptions: typeof options): void =>
+    fetchPeerHashKv(client, { ...requestOptions, rev: newestRevisionOnly }, (hash) => done(hash?.revision));
+  client.request(
     { method: 'GET', path: memberIdUrlPath, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax },
     (error, answer) => {
       if (error !== undefined || answer === undefined) return done(undefined);
-      if (answer.status !== 404) return askNewest(options);
+      if (answer.status !== 404) return fetchNewest(options);
       requestHashKv(client, { ...reading, rev: from }, (found) => {
         const text = found?.body.toString('utf8') ?? '';
         if (found?.status === 200) done(parsePeerHash(text)?.revision);
         else if (reportsError(text, errors.futureRev)) done(from - 1);
-        else if (reportsError(text, errors.compacted)) askNewest(reading);
+        else if (reportsError(text, errors.compacted)) fetchNewest(reading);
         else done(undefined);
       });
     },
@@ -148,7 +148,7 @@ function requestHashKv(
   options: PeerHashRequest,
   done: (answer: PeerHttpResponse | undefined) => void,
 ): void {
-  const ask: PeerRequestOptions = {
+  const request: PeerRequestOptions = {
     method: 'GET',
     path: hashKvUrlPath,
     headers: { 'Content-Type': 'application/json', 'X-Etcd-Cluster-ID': formatIdAsHex(options.clusterId) },
@@ -156,7 +156,7 @@ function requestHashKv(
     timeoutMs: options.timeoutMs,
     bytesMax: smallBytesMax,
   };
-  client.ask(ask, (_error, answer) => done(answer));
+  client.request(request, (_error, answer) => done(answer));
 }
 
 function parsePeerHash(text: string): PeerKvHash | undefined {
@@ -189,7 +189,7 @@ export function fetchPeerRow(
 ): void {
   const { own, revision, timeoutMs } = options;
   const path = `/members/row?main=${revision.main}&sub=${revision.sub}`;
-  client.ask(
+  client.request(
     { method: 'GET', path, headers: peerIdentityHeaders(own), timeoutMs, bytesMax: rowBytesMax },
     (_error, answer) => {
       done(answer?.status === 200 ? answer.body : answer?.status === 404 ? false : undefined);
@@ -203,14 +203,14 @@ export function fetchPeerRevisionTimes(
   options: { readonly from: number; readonly clusterId: bigint; readonly timeoutMs: number },
   done: (times: Buffer | 'unknown' | undefined) => void,
 ): void {
-  const ask: PeerRequestOptions = {
+  const request: PeerRequestOptions = {
     method: 'GET',
     path: `/members/revision-times?from=${options.from}`,
     headers: { 'X-Etcd-Cluster-ID': formatIdAsHex(options.clusterId) },
     timeoutMs: options.timeoutMs,
     bytesMax: timesFileBytesMax,
   };
-  client.ask(ask, (_error, answer) =>
+  client.request(request, (_error, answer) =>
     done(answer?.status === 200 ? answer.body : answer?.status === 404 ? 'unknown' : undefined),
   );
 }
@@ -225,7 +225,7 @@ export function fetchPeerStoreInventory(
   done: (held: PeerStoreInventory | 'unknown' | undefined) => void,
 ): void {
   const { own, timeoutMs } = options;
-  client.ask(
+  client.request(
     {
       method: 'GET',
       path: storeTransferUrlPath,
@@ -248,7 +248,7 @@ export function forwardLeaseRenew(
 ): void {
   const body = LeaseKeepAliveRequest.encode({ ID: options.id });
   const headers = { 'Content-Type': 'application/protobuf' };
-  client.ask(
+  client.request(
     {
       method: 'POST',
       path: '/leases',
@@ -278,7 +278,7 @@ export function forwardLeaseTimeToLive(
 ): void {
   const body = LeaseInternalRequest.encode({ LeaseTimeToLiveRequest: { ID: options.id, keys: options.withKeys } });
   const headers = { 'Content-Type': 'application/protobuf' };
-  const ask: PeerRequestOptions = {
+  const request: PeerRequestOptions = {
     method: 'POST',
     path: '/leases/internal',
     headers,
@@ -287,7 +287,7 @@ export function forwardLeaseTimeToLive(
     bytesMax: leaseBytesMax,
     isForwarded: true,
   };
-  client.ask(ask, (_error, answer) => {
+  client.request(request, (_error, answer) => {
     const bad = leaseError(answer);
     if (bad === errors.leaseNotFound) return done(undefined, { ttl: -1, grantedTtl: 0, keys: [] });
     if (bad !== undefined) return done(bad, undefined);
@@ -320,7 +320,7 @@ export function forwardMemberPromote(
   done: MemberChangeCallback,
 ): void {
   const path = `/members/promote/${BigInt.asUintN(64, options.id)}`;
-  client.ask(
+  client.request(
     { method: 'POST', path, timeoutMs: options.timeoutMs, bytesMax: smallBytesMax, isForwarded: true },
     (error, answer) => {
       const text = answer?.body.toString('utf8').trim() ?? '';

@@ -81,7 +81,7 @@ export class PeerPostPipeline {
 
   #post({ bytes, isOwn }: Post): void {
     const { own, client, onUp, onDown, onSent, onFailed, onRemoved, log, peer } = this.#options;
-    const post = client.ask(
+    const post = client.request(
       {
         method: 'POST',
         path: '/raft',

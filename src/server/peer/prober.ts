@@ -60,7 +60,7 @@ export class PeerProber {
     const { clock, client } = this.#options;
     if (this.#request !== undefined) return;
     const start = clock.mono();
-    this.#request = client.ask(
+    this.#request = client.request(
       { method: 'GET', path: '/raft/probing', timeoutMs, bytesMax: responseBytesMax },
       (error, answer) => {
         this.#request = undefined;

@@ -137,7 +137,7 @@ export class RemoteClusterClient implements RemoteClusterSource {
       localAddress,
     });
     return new Promise((resolve) => {
-      client.ask({ method: 'GET', path, timeoutMs, bytesMax: responseBytesMax }, (error, answer) => {
+      client.request({ method: 'GET', path, timeoutMs, bytesMax: responseBytesMax }, (error, answer) => {
         client.close();
         resolve({ error, answer });
       });

@@ -36,7 +36,7 @@ const cachedMax = 256;
 interface LookupResult {
   readonly addresses: readonly string[];
   /** The error, if the lookup failed for a reason other than a nonexistent name. */
-  readonly fault?: string | undefined;
+  readonly problem?: string | undefined;
 }
 
 export interface DnsConfigPaths {
@@ -53,8 +53,8 @@ export function createPeerDnsLookup(
   { hosts, resolv = resolvConfPath }: DnsConfigPaths = {},
 ): LookupFunction {
   const cache = new Map<string, { readonly addresses: readonly string[]; readonly untilMs: number }>();
-  const asked = new Map<string, ((found: LookupResult) => void)[]>();
-  const dns = resolv === undefined ? { find: askSystemResolver } : new SystemDns(resolv);
+  const pending = new Map<string, ((found: LookupResult) => void)[]>();
+  const dns = resolv === undefined ? { find: querySystemResolver } : new SystemDns(resolv);
   const find = (name: string, done: (found: LookupResult) => void): void => {
     const cached = cache.get(name);
     if (cached !== undefined && cached.untilMs > nowMs()) return done(cached);
@@ -68,24 +68,28 @@ export function createPeerDnsLookup(
       return done({ addresses: listed });
     }
     // Concurrent connection attempts to the same member share one query.
-    const others = asked.get(name);
+    const others = pending.get(name);
     if (others !== undefined) return void others.push(done);
     const waiting = [done];
-    asked.set(name, waiting);
+    pending.set(name, waiting);
     dns.find(name, (found) => {
-      asked.delete(name);
+      pending.delete(name);
       keep(found);
-      for (const tell of waiting) tell(found);
+      for (const notify of waiting) notify(found);
     });
   };
   return (name, options, callback) => {
-    find(name, ({ addresses, fault }) => {
+    find(name, ({ addresses, problem }) => {
       const usable = addresses.filter((a) =>
         options.family !== 4 && options.family !== 6 ? true : isIP(a) === options.family,
       );
       const first = usable[0];
       if (first === undefined) {
-        callback(Object.assign(new Error(`lookup ${name}: ${fault ?? 'no such host'}`), { code: 'ENOTFOUND' }), '', 0);
+        callback(
+          Object.assign(new Error(`lookup ${name}: ${problem ?? 'no such host'}`), { code: 'ENOTFOUND' }),
+          '',
+          0,
+        );
       } else if (options.all === true) {
         (callback as unknown as (error: null, all: { address: string; family: number }[]) => void)(
           null,
@@ -96,9 +100,9 @@ export function createPeerDnsLookup(
   };
 }
 
-function askSystemResolver(name: string, done: (found: LookupResult) => void): void {
+function querySystemResolver(name: string, done: (found: LookupResult) => void): void {
   lookup(name, { all: true }, (error, found) => {
-    if (error !== null) done({ addresses: [], fault: error.code === 'ENOTFOUND' ? undefined : error.message });
+    if (error !== null) done({ addresses: [], problem: error.code === 'ENOTFOUND' ? undefined : error.message });
     else done({ addresses: found.sort((a, b) => a.family - b.family).map(({ address }) => address) });
   });
 }
@@ -119,13 +123,13 @@ class SystemDns {
     this.#refresh();
     const resolver = this.#resolver;
     const names = dnsSearchNames(name, this.#conf);
-    let fault: string | undefined;
+    let problem: string | undefined;
     const next = (i: number): void => {
       const candidate = names[i];
-      if (candidate === undefined) return done({ addresses: [], fault });
+      if (candidate === undefined) return done({ addresses: [], problem });
       resolveAddresses(resolver, candidate, (found) => {
         if (found.addresses.length > 0) return done(found);
-        fault ??= found.fault;
+        problem ??= found.problem;
         next(i + 1);
       });
     };
@@ -156,18 +160,18 @@ class SystemDns {
 function resolveAddresses(resolver: Resolver, name: string, done: (found: LookupResult) => void): void {
   let four: readonly string[] | undefined;
   let six: readonly string[] | undefined;
-  let fault: string | undefined;
+  let problem: string | undefined;
   let timer: NodeJS.Timeout | undefined;
   let over = false;
   const finish = (): void => {
     if (over) return;
     over = true;
     clearTimeout(timer);
-    done({ addresses: [...(four ?? []), ...(six ?? [])], fault });
+    done({ addresses: [...(four ?? []), ...(six ?? [])], problem });
   };
   const failed = (error: NodeJS.ErrnoException | null): void => {
     if (error !== null && error.code !== 'ENOTFOUND' && error.code !== 'ENODATA')
-      fault ??= dnsErrorTexts.get(error.code ?? '') ?? error.message;
+      problem ??= dnsErrorTexts.get(error.code ?? '') ?? error.message;
   };
   resolver.resolve4(name, (error, addresses) => {
     failed(error);

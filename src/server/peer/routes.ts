@@ -63,7 +63,7 @@ export interface PeerRoutesOptions {
   /** Called when a learner was promoted at another member's request. */
   readonly onPromoted?: ((id: MemberId, peer: CallPeerInfo) => void) | undefined;
   /** This member's report about the other members. */
-  readonly standing?: () => PartitionReport;
+  readonly partitionReport?: () => PartitionReport;
   /** See `LogBackend.rowCopy`. */
   readonly rowCopy: (revision: Revision) => Uint8Array | undefined;
   /** Encodes the write times of the revisions from `revision` on. */
@@ -340,7 +340,7 @@ class Routes {
   /** Lets a process that starts with a copy of this member's data detect that this member is running. */
   #ownId(request: HttpRequest, response: HttpResponse): void {
     if (rejectDisallowedMethod(request, response)) return;
-    const { forcedOut, goneOnWithout } = this.#options.standing?.() ?? {};
+    const { forcedOut, goneOnWithout } = this.#options.partitionReport?.() ?? {};
     const headers = { ...this.#clusterHeader };
     if (forcedOut !== undefined && forcedOut.size > 0)
       headers[forceRemovedHeader] = formatMemberTimes(forcedOut).join();
@@ -366,13 +366,13 @@ class Routes {
           const status = error?.code === 'future-revision' ? errors.futureRev : errors.compacted;
           return sendTextResponse(response, 400, bareErrorText(status), headers);
         }
-        const told = toPeerKvHash(result, member.kv.currentRev);
+        const hash = toPeerKvHash(result, member.kv.currentRev);
         const body = JSON.stringify({
-          header: { revision: told.revision },
-          hash: told.hash,
+          header: { revision: hash.revision },
+          hash: hash.hash,
           // In etcd, −1 means "never compacted".
-          compact_revision: told.compactRevision,
-          hash_revision: told.hashRevision,
+          compact_revision: hash.compactRevision,
+          hash_revision: hash.hashRevision,
         });
         sendHttpResponse(response, 200, json, body, headers);
       });
@@ -388,7 +388,7 @@ class Routes {
       copy = this.#options.rowCopy({ main: Number(query.get('main')), sub: Number(query.get('sub')) });
     } catch (error) {
       if (!(error instanceof StoreCorruptError)) throw error;
-      this.#options.member.kv.damaged(error);
+      this.#options.member.kv.reportCorruptRow(error);
     }
     if (copy === undefined) return sendTextResponse(response, 404, 'row not found', this.#clusterHeader);
     sendHttpResponse(response, 200, 'application/octet-stream', copy, this.#clusterHeader);
@@ -516,18 +516,18 @@ function leaseFailed(response: HttpResponse, error: Status | undefined): boolean
 /** Number of chunks (a few kilobytes each) sent per event loop turn: about 1 ms. */
 const chunksPerTurn = 100;
 
-function sendInChunks(pieces: Iterator<Uint8Array>, clock: Clock, response: HttpResponse): void {
+function sendInChunks(chunks: Iterator<Uint8Array>, clock: Clock, response: HttpResponse): void {
   for (let n = 0; n < chunksPerTurn; n++) {
-    const { value, done } = pieces.next();
+    const { value, done } = chunks.next();
     if (done === true) return response.end();
     if (response.write(value)) continue;
     response.onDrain = () => {
       response.onDrain = undefined;
-      sendInChunks(pieces, clock, response);
+      sendInChunks(chunks, clock, response);
     };
     return;
   }
-  clock.defer(() => sendInChunks(pieces, clock, response));
+  clock.defer(() => sendInChunks(chunks, clock, response));
 }
 
 function parseRevision(body: Uint8Array | undefined): number | undefined {

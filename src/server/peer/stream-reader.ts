@@ -122,7 +122,7 @@ export class PeerStreamReader {
       hasSocket = true;
       heardMs = clock.mono();
     });
-    let lookedMs = heardMs;
+    let checkedMs = heardMs;
     /**
      * Whether this process was paused for longer than the read timeout. The peer has then abandoned the connection,
      * too, and buffered messages are stale and may come from a former leader. etcd reads them, but usually receives
@@ -130,11 +130,11 @@ export class PeerStreamReader {
      * relies on that). Here the stream's data would always arrive first, so it is dropped. The peer resends what is
      * missing, from its log or as a snapshot.
      */
-    const stoodStill = (): boolean => clock.mono() - lookedMs > this.#options.readTimeoutMs;
+    const stoodStill = (): boolean => clock.mono() - checkedMs > this.#options.readTimeoutMs;
     this.#watch = clock.every(this.#options.readTimeoutMs / 4, () => {
       const still = stoodStill();
-      lookedMs = clock.mono();
-      if (!hasSocket || lookedMs - heardMs <= this.#options.readTimeoutMs) return;
+      checkedMs = clock.mono();
+      if (!hasSocket || checkedMs - heardMs <= this.#options.readTimeoutMs) return;
       if (!connected || still) {
         fail(connected ? reading : dialling, 'i/o timeout');
         return;

@@ -69,7 +69,7 @@ export interface TransportEvents {
   /** Called each time a peer reports that this member was removed from the cluster. */
   removed(from: MemberId): void;
   /** A row of a snapshot could not be read. */
-  damaged(error: StoreCorruptError): void;
+  reportCorruptRow(error: StoreCorruptError): void;
 }
 
 export interface HttpTransportOptions {
@@ -158,7 +158,11 @@ export class HttpTransport implements PeerTransport, FencingTransport {
       this.#refuseSnapshot(message.to);
       return;
     }
-    const snapshot = new BoltSnapshot({ view, clock, damaged: (error) => this.#events?.damaged(error) });
+    const snapshot = new BoltSnapshot({
+      view,
+      clock,
+      reportCorruptRow: (error) => this.#events?.reportCorruptRow(error),
+    });
     const { client } = peer;
     this.#track(peer, message, (done) =>
       sendSnapshot({ own, client, clock, rate: this.#rate, message, snapshot }, done),
@@ -338,7 +342,7 @@ export class HttpTransport implements PeerTransport, FencingTransport {
   }
 
   versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void {
-    const ask = (peer: Peer, answer: (version: PeerVersion | undefined) => void): void =>
+    const fetchVersion = (peer: Peer, answer: (version: PeerVersion | undefined) => void): void =>
       fetchPeerVersion(peer.client, this.#options.writeTimeoutMs, (version, error) => {
         if (version === undefined && !this.#stopped) {
           const address = `${peer.client.urls[0] ?? ''}/version`;
@@ -347,7 +351,7 @@ export class HttpTransport implements PeerTransport, FencingTransport {
         }
         answer(version);
       });
-    this.#queryEach(this.#peers, ask, done);
+    this.#queryEach(this.#peers, fetchVersion, done);
   }
 
   hashes(
@@ -357,14 +361,14 @@ export class HttpTransport implements PeerTransport, FencingTransport {
   ): void {
     if (members === undefined)
       return this.#queryEach(this.#peers, (peer, answer) => this.#requestHash(peer, rev, answer), done);
-    const ask = (urls: readonly string[], answer: (hash: PeerKvHash | undefined) => void): void => {
+    const fetchVersion = (urls: readonly string[], answer: (hash: PeerKvHash | undefined) => void): void => {
       const client = this.#clientFor(urls);
       this.#requestHash({ client }, rev, (hash) => {
         client.close();
         answer(hash);
       });
     };
-    this.#queryEach(new Map(members.map((m) => [m.id, m.peerUrls])), ask, done);
+    this.#queryEach(new Map(members.map((m) => [m.id, m.peerUrls])), fetchVersion, done);
   }
 
   hashAt(id: MemberId, rev: number, done: (hash: PeerKvHash | undefined) => void): void {
@@ -440,14 +444,14 @@ export class HttpTransport implements PeerTransport, FencingTransport {
 
   #queryEach<P, T>(
     peers: ReadonlyMap<MemberId, P>,
-    ask: (peer: P, answer: (value: T | undefined) => void) => void,
+    fetchVersion: (peer: P, answer: (value: T | undefined) => void) => void,
     done: (all: ReadonlyMap<MemberId, T | undefined>) => void,
   ): void {
     const all = new Map<MemberId, T | undefined>();
     let left = peers.size;
     if (left === 0) return done(all);
     for (const [id, peer] of [...peers]) {
-      ask(peer, (value) => {
+      fetchVersion(peer, (value) => {
         all.set(id, value);
         if (--left === 0 && !this.#stopped) done(all);
       });
@@ -462,7 +466,7 @@ export class HttpTransport implements PeerTransport, FencingTransport {
   }
 
   /** See `fetchPartitionReport`. */
-  requestPartitionReport(id: MemberId, done: (standing: PartitionReport | undefined) => void): void {
+  requestPartitionReport(id: MemberId, done: (report: PartitionReport | undefined) => void): void {
     const client = this.#peers.get(id)?.client;
     if (client === undefined) this.#clock.defer(() => done(undefined));
     else fetchPartitionReport(client, this.#options.writeTimeoutMs, done);

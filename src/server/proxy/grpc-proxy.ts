@@ -25,7 +25,7 @@ const orderingRetryMs = 1000;
 
 export interface GrpcProxyOptions extends Omit<ClusterProxyOptions, 'upstream' | 'client'> {
   readonly client: ClientOptions;
-  readonly figures: ProxyProcessMetrics;
+  readonly processMetrics: ProxyProcessMetrics;
   readonly namespace: string;
   readonly leasingPrefix: string;
   readonly serializableOrdering: boolean;
@@ -46,7 +46,7 @@ export class GrpcProxy {
   private constructor(options: GrpcProxyOptions, connection: FailoverConnection, ordering: OrderingLayer | undefined) {
     const { clock, log } = options;
     this.#connection = connection;
-    this.metrics = new ProxyMetrics(options.figures);
+    this.metrics = new ProxyMetrics(options.processMetrics);
     let layer: CallLayer = ordering ?? connection;
     if (options.namespace !== '')
       layer = new NamespaceLayer(layer, new NamespaceTranslator(utf8Bytes(options.namespace)));

@@ -173,8 +173,8 @@ class LeaseRenewer {
     this.#responseTimer?.cancel();
     const { length } = this.#layer.endpoints;
     const wanted = this.#waiting.size > 0 && length > 1;
-    const patienceMs = renewalTimeoutMs * 2 ** Math.floor(this.#timeoutCount / length);
-    this.#responseTimer = wanted ? this.#clock.after(patienceMs, () => this.#onResponseTimeout()) : undefined;
+    const waitLimitMs = renewalTimeoutMs * 2 ** Math.floor(this.#timeoutCount / length);
+    this.#responseTimer = wanted ? this.#clock.after(waitLimitMs, () => this.#onResponseTimeout()) : undefined;
   }
 
   #onResponseTimeout(): void {

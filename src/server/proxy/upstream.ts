@@ -75,8 +75,8 @@ export class ProxyUpstream {
       call.onCancel = () => stream.cancel();
       call.onDrain = () => stream.resume();
       stream.onMessage = (message) => {
-        const room = this.raw ? call.sendEncoded([message as Uint8Array]) : call.send(message);
-        if (!room) stream.pause();
+        const canSendMore = this.raw ? call.sendEncoded([message as Uint8Array]) : call.send(message);
+        if (!canSendMore) stream.pause();
       };
       stream.onEnd = (status) => (status.code === Code.OK ? call.end() : call.fail(status));
       stream.send(request as MessageInit<Req>);

@@ -178,7 +178,7 @@ export class ProxyWatchGroup {
     goes.moveTo(stays);
   }
 
-  gone(broadcast: WatchBroadcast): void {
+  remove(broadcast: WatchBroadcast): void {
     this.#broadcasts = this.#broadcasts.filter((b) => b !== broadcast);
     if (this.#broadcasts.length < 2) {
       this.#merging?.cancel();
@@ -208,7 +208,7 @@ export class WatchBroadcast {
    * `past`: may still be catching up. `future`: begins at a revision that the store has not
    * reached.
    */
-  #place: 'past' | 'present' | 'future';
+  #position: 'past' | 'present' | 'future';
   readonly #watcher: Watcher;
   readonly #receivers = new Set<WatchReceiver>();
   #isClosed = false;
@@ -216,7 +216,7 @@ export class WatchBroadcast {
   constructor(group: ProxyWatchGroup, startRevision: number, storeRevision: number) {
     this.group = group;
     this.nextRevision = startRevision;
-    this.#place = startRevision <= storeRevision ? 'past' : startRevision > storeRevision + 1 ? 'future' : 'present';
+    this.#position = startRevision <= storeRevision ? 'past' : startRevision > storeRevision + 1 ? 'future' : 'present';
     this.#watcher = group.hub.client.watch(
       { key: group.key, rangeEnd: group.end, startRevision, prevKv: group.prevKv, progressNotify: true },
       { overlap: true },
@@ -230,7 +230,7 @@ export class WatchBroadcast {
    * behind, and would miss events with one that begins in the future.
    */
   acceptsCurrentWatcher(revision: number): boolean {
-    return this.#place === 'present' || (this.#place === 'past' && this.nextRevision >= revision);
+    return this.#position === 'present' || (this.#position === 'past' && this.nextRevision >= revision);
   }
 
   add(receiver: WatchReceiver): void {
@@ -256,7 +256,7 @@ export class WatchBroadcast {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#watcher.cancel();
-    this.group.gone(this);
+    this.group.remove(this);
   }
 
   #deliver(batch: WatchBatch): void {
@@ -267,14 +267,15 @@ export class WatchBroadcast {
       const encoded = new EncodedEventBatch(batch.events);
       const header = encodeWatchHeader(batch.raw.header);
       this.nextRevision = Math.max(this.nextRevision, encoded.lastRevision + 1);
-      if (this.#place === 'future') this.#place = 'present';
+      if (this.#position === 'future') this.#position = 'present';
       hub.metrics.eventsCoalescing.inc(this.#receivers.size - 1);
       // Copy the list, since a receiver may leave while it is served.
       for (const r of [...this.#receivers]) r.events(header, encoded);
     } else {
       // A notification that does not cover this watch has an older revision than the member's.
       const hasCaughtUp = batch.revision === responseRevision(batch.raw);
-      if (hasCaughtUp && (this.#place === 'past' || batch.revision + 1 >= this.nextRevision)) this.#place = 'present';
+      if (hasCaughtUp && (this.#position === 'past' || batch.revision + 1 >= this.nextRevision))
+        this.#position = 'present';
       this.nextRevision = Math.max(this.nextRevision, batch.revision + 1);
       if (batch.raw.watchId !== -1) {
         const header = encodeWatchHeader(batch.raw.header);
@@ -286,7 +287,7 @@ export class WatchBroadcast {
 
   #onWatchEnd(error: Error | undefined): void {
     if (this.#isClosed) return;
-    this.group.gone(this);
+    this.group.remove(this);
     const receivers = [...this.#receivers];
     this.#receivers.clear();
     if (receivers.length > 1) this.group.hub.metrics.watchersCoalescing.add(1 - receivers.length);

@@ -291,8 +291,8 @@ class WatchSession {
     const watcher = new ProxyWatcher(this, this.#hub, id, request, fromNow ? revision + 1 : request.startRevision);
     this.#watchers.set(id, watcher);
     if (!this.#lagging) watcher.join(fromNow, revision);
-    const told = fromNow ? watcher.nextRevision - 1 : revision;
-    this.send(encodeWatchControlMessage(encodeWatchHeader(admission.header, told), id, { created: true }));
+    const reported = fromNow ? watcher.nextRevision - 1 : revision;
+    this.send(encodeWatchControlMessage(encodeWatchHeader(admission.header, reported), id, { created: true }));
     this.#proxy.log.debug('create watcher', {
       key: Buffer.from(request.key).toString(),
       end: Buffer.from(request.rangeEnd).toString(),

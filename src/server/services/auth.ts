@@ -65,10 +65,10 @@ export function registerAuthService(context: ServiceContext): void {
     const client = forwardedForAddresses(call.metadata).split(',').at(-1)?.trim();
     const { address, connection } = call.peer;
     const attempt = { from: connection === undefined ? address : `${address}:${connection}`, client, user, password };
-    const looked = once((outcome: LoginOutcome) => logins.left(attempt, outcome));
-    const go = (): void => authenticate(context, call, authenticateAttemptsMax, looked);
+    const checked = once((outcome: LoginOutcome) => logins.left(attempt, outcome));
+    const go = (): void => authenticate(context, call, authenticateAttemptsMax, checked);
     const refuse = (): void => call.fail(errors.requestTooManyRequests);
-    if (!logins.enter({ ...attempt, gone: () => call.cancelled, go, refuse })) refuse();
+    if (!logins.enter({ ...attempt, isAbandoned: () => call.cancelled, go, refuse })) refuse();
   });
 }
 
@@ -80,18 +80,18 @@ function authenticate(
   context: ServiceContext,
   call: UnaryCall<AuthenticateRequest, AuthenticateResponse>,
   attemptsLeft: number,
-  looked: (outcome: LoginOutcome) => void,
+  checked: (outcome: LoginOutcome) => void,
 ): void {
   const { member } = context;
   member.linearizableRead((error) => {
     if (error !== undefined) {
-      looked('unknown');
+      checked('unknown');
       return call.fail(error);
     }
     const request = InternalRaftRequest.create();
     request.authenticate = { name: call.request.name, password: call.request.password, simpleToken: '' };
     const done = (refused: Status | undefined, prepared: RaftRequest | undefined): void => {
-      looked(refused === errors.authFailed ? 'wrong' : refused === undefined ? 'right' : 'unknown');
+      checked(refused === errors.authFailed ? 'wrong' : refused === undefined ? 'right' : 'unknown');
       if (prepared === undefined) return call.fail(refused ?? errors.authFailed);
       const { revision } = member.auth;
       member.propose(prepared, undefined, {
@@ -99,7 +99,7 @@ function authenticate(
           const status = failed ?? result?.error;
           if (status !== undefined) call.fail(status);
           else if (member.auth.revision !== revision) {
-            if (attemptsLeft > 1) authenticate(context, call, attemptsLeft - 1, looked);
+            if (attemptsLeft > 1) authenticate(context, call, attemptsLeft - 1, checked);
             else call.fail(errors.authOldRevision);
           } else if (result !== undefined) call.replyEncoded(context.frame(result));
         },

@@ -15,10 +15,10 @@ export function registerBackupService(context: ServiceContext): void {
   context.stream(
     Backup.changes,
     (scope) => {
-      let asked: GuardedStreamRequest<ChangesRequest> | undefined;
-      scope.onRequest = (request) => (asked = request);
+      let guarded: GuardedStreamRequest<ChangesRequest> | undefined;
+      scope.onRequest = (request) => (guarded = request);
       scope.call.onHalfClose = () => {
-        const request = scope.over ? undefined : asked?.open();
+        const request = scope.over ? undefined : guarded?.open();
         if (request === undefined) return;
         const { revision } = request;
         if (revision < 1 || revision > member.kv.currentRev) return scope.fail(errors.futureRev);

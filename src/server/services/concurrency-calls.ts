@@ -81,17 +81,17 @@ export class LockElectionContext {
     });
   }
 
-  /** Registers a long-running method. `gone` is aborted when the caller cancels or disconnects, or the member stops. */
+  /** Registers a long-running method. `disconnected` is aborted when the caller cancels or disconnects, or the member stops. */
   unary<Req, Res>(
     method: MethodDef<Req, Res>,
-    answer: (client: Client, request: Req, gone: AbortController) => Promise<Res>,
+    answer: (client: Client, request: Req, disconnected: AbortController) => Promise<Res>,
   ): void {
     this.context.unary(method, (call) => {
-      const gone = new AbortController();
-      const stop = (): void => gone.abort(new RpcError(errors.stopped));
+      const disconnected = new AbortController();
+      const stop = (): void => disconnected.abort(new RpcError(errors.stopped));
       const forget = this.context.member.onStop(stop);
-      call.onCancel = () => gone.abort(new RpcError(errors.contextCanceled));
-      const answered = answer(this.client(call), call.request, gone)
+      call.onCancel = () => disconnected.abort(new RpcError(errors.contextCanceled));
+      const answered = answer(this.client(call), call.request, disconnected)
         .finally(() => {
           forget();
           this.#abortCallbacks.delete(number);
@@ -130,7 +130,7 @@ export class LockElectionContext {
     client: Client,
     wanted: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array },
     { signal }: AbortController,
-    wait: (place: WaitQueueEntry) => Promise<T>,
+    wait: (waiter: WaitQueueEntry) => Promise<T>,
   ): Promise<T> {
     const lease = await ensureSessionLease(client, wanted.lease);
     signal.throwIfAborted();
@@ -168,11 +168,14 @@ async function leaveQueue(
   { prefix, key, revision }: Pick<WaitQueueEntry, 'prefix' | 'key' | 'revision'>,
 ): Promise<void> {
   for (;;) {
-    const { place } = await findPrecedingWaiter(client, prefix, revision, {});
-    if (place === undefined) return;
+    const { waiterKey } = await findPrecedingWaiter(client, prefix, revision, {});
+    if (waiterKey === undefined) return;
     const { succeeded, responses } = await client
       .txn()
-      .if(compare.createRevision(key, '=', revision), compare.createRevision(place.key, '=', place.createRevision))
+      .if(
+        compare.createRevision(key, '=', revision),
+        compare.createRevision(waiterKey.key, '=', waiterKey.createRevision),
+      )
       .then(op.delete(key))
       .else(op.get(key, { keysOnly: true }))
       .commit();

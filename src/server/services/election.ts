@@ -14,13 +14,13 @@ import { type LockElectionContext, ensureSessionLease, waitQueuePrefix, toUnknow
 import type { StreamCallScope } from './stream-scope.ts';
 
 export function registerElectionService(calls: LockElectionContext): void {
-  calls.unary(Election.campaign, (client, request, gone) =>
-    calls.enqueueAndWait(client, request, gone, async ({ prefix, key, revision, lease, owner, response }) => {
+  calls.unary(Election.campaign, (client, request, disconnected) =>
+    calls.enqueueAndWait(client, request, disconnected, async ({ prefix, key, revision, lease, owner, response }) => {
       const leader = { name: request.name, key, rev: revision, lease };
       const former = response.succeeded ? undefined : response.responses[0]?.responseRange?.kvs[0];
       if (former !== undefined && !equalBytes(former.value, request.value))
         await proclaim(client, leader, request.value);
-      await waitForEarlierWaiters(client, prefix, revision, gone);
+      await waitForEarlierWaiters(client, prefix, revision, disconnected);
       if (owner?.createRevision !== revision) {
         // The key is deleted when its lease expires. etcd would then report the candidate as elected, alongside the
         // real leader.
@@ -46,8 +46,8 @@ export function registerElectionService(calls: LockElectionContext): void {
     return { header, kv: kvs[0] };
   });
   calls.context.stream(Election.observe, (scope) => {
-    scope.onRequest = (asked) => {
-      const request = asked.open();
+    scope.onRequest = (guarded) => {
+      const request = guarded.open();
       if (request !== undefined) void observe(calls, scope, request);
     };
   });

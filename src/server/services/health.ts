@@ -22,7 +22,7 @@ export class GrpcHealthState {
     if (on === this.#serving) return;
     this.#serving = on;
     this.log();
-    for (const tell of this.#watchers) tell(this.status);
+    for (const notify of this.#watchers) notify(this.status);
   }
 
   /** Logs the status. */
@@ -31,9 +31,9 @@ export class GrpcHealthState {
   }
 
   /** @returns a function that stops the watch */
-  watch(tell: (status: number) => void): () => void {
-    this.#watchers.add(tell);
-    return () => void this.#watchers.delete(tell);
+  watch(notify: (status: number) => void): () => void {
+    this.#watchers.add(notify);
+    return () => void this.#watchers.delete(notify);
   }
 }
 

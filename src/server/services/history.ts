@@ -19,8 +19,10 @@ export function registerHistoryService(context: ServiceContext, times: Pick<Revi
     History.written,
     (call) => {
       const { key, revisions } = call.request;
-      const asked = revisions.slice(0, revisionsMax).filter((revision) => keyChangedAt(member.backend, key, revision));
-      call.reply({ written: asked.map((revision) => ({ revision, ...times.of(revision) })) });
+      const requested = revisions
+        .slice(0, revisionsMax)
+        .filter((revision) => keyChangedAt(member.backend, key, revision));
+      call.reply({ written: requested.map((revision) => ({ revision, ...times.of(revision) })) });
     },
     { learner: () => true },
   );

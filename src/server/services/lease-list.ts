@@ -62,14 +62,14 @@ export class LeaseListResponder {
   }
 
   #begin(): void {
-    const asked = this.#waiting;
-    if (asked.length === 0) return;
+    const pending = this.#waiting;
+    if (pending.length === 0) return;
     this.#waiting = [];
     this.#busy = true;
     const { member } = this.#context;
     const header = this.#context.header(member.kv.currentRev);
     const answerAll = (parts: readonly Uint8Array[]): void => {
-      for (const { call, info } of asked) {
+      for (const { call, info } of pending) {
         // Roles may have changed while the list was created.
         const refused = this.#context.recheckAuth(info);
         if (refused === undefined) call.replyEncoded(parts);

@@ -12,14 +12,14 @@ import { waitForEarlierWaiters } from '../../client/concurrency/wait-queue.ts';
 import type { LockElectionContext } from './concurrency-calls.ts';
 
 export function registerLockService(calls: LockElectionContext): void {
-  calls.unary(Lock.lock, (client, request, gone) =>
+  calls.unary(Lock.lock, (client, request, disconnected) =>
     calls.enqueueAndWait(
       client,
       { ...request, value: emptyBytes },
-      gone,
+      disconnected,
       async ({ prefix, key, revision, owner, response }) => {
         if (owner?.createRevision === revision) return { header: response.header, key };
-        await waitForEarlierWaiters(client, prefix, revision, gone);
+        await waitForEarlierWaiters(client, prefix, revision, disconnected);
         const { kvs, header } = await client.get(key);
         if (kvs[0]?.createRevision !== revision) throw new RpcError(errors.sessionExpired);
         return { header, key };

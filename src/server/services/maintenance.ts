@@ -60,10 +60,10 @@ export function registerMaintenanceService(context: ServiceContext): void {
   context.stream(
     Maintenance.snapshot,
     (scope) => {
-      let asked: GuardedStreamRequest<SnapshotRequest> | undefined;
-      scope.onRequest = (request) => (asked = request);
+      let guarded: GuardedStreamRequest<SnapshotRequest> | undefined;
+      scope.onRequest = (request) => (guarded = request);
       scope.call.onHalfClose = () => {
-        if (scope.over || asked?.open() === undefined) return;
+        if (scope.over || guarded?.open() === undefined) return;
         const version = member.cluster.version ?? '';
         void streamSnapshotToClient(context, scope, {
           open: () => context.snapshots.open(),

@@ -92,7 +92,7 @@ function fileWithImports(name: string | undefined, schema: DescriptorIndex, sent
     // The requested file itself is always sent, even if it was sent before.
     if (out.length > 0 && sent.has(at)) continue;
     sent.add(at);
-    out.push(schema.bytesOf(at));
+    out.push(schema.encode(at));
     queue.push(...schema.fileImports(at));
   }
   return { fileDescriptorResponse: { fileDescriptorProto: out } };
@@ -128,7 +128,7 @@ class DescriptorIndex {
     return this.#files.has(file);
   }
 
-  bytesOf(file: string): Uint8Array {
+  encode(file: string): Uint8Array {
     return this.#files.get(file)?.bytes ?? new Uint8Array(0);
   }
 

@@ -60,8 +60,8 @@ export async function streamSnapshotToClient<Req, Res>(
       return deliver(message(blob, remaining));
     };
     let rest: Uint8Array = emptyBytes;
-    for (let piece = await reader.next(); piece !== undefined && !scope.over; piece = await reader.next()) {
-      const bytes: Uint8Array = rest.length === 0 ? piece : Buffer.concat([rest, piece]);
+    for (let chunk = await reader.next(); chunk !== undefined && !scope.over; chunk = await reader.next()) {
+      const bytes: Uint8Array = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
       let at = 0;
       for (; bytes.length - at >= chunkBytes && !scope.over; at += chunkBytes)
         await send(bytes.subarray(at, at + chunkBytes));

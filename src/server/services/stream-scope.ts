@@ -33,8 +33,8 @@ export class GuardedStreamRequest<Req> {
   }
 
   /** Gives access to the message for validation, which comes before the permission check. */
-  shape<T>(look: (message: Req) => T): T {
-    return look(this.#message);
+  shape<T>(check: (message: Req) => T): T {
+    return check(this.#message);
   }
 }
 
@@ -77,7 +77,7 @@ export class StreamCallScope<Req, Res> {
     const caller: RpcCaller = { metadata, peer, fail };
     const info = this.#context.authorize(caller, this.#method, message);
     this.call.user = caller.user;
-    audit?.asked(this.#method as unknown as MethodDef, peer, caller.user, message, why, metadata);
+    audit?.requested(this.#method as unknown as MethodDef, peer, caller.user, message, why, metadata);
     return info;
   }
 

@@ -132,18 +132,18 @@ class WatchSession {
     });
   }
 
-  #request(asked: GuardedStreamRequest<WatchRequest>): void {
+  #request(guarded: GuardedStreamRequest<WatchRequest>): void {
     const { clock } = this.#context.member;
     const start = clock.mono();
     this.#batcher?.flush();
-    this.#serve(asked);
+    this.#serve(guarded);
     this.#context.watchTimes.control.observe((clock.mono() - start) / 1000);
   }
 
-  #serve(asked: GuardedStreamRequest<WatchRequest>): void {
-    if (asked.shape(({ createRequest: r }) => r !== undefined && r.startRevision < 0))
+  #serve(guarded: GuardedStreamRequest<WatchRequest>): void {
+    if (guarded.shape(({ createRequest: r }) => r !== undefined && r.startRevision < 0))
       return this.#refuse(errors.compacted.message);
-    const request = asked.open((denied) => this.#refuse(formatGrpcStatus(denied)));
+    const request = guarded.open((denied) => this.#refuse(formatGrpcStatus(denied)));
     if (request === undefined) return;
     if (request.createRequest !== undefined) this.#create(request.createRequest);
     else if (request.cancelRequest !== undefined) this.#cancel(request.cancelRequest);
@@ -336,9 +336,9 @@ class WatchSession {
 
   /** Returns false when the call's buffer is full. */
   #sendNow(parts: readonly Uint8Array[]): boolean {
-    const room = this.#scope.call.sendEncoded(parts);
-    if (!room) this.#fill();
-    return room;
+    const canSendMore = this.#scope.call.sendEncoded(parts);
+    if (!canSendMore) this.#fill();
+    return canSendMore;
   }
 
   #fill(): void {
@@ -361,9 +361,9 @@ class WatchSession {
     failpointWithCallback('beforeSendWatchResponse', () => {
       if (this.#scope.over) return;
       const parts = this.#held.shift();
-      const room = parts === undefined || this.#sendNow(parts);
+      const canSendMore = parts === undefined || this.#sendNow(parts);
       if (this.#held.length > 0) this.#sendHeld();
-      else if (!inTurn && room) this.#drained();
+      else if (!inTurn && canSendMore) this.#drained();
     });
     inTurn = false;
     if (this.#held.length > 0) this.#fill();

@@ -84,13 +84,13 @@ export class Snapshotter {
    */
   save(snapshot: Snapshot, done: (error: DiskError | undefined, syncMs: number) => void): void {
     this.#thread ??= this.#disk.thread('snap');
-    const place = snapshotPosition(snapshot);
-    if (place === undefined) {
+    const position = snapshotPosition(snapshot);
+    if (position === undefined) {
       this.#thread.submit([], done);
       return;
     }
-    const path = `${this.#dir}/${place.name}`;
-    const temporary = `${this.#dir}/tmp-${place.name}`;
+    const path = `${this.#dir}/${position.name}`;
+    const temporary = `${this.#dir}/tmp-${position.name}`;
     const encoded = this.#encoding?.();
     const bytes = encodeSnapshotFile(snapshot);
     encoded?.();
@@ -109,10 +109,10 @@ export class Snapshotter {
 
   /** Like `save`, but synchronous: for startup and for offline tools. @throws DiskError */
   saveSync(snapshot: Snapshot): void {
-    const place = snapshotPosition(snapshot);
-    if (place === undefined) return;
-    const temporary = `${this.#dir}/tmp-${place.name}`;
-    replaceFile(this.#disk, `${this.#dir}/${place.name}`, encodeSnapshotFile(snapshot), { temporary });
+    const position = snapshotPosition(snapshot);
+    if (position === undefined) return;
+    const temporary = `${this.#dir}/tmp-${position.name}`;
+    replaceFile(this.#disk, `${this.#dir}/${position.name}`, encodeSnapshotFile(snapshot), { temporary });
   }
 
   /** Snapshot files, newest first. */

@@ -15,7 +15,7 @@ import { Member } from '../consensus/member.ts';
 import { nullPeerTransport, type PeerTransport } from '../consensus/peer-transport.ts';
 import type { RevisionTimes } from '../times/revision-times.ts';
 import type { ServerMetrics } from '../observe/server-metrics.ts';
-import type * as PeerRoom from '../peer/peer-network.ts';
+import type * as PeerModule from '../peer/peer-network.ts';
 import type { CurrentStore } from './current-store.ts';
 import { ensureReceivedStoreIndex } from './complete-index.ts';
 import type { openPeerTls } from './listeners.ts';
@@ -39,7 +39,7 @@ export interface MemberAssemblyOptions {
   readonly state: BootstrapResult;
   readonly markers: Markers;
   /** The module for talking to peers; undefined for a member that does not listen. */
-  readonly peers: typeof PeerRoom | undefined;
+  readonly peers: typeof PeerModule | undefined;
   readonly peerTls: Awaited<ReturnType<typeof openPeerTls>>;
   readonly onFatal: (error: Error) => void;
   /** Called when the member has been removed from the cluster; `forcedBy` as in `RemovalNoticeHandler`. */
@@ -51,18 +51,18 @@ export interface AssembledMember {
   readonly raft: RawNode;
   readonly transport: PeerTransport;
   /** Handles requests from the other members. */
-  readonly side: PeerRoom.PeerNetwork | undefined;
+  readonly peerNetwork: PeerModule.PeerNetwork | undefined;
   readonly fence: PeerFence | undefined;
 }
 
 export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack): AssembledMember {
   const { server, metrics, store, times, state, onFatal, onRemoved } = parts;
   const { config, clock, random, log } = server;
-  const turns = server.runtimeFigures?.turns;
+  const turns = server.runtimeMetrics?.turns;
   const { memberId, clusterId, wal, snapshotter, backend } = state;
   const raft = createRaftNode(server, state);
   const replicated = openReplicatedState({ server, store, backend, memberId, clusterId }, undo);
-  const { cluster, lessor, auth, kv, alarms, applier, damagedRows } = replicated;
+  const { cluster, lessor, auth, kv, alarms, applier, corruptRows } = replicated;
   cluster.forceOut(findUnappliedForcedRemovals(parts.markers, state.raftInitial));
   const { entries, snapshotIndex, snapshotTerm } = state.raftInitial;
   const lastIndex = entries.at(-1)?.Index ?? 0;
@@ -74,9 +74,9 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   // Startup has already installed the received database that it needed. Delete the others: each may be as large as the
   // store, and the leader would send a newer one anyway.
   snapshotter.releaseDatabases(Infinity);
-  const side = makePeerSide(parts);
-  undo.push(() => side?.close());
-  const transport = server.transport ?? side?.transport ?? nullPeerTransport;
+  const peerNetwork = createPeerNetwork(parts);
+  undo.push(() => peerNetwork?.close());
+  const transport = server.transport ?? peerNetwork?.transport ?? nullPeerTransport;
   // A joining member has no data to compare: it gets everything from its peers.
   const isCompared =
     transport.revisions !== undefined &&
@@ -117,7 +117,7 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
     alarms,
     cluster,
     applier,
-    damagedRows,
+    corruptRows,
     installSnapshot: (snapshot, done) =>
       store.install(snapshot, { lessor, kv, alarms, auth, cluster, member }, (next) => {
         times.forgetAfter();
@@ -151,15 +151,15 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   times.clock.peerClocks = () => transport.peerClocks?.() ?? [];
   if (transport.peerClocks !== undefined)
     times.clock.voterCount = () => member.cluster.members().filter(({ isLearner }) => !isLearner).length;
-  const fenced = side?.transport ?? server.fencingTransport;
+  const fenced = peerNetwork?.transport ?? server.fencingTransport;
   const fence = fenced && fenceMember(parts, member, fenced);
   undo.push(() => fence?.close());
-  if (fence !== undefined) side?.bind(member, fence);
-  damagedRows.bind(member, transport);
-  return { member, raft, transport, side, fence };
+  if (fence !== undefined) peerNetwork?.bind(member, fence);
+  corruptRows.bind(member, transport);
+  return { member, raft, transport, peerNetwork, fence };
 }
 
-function makePeerSide(parts: MemberAssemblyOptions): PeerRoom.PeerNetwork | undefined {
+function createPeerNetwork(parts: MemberAssemblyOptions): PeerModule.PeerNetwork | undefined {
   const { server, metrics, paths, store, times, state, peers, peerTls } = parts;
   const { config, clock, log, disk } = server;
   const { memberId, clusterId, snapshotter } = state;

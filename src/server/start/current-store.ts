@@ -56,7 +56,7 @@ export class CurrentStore {
   /** Always refers to the current store; for replicated state other than keys. */
   readonly slot: SwappableBackend;
   /** Rows that could not be read when the store was opened. */
-  readonly damagedAtOpen: LogBackend['damagedAtOpen'];
+  readonly corruptAtOpen: LogBackend['corruptAtOpen'];
   readonly #options: CurrentStoreOptions;
   readonly #disk: Disk;
   #store: LogBackend;
@@ -67,7 +67,7 @@ export class CurrentStore {
     this.#options = options;
     this.#disk = new MeteredDisk(options.server.disk, options.server.clock, options.metrics.committed);
     const store = this.#open();
-    this.damagedAtOpen = store.damagedAtOpen;
+    this.corruptAtOpen = store.corruptAtOpen;
     this.#store = store;
     this.slot = new SwappableBackend(store);
   }
@@ -84,17 +84,17 @@ export class CurrentStore {
       ...defaultBackendOptions,
       cacheBytes: config.backendCacheBytes,
       bufferBytes: config.bufferBytes,
-      openSegmentsMax: openSegmentLimit(server.figures?.maxFds() ?? 0),
+      openSegmentsMax: openSegmentLimit(server.processMetrics?.maxFds() ?? 0),
       ...server.sizes?.store,
       disk: this.#disk,
-      clock: server.runtimeFigures?.turns.measured(clock, 'store') ?? clock,
+      clock: server.runtimeMetrics?.turns.measured(clock, 'store') ?? clock,
       log,
       dir: paths.backendDir,
       batchIntervalMs: config.backendBatchIntervalMs,
       batchOps: config.backendBatchLimit,
       onError: onFatal,
       onIndexLost: onFatal,
-      opensDamaged: true,
+      toleratesCorruption: true,
       onCommit: () => times?.save(),
     });
     refuseCorruptStore(store, config.name);
@@ -195,17 +195,17 @@ export class CurrentStore {
  * same result.
  */
 function refuseCorruptStore(store: LogBackend, name: string): void {
-  const [damage] = store.damagedAtOpen;
-  if (damage === undefined) return;
+  const [corruption] = store.corruptAtOpen;
+  if (corruption === undefined) return;
   const lost = store.incompleteAtOpen.filter((bucket) => requiredBuckets.includes(bucket));
   const members = readStoredMembers(store);
   const hasPeers = members.length > 1;
   if (!hasPeers && lost.length === 0) return;
   store.abandon();
-  if (hasPeers) throw new StartupRepairError(store.damagedAtOpen, members, name);
+  if (hasPeers) throw new StartupRepairError(store.corruptAtOpen, members, name);
   throw new StoreCorruptError({
-    path: damage.path,
-    offset: damage.offset,
-    what: `${damage.what}; this lost entries of ${lost.join(', ')}, without which the member would let in anybody, or not know its peers: "tsetcd util snapshot restore --skip-corrupt" saves the rest`,
+    path: corruption.path,
+    offset: corruption.offset,
+    what: `${corruption.what}; this lost entries of ${lost.join(', ')}, without which the member would let in anybody, or not know its peers: "tsetcd util snapshot restore --skip-corrupt" saves the rest`,
   });
 }

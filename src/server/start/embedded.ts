@@ -39,7 +39,7 @@ export function buildEmbeddedConfig(options: {
 export function embeddedServerOptions(
   config: ServerConfig,
   clock: Clock,
-): Pick<ServerOptions, 'config' | 'clock' | 'random' | 'hasher' | 'tokens' | 'runtime' | 'figures'> {
+): Pick<ServerOptions, 'config' | 'clock' | 'random' | 'hasher' | 'tokens' | 'runtime' | 'processMetrics'> {
   const random = new RealRandom();
   return {
     config,
@@ -59,7 +59,7 @@ export function embeddedServerOptions(
       cpus: 1,
       argv: process.argv,
     },
-    figures: processMetricReaders,
+    processMetrics: processMetricReaders,
   };
 }
 

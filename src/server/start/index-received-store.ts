@@ -24,11 +24,11 @@ export async function indexReceivedStore(
   { disk, clock, log, buildIndex }: IndexReceivedStoreOptions,
 ): Promise<void> {
   // Omit warnings, since it is normal that there is no index yet.
-  const told: Log = { ...silentLog, info: (message, fields) => log.info(message, fields) };
-  if (buildIndex !== undefined) await buildIndex(dir, told);
+  const progressLog: Log = { ...silentLog, info: (message, fields) => log.info(message, fields) };
+  if (buildIndex !== undefined) await buildIndex(dir, progressLog);
   else {
     removeCorruptIndex(disk, dir);
-    await openBackend({ ...defaultBackendOptions, disk, clock, log: told, dir }).close();
+    await openBackend({ ...defaultBackendOptions, disk, clock, log: progressLog, dir }).close();
   }
   // An index is written only if the store is not corrupt and the disk has enough space.
   if (!hasCheckpoint(disk, dir))

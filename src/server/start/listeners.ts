@@ -68,9 +68,12 @@ interface ProcessConnections extends SharedConnectionCount {
 const connectionsByProcess = new WeakMap<ProcessMetricsSource | ServerConfig, ProcessConnections>();
 
 /** The connection count shared by all ports of a process. A member without process metrics has its own count. */
-function processConnections(config: ServerConfig, figures: ProcessMetricsSource | undefined): ProcessConnections {
-  const shared = connectionsByProcess.get(figures ?? config) ?? { open: 0, members: 0 };
-  connectionsByProcess.set(figures ?? config, shared);
+function processConnections(
+  config: ServerConfig,
+  processMetrics: ProcessMetricsSource | undefined,
+): ProcessConnections {
+  const shared = connectionsByProcess.get(processMetrics ?? config) ?? { open: 0, members: 0 };
+  connectionsByProcess.set(processMetrics ?? config, shared);
   return shared;
 }
 
@@ -98,19 +101,19 @@ export async function reservePorts(
   config: ServerConfig,
   log: Log,
   undo: CleanupStack,
-  figures?: ProcessMetricsSource,
+  processMetrics?: ProcessMetricsSource,
 ): Promise<MemberPorts> {
-  const shared = processConnections(config, figures);
-  if (figures !== undefined) addMember(shared, undo);
+  const shared = processConnections(config, processMetrics);
+  if (processMetrics !== undefined) addMember(shared, undo);
   // Clients that wait for the member to become ready must not use up the descriptors it needs to reach its peers.
-  const room = { shared, sharedMax: wireLimitsFromConfig(config, figures).connectionsMax };
+  const pendingLimits = { shared, sharedMax: wireLimitsFromConfig(config, processMetrics).connectionsMax };
   const reserve = async (urls: readonly string[], own = reservedWaitingClients): Promise<ReservedPort[]> => {
     const ports: ReservedPort[] = [];
     const listed = new Set(urls);
     for (const url of listed) {
       if (listed.has(toTlsUrl(url))) continue;
       const port = await ReservedPort.reserve(url);
-      port.room = { ...room, own };
+      port.room = { ...pendingLimits, own };
       port.plainToo = isSecureUrl(url) && [...listed].some((u) => toTlsUrl(u) === url);
       undo.push(() => port.close());
       ports.push(port);
@@ -206,14 +209,14 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
     onSlowRead: () => member.slowApplies++,
   });
   const observer = audit === undefined ? requestLog : audit.over(requestLog);
-  const limits = wireLimitsFromConfig(config, options.figures);
+  const limits = wireLimitsFromConfig(config, options.processMetrics);
   const grpc = new GrpcServer({
     table,
     limits,
     clock,
     observer,
     tracer: tracing?.tracer,
-    onWorked: (ms) => options.runtimeFigures?.turns.note('requests', ms),
+    onWorked: (ms) => options.runtimeMetrics?.turns.note('requests', ms),
     onHandlerError,
   });
   const noGrpc = new GrpcServer({ table: new GrpcHandlerTable(), limits, clock, onHandlerError });
@@ -247,8 +250,8 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
   const http1Only = true;
   const settleMs = drainBaseMs + 2 * config.electionMs;
   const listeners: ClientListener[] = [];
-  const common = { log, shared: processConnections(config, options.figures) };
-  const serveFront = (port: ReservedPort, listener: ClientListener): (() => Promise<void>) => {
+  const common = { log, shared: processConnections(config, options.processMetrics) };
+  const serveClientServer = (port: ReservedPort, listener: ClientListener): (() => Promise<void>) => {
     if (state === 'starting') state = 'serving';
     listeners.push(listener);
     return serve(port, listener, graceMs);
@@ -262,10 +265,10 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
       for (const listener of listeners) listener.dropConnections();
     },
     serveClients: (port) =>
-      serveFront(port, new ClientListener({ ...common, grpc, http, upgrade, grpcOnly, ...secured(port) })),
+      serveClientServer(port, new ClientListener({ ...common, grpc, http, upgrade, grpcOnly, ...secured(port) })),
     // With TLS, a client may use HTTP/2, as in etcd.
     serveHttp: (port) =>
-      serveFront(
+      serveClientServer(
         port,
         new ClientListener({
           ...common,
@@ -330,7 +333,7 @@ async function createHttpRoutes(
         table,
         clock,
         requestBytesMax: wireLimitsFromConfig(config).recvMessageBytesMax,
-        heldBytesMax: (options.runtimeFigures?.heap().limit ?? Infinity) * jsonHeapShare,
+        heldBytesMax: (options.runtimeMetrics?.heap().limit ?? Infinity) * jsonHeapShare,
         observer,
         tracer: tracing?.tracer,
         onHandlerError,
@@ -372,13 +375,13 @@ function serve(port: ReservedPort, listener: ClientListener, grace: number): () 
 }
 
 /** Opens the client ports. */
-export function serveClients(front: ClientServer, ports: MemberPorts, log: Log, undo: CleanupStack): void {
+export function serveClients(clientServer: ClientServer, ports: MemberPorts, log: Log, undo: CleanupStack): void {
   const insecurely = 'serving client traffic insecurely; this is strongly discouraged!';
   const serving = (port: ReservedPort): string =>
     isSecureUrl(port.url) ? 'serving client traffic securely' : insecurely;
   for (const port of ports.client) {
     log.info('ready to serve client requests');
-    undo.push(withCloseLogging(log, port, front.serveClients(port)));
+    undo.push(withCloseLogging(log, port, clientServer.serveClients(port)));
     if (port.plainToo)
       log.info(insecurely, {
         traffic: ports.http.length > 0 ? 'grpc' : 'grpc+http',
@@ -391,7 +394,7 @@ export function serveClients(front: ClientServer, ports: MemberPorts, log: Log, 
   }
   for (const port of ports.http) {
     log.info('ready to serve client requests');
-    undo.push(front.serveHttp(port));
+    undo.push(clientServer.serveHttp(port));
     log.info(serving(port), { traffic: 'http', address: formatListenAddress(port.url) });
   }
 }
@@ -419,13 +422,13 @@ export async function openPeerServer(
   ]);
   const grpc = new GrpcServer({
     table: new GrpcHandlerTable(),
-    limits: wireLimitsFromConfig(config, options.figures),
+    limits: wireLimitsFromConfig(config, options.processMetrics),
     clock,
   });
   // With few descriptors, peers and clients share one limit, so that the log can still open its files.
-  const shared = hasAmpleFileDescriptors(options.figures?.maxFds() ?? 0)
+  const shared = hasAmpleFileDescriptors(options.processMetrics?.maxFds() ?? 0)
     ? { open: 0 }
-    : processConnections(config, options.figures);
+    : processConnections(config, options.processMetrics);
   const common = { grpc, log, shared, ownConnections: reservedPeerConnections, idleMs: peerIdleMs };
   const lookup =
     tls === undefined || config.peerTls.skipClientSanVerification
@@ -456,8 +459,8 @@ export function startupPeerHandler(backend: Pick<Backend, 'entries'>): HttpHandl
 }
 
 /** The limits for clients, according to the member's flags. */
-export function wireLimitsFromConfig(config: ServerConfig, figures?: ProcessMetricsSource): WireLimits {
-  const descriptors = figures?.maxFds() ?? 0;
+export function wireLimitsFromConfig(config: ServerConfig, processMetrics?: ProcessMetricsSource): WireLimits {
+  const descriptors = processMetrics?.maxFds() ?? 0;
   return {
     ...wireLimitsFromFlags({
       concurrentStreams: config.maxConcurrentStreams,

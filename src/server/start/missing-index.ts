@@ -30,11 +30,11 @@ export async function buildMissingIndex({
 }: MissingIndexOptions): Promise<void> {
   if (buildIndex === undefined || !isLargeWithoutIndex(disk, dir)) return;
   let timer: Timer | undefined;
-  const tell = (): void => {
+  const report = (): void => {
     onLongStart?.();
-    timer = clock.after(startProgressIntervalMs, tell);
+    timer = clock.after(startProgressIntervalMs, report);
   };
-  tell();
+  report();
   try {
     await buildIndex(dir, log);
   } catch (error) {

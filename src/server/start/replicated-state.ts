@@ -28,7 +28,7 @@ export interface ReplicatedState {
   readonly alarms: AlarmStore;
   /** Applies entries to all other parts of this state. */
   readonly applier: Applier;
-  readonly damagedRows: CorruptRowHandler;
+  readonly corruptRows: CorruptRowHandler;
 }
 
 export interface ReplicatedStateOptions {
@@ -65,23 +65,23 @@ export function openReplicatedState(
   });
   undo.push(() => auth.close());
   if (config.authToken.startsWith('simple')) log.warn('simple token is not cryptographically signed');
-  const damagedRows = new CorruptRowHandler({
+  const corruptRows = new CorruptRowHandler({
     clock,
     log,
     backend: () => slot.current,
     store: () => store.backend,
     hasPeers: () => cluster.members().length > 1,
   });
-  undo.push(() => damagedRows.close());
-  for (const error of store.damagedAtOpen) damagedRows.met(error);
+  undo.push(() => corruptRows.close());
+  for (const error of store.corruptAtOpen) corruptRows.met(error);
   const kv = new WatchableStore({
     backend,
-    clock: server.runtimeFigures?.turns.measured(clock, 'mvcc') ?? clock,
+    clock: server.runtimeMetrics?.turns.measured(clock, 'mvcc') ?? clock,
     log,
     compactionBatchRows: config.compactionBatchLimit,
     compactionSleepMs: config.compactionSleepMs,
     hashedKeysMax: server.sizes?.hashedKeysMax ?? (config.compactHashCheckEnabled ? Infinity : undefined),
-    damaged: damagedRows.met,
+    reportCorruptRow: corruptRows.met,
   });
   undo.push(() => kv.close());
   for (const m of cluster.members()) {
@@ -106,7 +106,7 @@ export function openReplicatedState(
     auth,
     cluster,
     quota: new BackendQuota(config.quotaBackendBytes, slot),
-    servesDamaged: () => damagedRows.areServed,
+    servesCorruptRows: () => corruptRows.areServed,
   });
-  return { cluster, lessor, auth, kv, alarms, applier, damagedRows };
+  return { cluster, lessor, auth, kv, alarms, applier, corruptRows };
 }

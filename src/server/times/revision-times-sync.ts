@@ -45,11 +45,11 @@ export class RevisionTimesSync {
   #isBusy = false;
   #isStopped = false;
   /** Members that were already asked for the missing times. */
-  readonly #asked = new Set<MemberId>();
+  readonly #queried = new Set<MemberId>();
   /** The number of rounds so far, and the monotonic time at which the next may start, ms. */
-  #askRounds = 0;
-  #askAtMs = -Infinity;
-  #gapsAsked = 0;
+  #queryRounds = 0;
+  #queryAtMs = -Infinity;
+  #gapsRequested = 0;
   #trimmedBytes = 0;
   #trimmedRev = 0;
   #retrySaveAtMs = -Infinity;
@@ -78,11 +78,11 @@ export class RevisionTimesSync {
   #check(): void {
     const { member, times } = this.#options;
     if (this.#isBusy || member.isLate) return;
-    if (times.gaps !== this.#gapsAsked) {
-      this.#gapsAsked = times.gaps;
-      this.#asked.clear();
-      this.#askRounds = 0;
-      this.#askAtMs = -Infinity;
+    if (times.gaps !== this.#gapsRequested) {
+      this.#gapsRequested = times.gaps;
+      this.#queried.clear();
+      this.#queryRounds = 0;
+      this.#queryAtMs = -Infinity;
     }
     const { compactRev, compacting } = member.kv;
     if (times.findMissing()) this.#fetchMissing(times.missingFrom as number);
@@ -93,19 +93,19 @@ export class RevisionTimesSync {
   /** Asks the other members one after another for missing times, the leader first. */
   #fetchMissing(from: number): void {
     const { transport, times } = this.#options;
-    if (transport.revisionTimes === undefined || this.#clock.mono() < this.#askAtMs) return;
+    if (transport.revisionTimes === undefined || this.#clock.mono() < this.#queryAtMs) return;
     const left = this.#remainingPeers();
     const next = left.find((id) => transport.activeSince(id) !== undefined);
     if (next === undefined) {
-      if (this.#asked.size === 0) return;
+      if (this.#queried.size === 0) return;
       // The others may have learned the times meanwhile.
-      if (++this.#askRounds >= fetchRoundsMax && left.length === 0) times.missingFrom = undefined;
-      this.#asked.clear();
-      this.#askAtMs = this.#clock.mono() + fetchRetryMs * 2 ** (this.#askRounds - 1);
+      if (++this.#queryRounds >= fetchRoundsMax && left.length === 0) times.missingFrom = undefined;
+      this.#queried.clear();
+      this.#queryAtMs = this.#clock.mono() + fetchRetryMs * 2 ** (this.#queryRounds - 1);
       return;
     }
     this.#isBusy = true;
-    this.#asked.add(next);
+    this.#queried.add(next);
     transport.revisionTimes(next, from, (body) => {
       if (body instanceof Buffer) this.#run(fillFromAnswer(times.table, body), times.table);
       else this.#isBusy = false;
@@ -116,7 +116,7 @@ export class RevisionTimesSync {
   #remainingPeers(): readonly MemberId[] {
     const { member } = this.#options;
     const all = new Set([member.leader, ...member.cluster.members().map((m) => m.id)]);
-    return [...all].filter((id) => id !== 0n && id !== member.memberId && !this.#asked.has(id));
+    return [...all].filter((id) => id !== 0n && id !== member.memberId && !this.#queried.has(id));
   }
 
   #trim(compacted: number): void {

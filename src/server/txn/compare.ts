@@ -31,21 +31,21 @@ export interface StoreReadCounter {
 export function* chooseTxnBranches(
   view: TxnReadView,
   txn: TxnRequest,
-  pace: TimeSliceBudget,
+  budget: TimeSliceBudget,
   into: boolean[] = [],
   tally: StoreReadCounter = { reads: 0 },
 ): PausableSteps<boolean[]> {
   let succeeded = true;
   let done = 0;
   for (const c of txn.compare) {
-    if (++done % txnOpsPerStep === 0 && pace.isOver()) yield;
+    if (++done % txnOpsPerStep === 0 && budget.isOver()) yield;
     tally.reads++;
-    succeeded = c.rangeEnd.length === 0 ? holdsForKey(view, c) : yield* holdsForRange(view, c, pace);
+    succeeded = c.rangeEnd.length === 0 ? holdsForKey(view, c) : yield* holdsForRange(view, c, budget);
     if (!succeeded) break;
   }
   into.push(succeeded);
   for (const op of succeeded ? txn.success : txn.failure) {
-    if (op.requestTxn !== undefined) yield* chooseTxnBranches(view, op.requestTxn, pace, into, tally);
+    if (op.requestTxn !== undefined) yield* chooseTxnBranches(view, op.requestTxn, budget, into, tally);
   }
   return into;
 }
@@ -66,7 +66,7 @@ function holdsForMissingKey(c: Compare): boolean {
 }
 
 /** Whether the comparison is true for every key of the range at the newest revision. */
-function* holdsForRange(view: TxnReadView, c: Compare, pace: TimeSliceBudget): PausableSteps<boolean> {
+function* holdsForRange(view: TxnReadView, c: Compare, budget: TimeSliceBudget): PausableSteps<boolean> {
   const end = toStoreRangeEnd(c.rangeEnd);
   let key = c.key;
   for (;;) {
@@ -76,7 +76,7 @@ function* holdsForRange(view: TxnReadView, c: Compare, pace: TimeSliceBudget): P
     for (const kv of kvs) if (!holdsForRow(c, decodeRowFields(kv))) return false;
     if (kvs.length < keysPerStep) return true;
     key = keyAfter(decodeRowFields(last).key);
-    if (pace.isOver()) yield;
+    if (budget.isOver()) yield;
   }
 }
 

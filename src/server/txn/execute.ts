@@ -66,9 +66,9 @@ export function executeReadTxnSteps(
   view: TxnReadView,
   txn: TxnRequest,
   scope: TxnCheckContext,
-  pace: TimeSliceBudget,
+  budget: TimeSliceBudget,
 ): PausableSteps<TxnOutcome> {
-  return txnSteps(view, undefined, txn, scope, pace);
+  return txnSteps(view, undefined, txn, scope, budget);
 }
 
 /** Runs a transaction within `write`. If it returns an error, it has written nothing. */
@@ -76,9 +76,9 @@ export function executeWriteTxn(
   write: WriteTxn,
   txn: TxnRequest,
   scope: TxnCheckContext,
-  pace: TimeSliceBudget,
+  budget: TimeSliceBudget,
 ): PausableSteps<TxnOutcome> {
-  return txnSteps(write, write, txn, scope, pace);
+  return txnSteps(write, write, txn, scope, budget);
 }
 
 function* txnSteps(
@@ -86,17 +86,17 @@ function* txnSteps(
   write: WriteTxn | undefined,
   txn: TxnRequest,
   scope: TxnCheckContext,
-  pace: TimeSliceBudget,
+  budget: TimeSliceBudget,
 ): PausableSteps<TxnOutcome> {
   // As in etcd's metrics, the comparisons and checks of a writing transaction count as another
   // transaction.
   const tally = { reads: 0 };
-  const branches = yield* chooseTxnBranches(view, txn, pace, [], tally);
+  const branches = yield* chooseTxnBranches(view, txn, budget, [], tally);
   const checks: TxnCheckState = {
     view,
     scope,
     branches: new BranchIterator(branches),
-    pace,
+    budget,
     tally,
     deletes: undefined,
     done: 0,
@@ -112,7 +112,7 @@ function* txnSteps(
   const w = scratch ?? new ProtoWriter(scratchBytes);
   scratch = undefined;
   w.reset();
-  const run = { view, write, branches: new BranchIterator(branches), w, pace, operations: 0, calls: 0 };
+  const run = { view, write, branches: new BranchIterator(branches), w, budget, operations: 0, calls: 0 };
   yield* runTxn(run, txn);
   if (write !== undefined) scope.counted(reads);
   scope.counted(write === undefined ? reads + run.calls : run.calls);
@@ -160,10 +160,10 @@ export interface DeleteOutcome {
 export function* executeDeleteRange(
   write: WriteTxn,
   r: DeleteRangeRequest,
-  pace: TimeSliceBudget,
+  budget: TimeSliceBudget,
 ): PausableSteps<DeleteOutcome> {
   const range = toStoreKeyRange(r.key, r.rangeEnd);
-  const prev = r.prevKv ? (yield* rangeRows(write, { ...range, rev: 0, limit: 0, countOnly: false }, pace)).kvs : [];
+  const prev = r.prevKv ? (yield* rangeRows(write, { ...range, rev: 0, limit: 0, countOnly: false }, budget)).kvs : [];
   let sum = 0;
   let key = range.key;
   for (;;) {
@@ -171,12 +171,12 @@ export function* executeDeleteRange(
     sum += deleted;
     if (next === undefined) return { deleted: sum, rev, prev };
     key = next;
-    if (pace.isOver()) yield;
+    if (budget.isOver()) yield;
   }
 }
 
 /** Reads a range of any size, page by page. */
-function* rangeRows(view: TxnReadView, query: RangeQuery, pace: TimeSliceBudget): PausableSteps<RangeResult> {
+function* rangeRows(view: TxnReadView, query: RangeQuery, budget: TimeSliceBudget): PausableSteps<RangeResult> {
   const { limit } = query;
   if (query.end === undefined || query.countOnly || (limit > 0 && limit <= keysPerStep)) return view.range(query);
   const first = view.range({ ...query, limit: keysPerStep });
@@ -186,7 +186,7 @@ function* rangeRows(view: TxnReadView, query: RangeQuery, pace: TimeSliceBudget)
     last !== undefined && kvs.length < first.count && kvs.length !== limit;
     last = kvs.at(-1)
   ) {
-    if (pace.isOver()) yield;
+    if (budget.isOver()) yield;
     const left = limit > 0 ? Math.min(limit - kvs.length, keysPerStep) : keysPerStep;
     const page = view.range({ ...query, key: keyAfter(decodeRowFields(last).key), limit: left }).kvs;
     if (page.length === 0) break;
@@ -199,13 +199,13 @@ function* rangeRows(view: TxnReadView, query: RangeQuery, pace: TimeSliceBudget)
 export function* writeDeleteRangeResponse(
   outcome: DeleteOutcome,
   w: ProtoWriter,
-  pace: TimeSliceBudget,
+  budget: TimeSliceBudget,
 ): PausableSteps<void> {
   if (outcome.deleted !== 0) {
     w.varint32(16);
     w.int64(outcome.deleted);
   }
-  yield* writeRows(26, outcome.prev, w, pace);
+  yield* writeRows(26, outcome.prev, w, budget);
 }
 
 /** Appends rows, each with the given tag. */
@@ -213,13 +213,13 @@ function* writeRows(
   tag: number,
   kvs: readonly Uint8Array[],
   w: ProtoWriter,
-  pace: TimeSliceBudget,
+  budget: TimeSliceBudget,
 ): PausableSteps<void> {
   let n = 0;
   for (const kv of kvs) {
     w.varint32(tag);
     w.bytes(kv);
-    if (++n % keysPerStep === 0 && pace.isOver()) yield;
+    if (++n % keysPerStep === 0 && budget.isOver()) yield;
   }
 }
 
@@ -246,7 +246,7 @@ interface TxnCheckState {
   readonly view: TxnReadView;
   readonly scope: TxnCheckContext;
   readonly branches: BranchIterator;
-  readonly pace: TimeSliceBudget;
+  readonly budget: TimeSliceBudget;
   readonly tally: StoreReadCounter;
   /** Undefined before the first delete. */
   deletes: TxnDeletedKeys | undefined;
@@ -255,11 +255,11 @@ interface TxnCheckState {
 }
 
 function* checkOps(checks: TxnCheckState, txn: TxnRequest): PausableSteps<Status | undefined> {
-  const { branches, pace } = checks;
+  const { branches, budget } = checks;
   for (const op of branches.next() ? txn.success : txn.failure) {
     const error = op.requestTxn === undefined ? checkOp(checks, op) : yield* checkOps(checks, op.requestTxn);
     if (error !== undefined) return error;
-    if (++checks.done % txnOpsPerStep === 0 && pace.isOver()) yield;
+    if (++checks.done % txnOpsPerStep === 0 && budget.isOver()) yield;
   }
   return undefined;
 }
@@ -307,7 +307,7 @@ interface TxnRunState {
   readonly write: WriteTxn | undefined;
   readonly branches: BranchIterator;
   readonly w: ProtoWriter;
-  readonly pace: TimeSliceBudget;
+  readonly budget: TimeSliceBudget;
   /** Number of operations that were run. */
   operations: number;
   /** Number of their reads and writes in the store. */
@@ -316,7 +316,7 @@ interface TxnRunState {
 
 /** Appends the fields `succeeded` (2) and `responses` (3) of a TxnResponse. */
 function* runTxn(run: TxnRunState, txn: TxnRequest): PausableSteps<void> {
-  const { branches, w, pace } = run;
+  const { branches, w, budget } = run;
   const succeeded = branches.next();
   if (succeeded) {
     w.varint32(16);
@@ -342,7 +342,7 @@ function* runTxn(run: TxnRunState, txn: TxnRequest): PausableSteps<void> {
       w.endMessage(inner);
     }
     w.endMessage(mark);
-    if (++run.operations % txnOpsPerStep === 0 && pace.isOver()) yield;
+    if (++run.operations % txnOpsPerStep === 0 && budget.isOver()) yield;
   }
 }
 
@@ -361,14 +361,14 @@ function runGet(run: TxnRunState, r: RangeRequest): void {
 }
 
 function* runRange(run: TxnRunState, r: RangeRequest): PausableSteps<void> {
-  const { view, w, pace } = run;
+  const { view, w, budget } = run;
   run.calls++;
-  const result = yield* rangeRows(view, toRangeQuery(r), pace);
-  const answer = yield* buildRangeResponseSteps(r, result, pace);
+  const result = yield* rangeRows(view, toRangeQuery(r), budget);
+  const answer = yield* buildRangeResponseSteps(r, result, budget);
   w.varint32(10);
   const mark = w.beginMessage();
   writeHeader(result.rev, w);
-  yield* writeRows(18, answer.kvs, w, pace);
+  yield* writeRows(18, answer.kvs, w, budget);
   writeRangeResponse({ ...answer, kvs: [] }, w);
   w.endMessage(mark);
 }
@@ -409,13 +409,13 @@ function runDeleteKey(run: TxnRunState, r: DeleteRangeRequest): void {
 }
 
 function* runDeleteRange(run: TxnRunState, r: DeleteRangeRequest): PausableSteps<void> {
-  const { write, w, pace } = run;
+  const { write, w, budget } = run;
   run.calls += countDeleteStoreOps(r);
-  const outcome = yield* executeDeleteRange(mustExist(write, 'a txn that writes has a write transaction'), r, pace);
+  const outcome = yield* executeDeleteRange(mustExist(write, 'a txn that writes has a write transaction'), r, budget);
   w.varint32(26);
   const mark = w.beginMessage();
   writeHeader(outcome.rev, w);
-  yield* writeDeleteRangeResponse(outcome, w, pace);
+  yield* writeDeleteRangeResponse(outcome, w, budget);
   w.endMessage(mark);
 }
 

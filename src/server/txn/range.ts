@@ -53,17 +53,17 @@ export function buildRangeResponse(r: RangeRequest, result: RangeResult): RangeR
 export function* buildRangeResponseSteps(
   r: RangeRequest,
   result: RangeResult,
-  pace: TimeSliceBudget,
+  budget: TimeSliceBudget,
 ): PausableSteps<RangeResponseBody> {
   let kvs: readonly Uint8Array[] = result.kvs;
   if (kvs.length !== 0) {
-    if (hasFilter(r)) kvs = yield* mapRows(kvs, (kv) => (passesFilter(r, kv) ? kv : undefined), pace);
-    kvs = yield* sortRows(r, kvs, pace);
+    if (hasFilter(r)) kvs = yield* mapRows(kvs, (kv) => (passesFilter(r, kv) ? kv : undefined), budget);
+    kvs = yield* sortRows(r, kvs, budget);
   }
   const answer = applyLimit(r, kvs, result.count);
   if (!r.keysOnly) return answer;
   const strip = r.sortTarget === RangeRequest_SortTarget.VALUE ? stripRowValue : stripValueAndLease;
-  return { ...answer, kvs: yield* mapRows(answer.kvs, strip, pace) };
+  return { ...answer, kvs: yield* mapRows(answer.kvs, strip, budget) };
 }
 
 function applyLimit(r: RangeRequest, kvs: readonly Uint8Array[], count: number): RangeResponseBody {
@@ -78,14 +78,14 @@ const rowsPerStep = 1024;
 function* mapRows<T>(
   kvs: readonly Uint8Array[],
   change: (kv: Uint8Array) => T | undefined,
-  pace: TimeSliceBudget,
+  budget: TimeSliceBudget,
 ): PausableSteps<T[]> {
   const changed: T[] = [];
-  let looked = 0;
+  let checked = 0;
   for (const kv of kvs) {
     const one = change(kv);
     if (one !== undefined) changed.push(one);
-    if (++looked % rowsPerStep === 0 && pace.isOver()) yield;
+    if (++checked % rowsPerStep === 0 && budget.isOver()) yield;
   }
   return changed;
 }
@@ -111,7 +111,7 @@ function passesFilter(r: RangeRequest, kv: Uint8Array): boolean {
 function* sortRows(
   r: RangeRequest,
   kvs: readonly Uint8Array[],
-  pace: TimeSliceBudget,
+  budget: TimeSliceBudget,
 ): PausableSteps<readonly Uint8Array[]> {
   const descend = r.sortOrder === RangeRequest_SortOrder.DESCEND;
   switch (r.sortTarget) {
@@ -123,7 +123,7 @@ function* sortRows(
         (row) => row.version,
         (a, b) => a < b,
         descend,
-        pace,
+        budget,
       );
     case RangeRequest_SortTarget.CREATE:
       return yield* sortBy(
@@ -131,7 +131,7 @@ function* sortRows(
         (row) => row.createRevision,
         (a, b) => a < b,
         descend,
-        pace,
+        budget,
       );
     case RangeRequest_SortTarget.MOD:
       return yield* sortBy(
@@ -139,7 +139,7 @@ function* sortRows(
         (row) => row.modRevision,
         (a, b) => a < b,
         descend,
-        pace,
+        budget,
       );
     default:
       return yield* sortBy(
@@ -147,7 +147,7 @@ function* sortRows(
         (row) => row.value,
         (a, b) => compareBytes(a, b) < 0,
         descend,
-        pace,
+        budget,
       );
   }
 }
@@ -157,11 +157,11 @@ function* sortBy<T>(
   field: (row: DecodedRowFields) => T,
   less: (a: T, b: T) => boolean,
   descend: boolean,
-  pace: TimeSliceBudget,
+  budget: TimeSliceBudget,
 ): PausableSteps<readonly Uint8Array[]> {
-  const rows = yield* mapRows(kvs, (kv) => ({ kv, by: field(decodeRowFields(kv)) }), pace);
+  const rows = yield* mapRows(kvs, (kv) => ({ kv, by: field(decodeRowFields(kv)) }), budget);
   const sorting = pdqsortIncrementally(rows, descend ? (a, b) => less(b.by, a.by) : (a, b) => less(a.by, b.by));
-  while (sorting.next().done !== true) if (pace.isOver()) yield;
+  while (sorting.next().done !== true) if (budget.isOver()) yield;
   return rows.map((row) => row.kv);
 }
 

@@ -40,19 +40,19 @@ export interface WalErrorLocation {
 
 export class WalError extends Error {
   readonly code: WalErrorCode;
-  readonly place: WalErrorLocation;
+  readonly location: WalErrorLocation;
 
-  constructor(code: WalErrorCode, what: string, place: WalErrorLocation, cause?: unknown) {
-    super(`wal: ${what}${formatLocation(place)}${operatorAdvice(code)}`, { cause });
+  constructor(code: WalErrorCode, what: string, location: WalErrorLocation, cause?: unknown) {
+    super(`wal: ${what}${formatLocation(location)}${operatorAdvice(code)}`, { cause });
     this.code = code;
-    this.place = place;
+    this.location = location;
   }
 }
 
-function formatLocation(place: WalErrorLocation): string {
-  let text = ` (${place.path}`;
-  if (place.offset !== undefined) text += `, offset ${place.offset}`;
-  if (place.record !== undefined) text += `, record ${place.record}`;
+function formatLocation(location: WalErrorLocation): string {
+  let text = ` (${location.path}`;
+  if (location.offset !== undefined) text += `, offset ${location.offset}`;
+  if (location.record !== undefined) text += `, record ${location.record}`;
   return `${text})`;
 }
 

@@ -20,11 +20,11 @@ type MarkerCode = Extract<WalErrorCode, 'lost' | 'lacks-store'>;
 
 /** Writes the marker file, which is durable when this returns. Returns the error with which the member must stop. */
 export function markLostEntries(
-  place: { readonly disk: Disk; readonly dir: string; readonly log: Log },
+  location: { readonly disk: Disk; readonly dir: string; readonly log: Log },
   what: string,
   code: MarkerCode = 'lost',
 ): WalError {
-  const { disk, dir, log } = place;
+  const { disk, dir, log } = location;
   const path = `${dir}/${lostEntriesFileName}`;
   try {
     const file = disk.open(path, { write: true, create: true, truncate: true });

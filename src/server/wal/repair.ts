@@ -16,19 +16,19 @@ interface TornWalTail {
  * durable when this returns. Returns the number of removed bytes, up to the last non-zero one.
  */
 export function zeroTornWalTail(
-  place: { readonly disk: Disk; readonly log: Log },
+  location: { readonly disk: Disk; readonly log: Log },
   segment: WalSegmentHandle,
   to: TornWalTail,
 ): number {
   const end = lengthWithoutTrailingZeros(segment.file);
   const kept = `${segment.path}.broken`;
   try {
-    saveTornBytes(place.disk, segment.file, { path: kept, bytes: end });
+    saveTornBytes(location.disk, segment.file, { path: kept, bytes: end });
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     // The copy is only for diagnosis, and a full disk is a common cause of a torn tail.
-    tryUnlink(place.disk, kept);
-    place.log.warn('no copy of the torn WAL segment is kept', { path: kept, error: error.message });
+    tryUnlink(location.disk, kept);
+    location.log.warn('no copy of the torn WAL segment is kept', { path: kept, error: error.message });
   }
   segment.file.truncate(to.offset);
   // Sync the file before it grows again, so that the old bytes cannot reappear after new records.

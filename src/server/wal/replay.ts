@@ -106,10 +106,10 @@ function consumeRecord(log: WalContentCollector, reader: WalSegmentReader, path:
     }
     log.take(reader);
   } catch (error) {
-    const place = { path, offset, record: reader.count - 1 };
-    if (error instanceof MisplacedRecordError) throw new WalError(error.code, error.message, place, error);
+    const location = { path, offset, record: reader.count - 1 };
+    if (error instanceof MisplacedRecordError) throw new WalError(error.code, error.message, location, error);
     if (error instanceof ProtoDecodeError)
-      throw new WalError('corrupt', `a record does not decode: ${error.message}`, place, error);
+      throw new WalError('corrupt', `a record does not decode: ${error.message}`, location, error);
     throw error;
   }
 }

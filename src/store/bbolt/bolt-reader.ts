@@ -71,12 +71,12 @@ export interface BoltReaderOptions {
    * Called for corrupt pages and entries, which are then skipped. Without this callback, they abort the traversal with
    * an error.
    */
-  readonly onDamage?: ((error: BoltFormatError) => void) | undefined;
+  readonly onCorruption?: ((error: BoltFormatError) => void) | undefined;
 }
 
 export class BoltReader {
   readonly path: string;
-  readonly onDamage: BoltReaderOptions['onDamage'];
+  readonly onCorruption: BoltReaderOptions['onCorruption'];
   readonly meta: BoltMeta;
   readonly #file: DiskFile;
   readonly #buckets = new Map<string, Root>();
@@ -91,7 +91,7 @@ export class BoltReader {
    */
   constructor(file: DiskFile, options: BoltReaderOptions = {}) {
     this.path = file.path;
-    this.onDamage = options.onDamage;
+    this.onCorruption = options.onCorruption;
     this.#file = file;
     this.meta = readMeta(file, options.bytes ?? file.size());
     const cursor = new TreeCursor(this, { page: this.meta.root }, true);
@@ -166,7 +166,7 @@ function readMeta(file: DiskFile, bytes: number): BoltMeta {
   const { path } = file;
   const found: BoltMeta[] = [];
   let problem = 'not a bbolt file';
-  const look = (at: number): BoltMeta | undefined => {
+  const tryReadMeta = (at: number): BoltMeta | undefined => {
     const b = Buffer.alloc(boltPageHeaderBytes + boltMetaBytes);
     if (at + b.length > bytes || file.read(b, at) !== b.length) return undefined;
     const meta = decodeBoltMeta(b, boltPageHeaderBytes);
@@ -182,11 +182,11 @@ function readMeta(file: DiskFile, bytes: number): BoltMeta {
     found.push(meta);
     return meta;
   };
-  const first = look(0);
-  if (first !== undefined) look(first.pageBytes);
+  const first = tryReadMeta(0);
+  if (first !== undefined) tryReadMeta(first.pageBytes);
   // The second meta page follows the first page, so its offset depends on the page size. If the first meta page is
   // corrupt, try all sizes.
-  else for (let size = pageBytesMin; size <= pageBytesMax && found.length === 0; size *= 2) look(size);
+  else for (let size = pageBytesMin; size <= pageBytesMax && found.length === 0; size *= 2) tryReadMeta(size);
   const meta = found.sort((a, b) => (a.txid < b.txid ? 1 : a.txid > b.txid ? -1 : 0))[0];
   if (meta === undefined) throw new BoltFormatError({ path, what: problem });
   if (!Number.isSafeInteger(meta.pages) || meta.pages < 3 || meta.root < 2 || meta.root >= meta.pages)
@@ -277,10 +277,10 @@ class TreeCursor implements BoltCursor {
 
   /** Reports the error, or throws it if corruption should abort the traversal. */
   #reportOrThrow(error: unknown): void {
-    const { onDamage, path } = this.#reader;
-    if (onDamage === undefined) throw error;
-    if (error instanceof BoltFormatError) onDamage(error);
-    else if (error instanceof DiskError) onDamage(new BoltFormatError({ path, what: error.message }));
+    const { onCorruption, path } = this.#reader;
+    if (onCorruption === undefined) throw error;
+    if (error instanceof BoltFormatError) onCorruption(error);
+    else if (error instanceof DiskError) onCorruption(new BoltFormatError({ path, what: error.message }));
     else throw error;
   }
 
@@ -298,7 +298,7 @@ class TreeCursor implements BoltCursor {
     if (flags !== (this.#ofBuckets ? boltBucketLeafFlag : 0)) this.#fail(id, `an entry of kind ${flags} out of place`);
     if (
       !this.#isBelow(run, start, keyBytes) ||
-      (this.#reader.onDamage !== undefined && this.#isOutOfOrder(frame, start, keyBytes))
+      (this.#reader.onCorruption !== undefined && this.#isOutOfOrder(frame, start, keyBytes))
     )
       this.#fail(id, 'keys out of order');
     this.bytes = run;

@@ -103,16 +103,16 @@ export class BoltSnapshot {
 
   /**
    * Takes ownership of the view.
-   * @param options  `transaction`: the last transaction id that the file should have; 0 by default. `damaged`: reports
+   * @param options  `transaction`: the last transaction id that the file should have; 0 by default. `reportCorruptRow`: reports
    * an unreadable row, which aborts the snapshot.
    */
   constructor(options: {
     readonly view: BoltSnapshotView;
     readonly clock: Pick<Clock, 'mono' | 'defer'>;
     readonly transaction?: number | undefined;
-    readonly damaged?: (error: StoreCorruptError) => void;
+    readonly reportCorruptRow?: (error: StoreCorruptError) => void;
   }) {
-    this.#corrupt = options.damaged;
+    this.#corrupt = options.reportCorruptRow;
     this.#clock = options.clock;
     this.#view = options.view;
     this.#transaction = BigInt(options.transaction ?? 0);
@@ -167,14 +167,14 @@ export class BoltSnapshot {
       this.#ended = true;
       out.end();
     }
-    const piece = out.shift();
-    if (piece === undefined) this.close();
-    return piece;
+    const chunk = out.shift();
+    if (chunk === undefined) this.close();
+    return chunk;
   }
 
   /** Returns a chunk that is no longer in use to the pool. */
-  giveBack(piece: Uint8Array): void {
-    this.#out?.giveBack(piece);
+  giveBack(chunk: Uint8Array): void {
+    this.#out?.giveBack(chunk);
   }
 
   /** Releases the view. Further calls fail. */
@@ -381,15 +381,15 @@ class ChunkedPageSink implements BoltPageSink {
     this.#chunk = Buffer.from(emptyBytes);
   }
 
-  giveBack(piece: Uint8Array): void {
-    const { buffer } = piece;
+  giveBack(chunk: Uint8Array): void {
+    const { buffer } = chunk;
     if (buffer instanceof ArrayBuffer && buffer.byteLength === chunkBytes && this.#pool.length < pooledChunksMax)
       this.#pool.push(buffer);
   }
 
   shift(): Buffer | undefined {
-    const piece = this.ready.shift();
-    if (piece !== undefined) this.readyBytes -= piece.length;
-    return piece;
+    const chunk = this.ready.shift();
+    if (chunk !== undefined) this.readyBytes -= chunk.length;
+    return chunk;
   }
 }

@@ -53,14 +53,14 @@ export class BoltStore implements StoreContent {
 
 class BoltRows implements RowScan {
   readonly #path: string;
-  readonly #onCorruption: BoltReader['onDamage'];
+  readonly #onCorruption: BoltReader['onCorruption'];
   readonly #cursor: ReturnType<BoltReader['cursor']>;
   #main = 1;
   #sub = 0;
 
   constructor(reader: BoltReader) {
     this.#path = reader.path;
-    this.#onCorruption = reader.onDamage;
+    this.#onCorruption = reader.onCorruption;
     this.#cursor = reader.cursor('key');
   }
 

@@ -100,8 +100,8 @@ export class BoltTreeWriter {
   #fits(size: number): boolean {
     const before = boltPageHeaderBytes + boltElementHeaderBytes * this.#count + this.#used;
     // A large element takes several pages; the following elements fill the last of them.
-    const room = Math.ceil(before / boltPageBytes) * boltPageBytes;
-    return before + boltElementHeaderBytes + size <= room;
+    const capacity = Math.ceil(before / boltPageBytes) * boltPageBytes;
+    return before + boltElementHeaderBytes + size <= capacity;
   }
 
   /**

@@ -97,7 +97,7 @@ export class KeyBloomFilter {
     this.keys++;
     const store = this.#store;
     store.beginOp();
-    const at = this.#placeOf(this.#bounds.length, hash);
+    const at = this.#bitPosition(this.#bounds.length, hash);
     if (this.#pages[at] === 0) this.#pages[at] = store.allocate(indexPageType.bitmap);
     const f = store.touch(this.#pages[at] as number);
     const b = store.chunks[cacheFrameChunk(f)] as Buffer;
@@ -118,7 +118,7 @@ export class KeyBloomFilter {
 
   /** The page with the bits of a key; 0 if none of them is set. */
   pageForKey(key: Uint8Array, hash: number): number {
-    return this.#pages[this.#placeOf(this.#findPartition(key), hash)] as number;
+    return this.#pages[this.#bitPosition(this.#findPartition(key), hash)] as number;
   }
 
   /** Called when the tree no longer has keys below this one. */
@@ -165,7 +165,7 @@ export class KeyBloomFilter {
     return low;
   }
 
-  #placeOf(part: number, hash: number): number {
+  #bitPosition(part: number, hash: number): number {
     return part * this.#partPages + Math.floor((hash * this.#partPages) / 4294967296);
   }
 }
@@ -177,7 +177,7 @@ export class KeyBloomFilter {
 export class BloomFilterBatchLookup {
   readonly #store: IndexPageStore;
   /** Per tree, reused by each step: first its filter page, then that page's frame, finally 1 if it may have the key. */
-  readonly #places: number[] = [];
+  readonly #positions: number[] = [];
   /** Keeps the compiler from optimising away the reads that only prefetch blocks. */
   loaded = 0;
 
@@ -186,26 +186,26 @@ export class BloomFilterBatchLookup {
   }
 
   /** @returns for each tree, 0 if it certainly does not have the key. Valid until the next call */
-  ask(trees: readonly { readonly filter: KeyBloomFilter | undefined }[], key: Uint8Array): readonly number[] {
+  mayContain(trees: readonly { readonly filter: KeyBloomFilter | undefined }[], key: Uint8Array): readonly number[] {
     const store = this.#store;
-    const places = this.#places;
+    const positions = this.#positions;
     const count = trees.length;
     const hash = murmurHashKey(key);
     const block = blockOffset(hash);
     store.beginOp();
-    for (let i = 0; i < count; i++) places[i] = trees[i]?.filter?.pageForKey(key, hash) ?? 0;
-    for (let i = 0; i < count; i++) places[i] = places[i] === 0 ? -1 : store.fetch(places[i] as number);
+    for (let i = 0; i < count; i++) positions[i] = trees[i]?.filter?.pageForKey(key, hash) ?? 0;
+    for (let i = 0; i < count; i++) positions[i] = positions[i] === 0 ? -1 : store.fetch(positions[i] as number);
     let loaded = 0;
     for (let i = 0; i < count; i++) {
-      const f = places[i] as number;
+      const f = positions[i] as number;
       if (f >= 0) loaded |= (store.chunks[cacheFrameChunk(f)] as Buffer)[cacheFrameOffset(f) + block] as number;
     }
     this.loaded = loaded;
     for (let i = 0; i < count; i++) {
-      const f = places[i] as number;
-      places[i] = (f < 0 ? trees[i]?.filter === undefined : hasBits(store, f, hash)) ? 1 : 0;
+      const f = positions[i] as number;
+      positions[i] = (f < 0 ? trees[i]?.filter === undefined : hasBits(store, f, hash)) ? 1 : 0;
     }
-    return places;
+    return positions;
   }
 }
 

@@ -175,14 +175,18 @@ export class KeyIndex {
    */
   versionsOf(
     mains: { readonly from: number; readonly to: number },
-    place: KeyIndexPosition,
+    position: KeyIndexPosition,
     max: number,
     found: IndexVersionWithKey[],
   ): KeyIndexPosition | undefined {
     const cells = this.#merged;
     this.#mergedFor = undefined;
     let left = max;
-    for (let more = cells.seek(this.#levels.trees, place.key, place.main, place.sub); more; more = cells.step()) {
+    for (
+      let more = cells.seek(this.#levels.trees, position.key, position.main, position.sub);
+      more;
+      more = cells.step()
+    ) {
       const t = cells.current;
       if (left-- === 0) return { key: t.key(), main: t.main, sub: t.sub };
       if (t.main >= mains.from && t.main <= mains.to) found.push({ key: t.key(), version: readCellVersion(t) });
@@ -307,8 +311,8 @@ export class KeyIndex {
    */
   #supersede(t: IndexBTree, flags: number, delta: number): void {
     const isLong = (flags & indexCellFlag.counted) !== 0 && t.payloadBytes > basePayloadBytes(flags);
-    const gone = indexCellFlag.newest | indexCellFlag.olderLive | (isLong ? indexCellFlag.counted : 0);
-    t.setFlags(flags & ~gone, delta);
+    const clearedFlags = indexCellFlag.newest | indexCellFlag.olderLive | (isLong ? indexCellFlag.counted : 0);
+    t.setFlags(flags & ~clearedFlags, delta);
     if (isLong) t.shortenPayload(versionFieldBytes);
   }
 
@@ -394,17 +398,17 @@ export class KeyIndex {
    * versions; empty if the version does not exist
    */
   kill(key: Uint8Array, revision: Revision): IndexVersion[] {
-    const place = this.#locate(key, revision);
-    if (place === undefined) return [];
-    const { version, isNewest } = place;
+    const position = this.#locate(key, revision);
+    if (position === undefined) return [];
+    const { version, isNewest } = position;
     invariant(!isNewest || version.tombstone, 'the newest version of a key stays', {
       main: revision.main,
       sub: revision.sub,
     });
     const killed = [version];
-    if (!isNewest) this.#remove(place, key);
+    if (!isNewest) this.#remove(position, key);
     else {
-      place.tree.removeHere();
+      position.tree.removeHere();
       for (let t = this.#searchNewest(key); t !== undefined; t = this.#searchNewest(key)) {
         killed.push(readCellVersion(t));
         t.removeHere();
@@ -420,11 +424,11 @@ export class KeyIndex {
    * with its own lease. @returns undefined if the version does not exist
    */
   forget(key: Uint8Array, revision: Revision): IndexVersion | undefined {
-    const place = this.#locate(key, revision);
-    if (place === undefined) return undefined;
-    const { tree, version, isNewest } = place;
+    const position = this.#locate(key, revision);
+    if (position === undefined) return undefined;
+    const { tree, version, isNewest } = position;
     const lease = isNewest && (tree.flags & indexCellFlag.lease) !== 0 ? readCellLease(tree) : 0n;
-    this.#remove(place, key);
+    this.#remove(position, key);
     if (lease !== 0n) this.#detach(lease, key);
     const next = isNewest ? this.leaseOf(key) : 0n;
     if (next !== 0n) this.#leases.insert(leaseKey(next, key), 0, 0, indexCellFlag.newest, emptyBytes);

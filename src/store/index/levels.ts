@@ -109,7 +109,7 @@ export class KeyIndexLevels {
    * @returns the tree that contains it, positioned at that version
    */
   search(key: Uint8Array, main: number, sub: number, from: number): IndexBTree | undefined {
-    const mayHave = this.#filters.ask(this.runs, key);
+    const mayHave = this.#filters.mayContain(this.runs, key);
     for (let i = from; i < this.runs.length; i++) {
       if (mayHave[i] === 0) continue;
       const { tree } = this.runs[i] as IndexRun;

@@ -92,7 +92,7 @@ export class IndexPageStore {
    * Maps the error for a corrupt page to the error thrown to the caller that needed the page; undefined while the store
    * is opening.
    */
-  onDamage: ((error: IndexPageError) => Error) | undefined;
+  onCorruption: ((error: IndexPageError) => Error) | undefined;
   /** See `IndexPageTable`. Never decreases. */
   layout: number = indexPageLayout.plain;
   /** Incremented whenever a page becomes dirty; a page counts once per checkpoint. */
@@ -680,7 +680,7 @@ export class IndexPageStore {
 
   #corruptionError(offset: number, what: string, cause?: unknown): Error {
     const error = new IndexPageError({ path: this.#file.path, offset, what, cause });
-    return this.onDamage?.(error) ?? error;
+    return this.onCorruption?.(error) ?? error;
   }
 
   #bind(f: number, id: number): void {

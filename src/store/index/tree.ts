@@ -1333,10 +1333,10 @@ export class IndexBTree extends LeafCellView {
       const f = this.#store.fetch(id);
       const v = this.#store.views[cacheFrameChunk(f)] as DataView;
       const base = cacheFrameOffset(f);
-      const piece = bytes.subarray(part * overflowDataBytes, (part + 1) * overflowDataBytes);
-      v.setUint16(base + overflowUsedOffset, piece.length, true);
+      const chunk = bytes.subarray(part * overflowDataBytes, (part + 1) * overflowDataBytes);
+      v.setUint16(base + overflowUsedOffset, chunk.length, true);
       v.setUint32(base + overflowNextOffset, next, true);
-      (this.#store.chunks[cacheFrameChunk(f)] as Buffer).set(piece, base + indexPageHeaderBytes);
+      (this.#store.chunks[cacheFrameChunk(f)] as Buffer).set(chunk, base + indexPageHeaderBytes);
       next = id;
     }
     return next;

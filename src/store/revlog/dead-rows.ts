@@ -22,7 +22,7 @@ export class DeadRowTracker {
     this.#report = report;
   }
 
-  isDamaged(file: LogSegmentFile): boolean {
+  isCorrupt(file: LogSegmentFile): boolean {
     return this.#corrupt.has(file.path);
   }
 
@@ -52,10 +52,10 @@ export class DeadRowTracker {
       try {
         offset = this.#log.findIn(file, v.main, v.sub)?.offset;
       } catch (error) {
-        const damaged = this.skipCorruptRow(error).offset;
+        const corrupt = this.skipCorruptRow(error).offset;
         // Marking the wrong row as dead would hide that row if it becomes readable again.
-        offset = corruptRecordMatchesRow((from, to) => this.#log.readByteRange(file, from, to), damaged, file.end, v)
-          ? damaged
+        offset = corruptRecordMatchesRow((from, to) => this.#log.readByteRange(file, from, to), corrupt, file.end, v)
+          ? corrupt
           : undefined;
       }
     }

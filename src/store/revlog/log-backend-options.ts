@@ -28,9 +28,9 @@ export interface LogBackendOptions extends BackendOptions {
    * in the index, and reading it throws `StoreCorruptError`. Rows that cannot be identified are missing.
    * `damagedAtOpen` lists all of them. Without this option, opening a corrupt log throws an error.
    */
-  readonly opensDamaged?: boolean;
+  readonly toleratesCorruption?: boolean;
   /**
-   * With `opensDamaged`: also opens the store if a rewritten segment is truncated, and reports that here. There is no
+   * With `toleratesCorruption`: also opens the store if a rewritten segment is truncated, and reports that here. There is no
    * way to tell which rows were lost.
    */
   readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;

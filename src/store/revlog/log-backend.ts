@@ -140,8 +140,8 @@ export class LogBackend implements Backend {
   }
 
   /** Rows that were corrupt when the store was opened; only with `opensDamaged`. */
-  get damagedAtOpen(): readonly StoreCorruptError[] {
-    return this.#parts.replayed.damaged;
+  get corruptAtOpen(): readonly StoreCorruptError[] {
+    return this.#parts.replayed.corruptions;
   }
 
   /** Buckets that lost entries to corruption found when the store was opened. */
@@ -220,11 +220,11 @@ export class LogBackend implements Backend {
 
   versionsUpTo(
     rev: number,
-    place: KeyIndexPosition | undefined,
+    position: KeyIndexPosition | undefined,
     max: number,
     found: IndexVersionWithKey[],
   ): KeyIndexPosition | undefined {
-    return this.#index.versionsOf({ from: 0, to: rev }, place ?? firstKeyIndexPosition, max, found);
+    return this.#index.versionsOf({ from: 0, to: rev }, position ?? firstKeyIndexPosition, max, found);
   }
 
   cursor(range: KeyRange, rev: number, options?: VersionCursorOptions): VersionCursor {
@@ -513,13 +513,13 @@ export class LogBackend implements Backend {
     // Windows does not rename a directory that contains an open file.
     for (const holder of this.#parts.fileHolders) holder.release();
     return new Promise((resolve) => {
-      const look = (): void =>
+      const check = (): void =>
         this.commit(() => {
           const { checkpointing, rewriting, bulkJobs } = this.stats;
-          if (checkpointing || rewriting || bulkJobs > 0) this.#parts.clock.after(idlePollMs, look);
+          if (checkpointing || rewriting || bulkJobs > 0) this.#parts.clock.after(idlePollMs, check);
           else resolve();
         });
-      look();
+      check();
     });
   }
 

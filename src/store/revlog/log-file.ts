@@ -420,8 +420,8 @@ export type CorruptRecordHandler = (b: Buffer, at: number, offset: number) => nu
  * this walk and never reused.
  *
  * @param copier  verifies checksums several times faster, in its own memory. The buffers passed to `each` and
- * `takeDamaged` are then valid only during the call
- * @throws StoreCorruptError if a checksum is wrong (with `check`) or a length is invalid, unless `takeDamaged` handles
+ * `onCorruptRecord` are then valid only during the call
+ * @throws StoreCorruptError if a checksum is wrong (with `check`) or a length is invalid, unless `onCorruptRecord` handles
  * it
  */
 export function walkSegmentRecords(
@@ -430,11 +430,11 @@ export function walkSegmentRecords(
   to: number,
   check: boolean,
   each: (b: Buffer, at: number, offset: number) => void,
-  takeDamaged?: CorruptRecordHandler,
+  onCorruptRecord?: CorruptRecordHandler,
   copier?: WasmRowCopier,
 ): void {
   const goOn = (b: Buffer, at: number, offset: number, what: string): number => {
-    const next = takeDamaged?.(b, at, offset);
+    const next = onCorruptRecord?.(b, at, offset);
     if (next === undefined) throw new StoreCorruptError({ path: f.path, offset, what });
     return next;
   };

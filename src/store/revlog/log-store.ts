@@ -93,9 +93,9 @@ export class SegmentStore {
   readonly #pages: IndexPageStore;
   #loaded: LogSegmentFile[] = [];
 
-  constructor(pages: IndexPageStore, gone: (file: LogSegmentFile) => void) {
+  constructor(pages: IndexPageStore, onDeleted: (file: LogSegmentFile) => void) {
     this.#pages = pages;
-    this.#onFileDropped = gone;
+    this.#onFileDropped = onDeleted;
   }
 
   setFiles(files: LogSegmentFile[]): void {

@@ -35,10 +35,10 @@ type OldRowsDependencies = Pick<
 
 /** Undefined if the index cannot be written or read now. */
 export async function openOldRows(parts: OldRowsDependencies, below: number): Promise<OldRevisionScan | undefined> {
-  const isGone = (): boolean => parts.isDisposed || parts.isRetired;
-  if (isGone()) return undefined;
+  const isClosed = (): boolean => parts.isDisposed || parts.isRetired;
+  if (isClosed()) return undefined;
   const written = await parts.checkpoints.next(false).catch(() => undefined);
-  const held = written === undefined || isGone() ? undefined : pinCheckpoint(parts.disk, parts.dir, parts.pages);
+  const held = written === undefined || isClosed() ? undefined : pinCheckpoint(parts.disk, parts.dir, parts.pages);
   return held === undefined ? undefined : new IndexedRows(parts, held, below);
 }
 

@@ -53,8 +53,8 @@ export class SegmentScanner {
   #sort: IndexEntrySorter | undefined;
   readonly #copier = WasmRowCopier.make();
 
-  constructor(place: IndexSorterOptions) {
-    this.#options = place;
+  constructor(options: IndexSorterOptions) {
+    this.#options = options;
   }
 
   /** Runs one job. @throws DiskError */

@@ -53,7 +53,7 @@ export class StoreComponents {
   readonly commits: LogCommitter;
   readonly rewrites: SegmentRewriteScheduler;
   /** What the replay of the log found. */
-  readonly replayed: Pick<LogReplay, 'damaged' | 'incomplete' | 'torn'>;
+  readonly replayed: Pick<LogReplay, 'corruptions' | 'incomplete' | 'torn'>;
 
   /** Why the store cannot be written any more. */
   failure: DiskError | IndexRebuildNeededError | undefined;
@@ -85,8 +85,8 @@ export class StoreComponents {
     if (stat !== undefined && !stat.isDirectory) throw new BackendFormatError(dir, 'not a revision log directory');
     if (stat === undefined) makeDirsDurably(disk, dir, 0o700);
     this.readers = new SegmentReaderPool(disk, options.openSegmentsMax);
-    const { opensDamaged = false, onTruncated } = options;
-    const opened = openLogFiles({ disk, dir, log, readers: this.readers, opensDamaged, onTruncated });
+    const { toleratesCorruption = false, onTruncated } = options;
+    const opened = openLogFiles({ disk, dir, log, readers: this.readers, toleratesCorruption, onTruncated });
     // Check this before anything is created, so that the next start finds the same state.
     if (opened.fresh && disk.stat(`${dir}/${checkpointFileName}`) !== undefined)
       throw new StoreCorruptError({ path: dir, offset: 0, what: 'there is an index, but no revision log' });
@@ -121,7 +121,7 @@ export class StoreComponents {
       pages.close();
       throw error;
     }
-    pages.onDamage = (error) => this.#onIndexCorrupt(error);
+    pages.onCorruption = (error) => this.#onIndexCorrupt(error);
     removeStaleIndexFiles(disk, dir, name);
     for (const path of opened.unremoved) this.housekeeping.remove(path);
   }

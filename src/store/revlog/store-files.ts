@@ -41,10 +41,10 @@ export async function commitAndPinFiles(
   fixed: (index: number, term: number) => void,
 ): Promise<StoreFiles> {
   const { commits, checkpoints } = parts;
-  const isGone = (): boolean => parts.isDisposed || parts.isRetired;
+  const isClosed = (): boolean => parts.isDisposed || parts.isRetired;
   // The files are still valid if the checkpoint fails. A closed store takes no checkpoint.
-  if (checkpoints.bytesSince > unindexedBytesMax && !isGone()) await checkpoints.next(false).catch(() => undefined);
-  if (isGone()) throw new StoreClosedError();
+  if (checkpoints.bytesSince > unindexedBytesMax && !isClosed()) await checkpoints.next(false).catch(() => undefined);
+  if (isClosed()) throw new StoreClosedError();
   let files: StoreFiles | undefined;
   commits.onNext((commit) => {
     if (parts.isRetired) return;

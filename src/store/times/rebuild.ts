@@ -65,9 +65,9 @@ export function fillUnknownTimes(
     }
     for (let first = run.first; first <= end;) {
       const found = other.stretch(first);
-      const told = found?.run.time ?? 0;
-      if (told > 0) filledTime = Math.max(told, into.newestTime);
-      into.begin({ first, time: told > 0 ? filledTime : 0, user: found?.run.user ?? run.user });
+      const reported = found?.run.time ?? 0;
+      if (reported > 0) filledTime = Math.max(reported, into.newestTime);
+      into.begin({ first, time: reported > 0 ? filledTime : 0, user: found?.run.user ?? run.user });
       first = first < other.first ? other.first : (found?.last ?? end) + 1;
       yield;
     }

@@ -14,7 +14,7 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import { writeVarint } from '../../base/varint.ts';
 
 /** Size at which a block is closed. A lookup decodes one block, with a few hundred runs, in 0.03 ms. */
-export const timeRunBlockBytes = 2048;
+export const revisionTimesBlockBytes = 2048;
 /** Longest user name that is stored, in UTF-16 units. A longer one is truncated. */
 const nameMax = 80;
 /** Two numbers of at most eight bytes, a length, and a name with at most three bytes per unit. */
@@ -40,7 +40,7 @@ export class TimeRunBlock {
   oldest = Infinity;
   /** The latest known time; 0 if there is none. */
   newest = 0;
-  #bytes = Buffer.allocUnsafeSlow(timeRunBlockBytes);
+  #bytes = Buffer.allocUnsafeSlow(revisionTimesBlockBytes);
   #used = 0;
   #revision = 0;
   #time = 0;
@@ -58,7 +58,7 @@ export class TimeRunBlock {
   }
 
   get isFull(): boolean {
-    return this.#used + runBytesMax > timeRunBlockBytes;
+    return this.#used + runBytesMax > revisionTimesBlockBytes;
   }
 
   add({ first, time, user }: RevisionTimeRun): void {

@@ -19,7 +19,7 @@ import { type Disk, DiskError, type DiskFile, type DiskOp, type DiskThread } fro
 import type { Log } from '../../base/log.ts';
 import { ProtoDecodeError } from '../../api/proto-io.ts';
 import { parentDirPath } from '../files.ts';
-import { timeRunBlockBytes, type TimeRunBlock, TimeRunCursor } from './run-block.ts';
+import { revisionTimesBlockBytes, type TimeRunBlock, TimeRunCursor } from './run-block.ts';
 import { RevisionTimesTable } from './times-table.ts';
 
 const magic = Buffer.from('tsetcd-times');
@@ -263,7 +263,7 @@ export function* decodeRevisionTimes(b: Buffer, table: RevisionTimesTable): Gene
   const isSound = b.readUInt32LE(36) === crc32c(0, b, 0, 36);
   const covered = isSound ? b.readDoubleLE(16) : 0;
   const end = isSound ? b.readUInt32LE(32) : b.length;
-  const block = Buffer.allocUnsafe(timeRunBlockBytes);
+  const block = Buffer.allocUnsafe(revisionTimesBlockBytes);
   let used = 0;
   let at = headerBytes;
   while (at + frameHead <= b.length) {
@@ -276,7 +276,7 @@ export function* decodeRevisionTimes(b: Buffer, table: RevisionTimesTable): Gene
       used = 0;
       yield;
     }
-    if (content.length === 0 || used + content.length > timeRunBlockBytes) break;
+    if (content.length === 0 || used + content.length > revisionTimesBlockBytes) break;
     block.set(content, used);
     used += content.length;
     at += frameHead + content.length;

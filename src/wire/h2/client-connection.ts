@@ -190,10 +190,10 @@ export class Http2ClientConnection {
   // Called by the streams.
 
   /** Sends as much of `bytes` as the server's windows allow; returns the number of bytes sent. */
-  send(id: number, bytes: Uint8Array, room: number, end: boolean): number {
+  send(id: number, bytes: Uint8Array, availableBytes: number, end: boolean): number {
     let sent = 0;
     do {
-      const length = Math.min(bytes.length - sent, room - sent, this.#sendWindow, http2FrameBytesMax);
+      const length = Math.min(bytes.length - sent, availableBytes - sent, this.#sendWindow, http2FrameBytesMax);
       if (length <= 0 && bytes.length > 0) break;
       if (this.#out.pos > http2FrameBytesMax) this.#flush();
       if (bytes.length > 0 && this.#socket.writableNeedDrain) break;

@@ -15,7 +15,7 @@ const tablesMax = 15;
 let tables = new Int32Array(0);
 
 function build(): void {
-  const places = new Int32Array(256 * tablesMax);
+  const entries = new Int32Array(256 * tablesMax);
   let count = 1;
   for (let symbol = 0; symbol < 256; symbol++) {
     const code = hpackHuffmanCode.codes[symbol] as number;
@@ -24,13 +24,13 @@ function build(): void {
     while (left > 8) {
       left -= 8;
       const at = table * 256 + ((code >>> left) & 255);
-      if (places[at] === 0) places[at] = isTable | count++;
-      table = (places[at] as number) & ~isTable;
+      if (entries[at] === 0) entries[at] = isTable | count++;
+      table = (entries[at] as number) & ~isTable;
     }
     const first = table * 256 + ((code << (8 - left)) & 255);
-    places.fill((symbol << 4) | left, first, first + (1 << (8 - left)));
+    entries.fill((symbol << 4) | left, first, first + (1 << (8 - left)));
   }
-  tables = places;
+  tables = entries;
 }
 
 /** Buffer for decoding strings up to this length; longer ones get their own. */
@@ -55,14 +55,14 @@ export function huffmanDecode(b: Uint8Array, start: number, end: number): string
     bitCount += 8;
     pending += 8;
     while (bitCount >= 8) {
-      const place = tables[table * 256 + ((bits >>> (bitCount - 8)) & 255)] as number;
-      if (place === 0) return undefined;
-      if (place >= isTable) {
-        table = place & ~isTable;
+      const command = tables[table * 256 + ((bits >>> (bitCount - 8)) & 255)] as number;
+      if (command === 0) return undefined;
+      if (command >= isTable) {
+        table = command & ~isTable;
         bitCount -= 8;
       } else {
-        out[n++] = place >>> 4;
-        bitCount -= place & 15;
+        out[n++] = command >>> 4;
+        bitCount -= command & 15;
         pending = bitCount;
         table = 0;
       }
@@ -70,10 +70,10 @@ export function huffmanDecode(b: Uint8Array, start: number, end: number): string
   }
   // The remaining bits may hold one more symbol, or only padding.
   while (bitCount > 0) {
-    const place = tables[table * 256 + ((bits << (8 - bitCount)) & 255)] as number;
-    if (place === 0 || place >= isTable || (place & 15) > bitCount) break;
-    out[n++] = place >>> 4;
-    bitCount -= place & 15;
+    const command = tables[table * 256 + ((bits << (8 - bitCount)) & 255)] as number;
+    if (command === 0 || command >= isTable || (command & 15) > bitCount) break;
+    out[n++] = command >>> 4;
+    bitCount -= command & 15;
     pending = bitCount;
     table = 0;
   }

@@ -510,11 +510,11 @@ export class Http2Stream implements CallTransport {
       w.pos += http2FrameHeaderBytes;
       let left = length;
       while (left > 0) {
-        const piece = this.#queue[this.#queueAt] as Uint8Array;
-        const n = Math.min(left, piece.length);
-        connection.writeBytes(n === piece.length ? piece : piece.subarray(0, n));
-        if (n === piece.length) this.#queue[this.#queueAt++] = emptyChunk;
-        else this.#queue[this.#queueAt] = piece.subarray(n);
+        const chunk = this.#queue[this.#queueAt] as Uint8Array;
+        const n = Math.min(left, chunk.length);
+        connection.writeBytes(n === chunk.length ? chunk : chunk.subarray(0, n));
+        if (n === chunk.length) this.#queue[this.#queueAt++] = emptyChunk;
+        else this.#queue[this.#queueAt] = chunk.subarray(n);
         left -= n;
       }
       if (this.#queueAt === this.#queue.length || this.#queueAt > 1_024) {

@@ -107,7 +107,7 @@ const faults: Readonly<Record<string, Faults>> = {
         const lines = new Set(entries.map((one) => one.line));
         return {
           bases,
-          gone: [...groupSegmentsByChain(files)].flatMap(([line, pieces]) => (lines.has(line) ? pieces : [])),
+          expired: [...groupSegmentsByChain(files)].flatMap(([line, pieces]) => (lines.has(line) ? pieces : [])),
         };
       },
     },
@@ -116,7 +116,7 @@ const faults: Readonly<Record<string, Faults>> = {
   'a backup without an entry was left by a killed run': {
     clear: (place, nowMs) => {
       for (const [name, { changedMs }] of place.files) {
-        const { stem = '', kind } = parseBackupFileName(name) ?? {};
+        const { backupId: stem = '', kind } = parseBackupFileName(name) ?? {};
         if (kind === 'db' && !place.files.has(manifestFileName(stem)) && nowMs - changedMs > 600_000)
           place.files.delete(name);
       }

@@ -17,16 +17,16 @@ import { sleep } from '../../support/wait.mjs';
 const tmp = scratch();
 const disk = new RealDisk();
 let count = 0;
-const newFolder = (): { dir: string; place: DirectoryStorage } => {
+const newFolder = (): { dir: string; storage: DirectoryStorage } => {
   const dir = join(tmp.dir, String(count++));
-  return { dir, place: new DirectoryStorage(dir, disk, true) };
+  return { dir, storage: new DirectoryStorage(dir, disk, true) };
 };
 const text = Buffer.alloc(200_000, 'snapshot');
 const member = { clusterId: 'c1', memberId: 'a', version: '3.7.1' };
 
 function options(place: BackupStorage, more: Partial<MakeBackupOptions> = {}): MakeBackupOptions {
   return {
-    place,
+    storage: place,
     key: undefined,
     timeMs: Date.now(),
     silenceMs: 600_000,
@@ -45,7 +45,7 @@ function options(place: BackupStorage, more: Partial<MakeBackupOptions> = {}): M
 }
 
 it('names the file for which the disk had no room', async () => {
-  const { dir, place } = newFolder();
+  const { dir, storage: place } = newFolder();
   const full = Object.assign(new Error('ENOSPC: no space left on device, write'), { code: 'ENOSPC', syscall: 'write' });
   const restore = replace(fs, {
     writeFileSync: () => {
@@ -62,7 +62,7 @@ it('names the file for which the disk had no room', async () => {
 });
 
 it('two machines can write the same file at the same moment', async () => {
-  const { dir, place } = newFolder();
+  const { dir, storage: place } = newFolder();
   const { fsyncSync } = fs;
   let other: Promise<void> | undefined;
   const undo = replace(fs, {
@@ -80,7 +80,7 @@ it('two machines can write the same file at the same moment', async () => {
 class Killed extends Error {}
 
 /** The place as a process sees it that is killed before its n-th change: from then on nothing reaches it. */
-function dying(place: BackupStorage, changes: number): { place: BackupStorage; dead(): boolean } {
+function dying(place: BackupStorage, changes: number): { storage: BackupStorage; dead(): boolean } {
   let left = changes;
   const step = <T>(change: () => Promise<T>): Promise<T> => (left-- > 0 ? change() : Promise.reject(new Killed()));
   const seen: BackupStorage = {
@@ -97,7 +97,7 @@ function dying(place: BackupStorage, changes: number): { place: BackupStorage; d
         return { file: stage.file, keep: () => step(() => stage.keep()), abandon: () => step(() => stage.abandon()) };
       }),
   };
-  return { place: seen, dead: () => left < 0 };
+  return { storage: seen, dead: () => left < 0 };
 }
 
 /** The place an hour after what is there now was written. */
@@ -125,8 +125,8 @@ it('two backups of the same content have two marks, so that neither place revoke
     return member;
   };
   const [one, other] = [
-    await makeBackup(options(newFolder().place, { timeMs, take })),
-    await makeBackup(options(newFolder().place, { timeMs, take })),
+    await makeBackup(options(newFolder().storage, { timeMs, take })),
+    await makeBackup(options(newFolder().storage, { timeMs, take })),
   ];
   expect(one.entry.sha256).toBe(other.entry.sha256);
   expect(one.entry.mark).not.toBe(other.entry.mark);
@@ -135,7 +135,7 @@ it('two backups of the same content have two marks, so that neither place revoke
 
 describe('a backup', () => {
   it('is listed with what can be looked at', async () => {
-    const { dir, place } = newFolder();
+    const { dir, storage: place } = newFolder();
     const { entry } = await makeBackup(options(place));
     expect(entry).toMatchObject({ ...member, revision: 7, bytes: text.length });
     expect(await hashBackupFile(await place.open(entry.name))).toEqual({ bytes: entry.bytes, sha256: entry.sha256 });
@@ -150,13 +150,13 @@ describe('a backup', () => {
       write(text);
       return member;
     };
-    const { entry } = await makeBackup(options(newFolder().place, { timeMs, take }));
+    const { entry } = await makeBackup(options(newFolder().storage, { timeMs, take }));
     expect(entry.timeMs).toBeGreaterThan(timeMs + 45);
     expect(Date.parse(entry.time)).toBe(entry.timeMs);
   });
 
   it('tells when the clock of this machine and that of the place differ', async () => {
-    const { dir, place } = newFolder();
+    const { dir, storage: place } = newFolder();
     const timeMs = Date.now() - 3_600_000;
     const { notes } = await makeBackup(options(place, { timeMs }));
     const here = new Date(timeMs).toISOString();
@@ -169,14 +169,14 @@ describe('a backup', () => {
   });
 
   it('that cannot be restored is not listed, and leaves nothing', async () => {
-    const { dir, place } = newFolder();
+    const { dir, storage: place } = newFolder();
     const check = (): Promise<never> => Promise.reject(new Error('damaged'));
     await expect(makeBackup(options(place, { check }))).rejects.toThrow('damaged');
     expect(readdirSync(dir)).toEqual([]);
   });
 
   it('may come from another member after the first one failed', async () => {
-    const { place } = newFolder();
+    const { storage: place } = newFolder();
     const key = new BackupSecretKey(Buffer.alloc(32, 1));
     const take: MakeBackupOptions['take'] = async (write, restart) => {
       write(Buffer.alloc(150_000));
@@ -192,8 +192,8 @@ describe('a backup', () => {
   it('that is cut off anywhere is whole or not listed, and a later one clears what is left', async () => {
     let finished = false;
     for (let changes = 0; !finished; changes++) {
-      const { dir, place } = newFolder();
-      const { place: seen, dead } = dying(place, changes);
+      const { dir, storage: place } = newFolder();
+      const { storage: seen, dead } = dying(place, changes);
       const left: bigint[] = [];
       const take: MakeBackupOptions['take'] = async (write, _restart, mark) => {
         left.push(mark);
@@ -208,7 +208,7 @@ describe('a backup', () => {
       expect(before.problems).toEqual([]);
       for (const e of before.entries)
         expect(await hashBackupFile(await place.open(e.name))).toMatchObject({ sha256: e.sha256 });
-      const { marksServed } = await makeBackup(options(anHourLater(place, dir)));
+      const { markersServed: marksServed } = await makeBackup(options(anHourLater(place, dir)));
       // The cluster does not keep the lease of a backup that came to nothing.
       expect(marksServed).toEqual(before.entries.length === 0 ? left : []);
       expect((await readBackupCatalog(place)).entries).toHaveLength(before.entries.length + 1);
@@ -217,7 +217,7 @@ describe('a backup', () => {
   });
 
   it('leaves alone what another one is still writing', async () => {
-    const { dir, place } = newFolder();
+    const { dir, storage: place } = newFolder();
     const silenceMs = 2000;
     let go = (): void => undefined;
     const slow = makeBackup(
@@ -241,7 +241,7 @@ describe('a backup', () => {
   });
 
   it('is not listed by a run that slept so long that others may have cleared it', async () => {
-    const { dir, place } = newFolder();
+    const { dir, storage: place } = newFolder();
     const silenceMs = 200;
     const check = async (): Promise<{ revision: number }> => {
       for (const until = Date.now() + silenceMs; Date.now() < until;);
@@ -279,13 +279,13 @@ describe('a backup that others may have seen in the list', () => {
   };
 
   it.each(['stat', 'list'])('counts as made when no %s answers after that', async (which) => {
-    const { place } = newFolder();
+    const { storage: place } = newFolder();
     const { entry } = await makeBackup(options(withFaults(place, (call) => call === which)));
     expect((await readBackupCatalog(place)).entries).toEqual([entry]);
   });
 
   it('stays when nothing says whether it is listed', async () => {
-    const { dir, place } = newFolder();
+    const { dir, storage: place } = newFolder();
     await expect(makeBackup(options(withFaults(place, () => true)))).rejects.toThrow('the place does not answer');
     const [made] = (await readBackupCatalog(place)).entries;
     expect(made).toBeDefined();
@@ -295,7 +295,7 @@ describe('a backup that others may have seen in the list', () => {
   });
 
   it('goes when its data is gone', async () => {
-    const { dir, place } = newFolder();
+    const { dir, storage: place } = newFolder();
     const seen = withFaults(place, () => false);
     const stat: BackupStorage['stat'] = async (name) => (name.endsWith('.db') ? undefined : place.stat(name));
     await expect(makeBackup(options({ ...seen, stat }))).rejects.toThrow('somebody removed');

@@ -29,7 +29,7 @@ function fault(
 ): string | undefined {
   const pool = new TrustedCertificates(trusted.map((a) => read(a.ca)));
   const sent = (how.sent ?? []).map((a) => read(a.ca));
-  return pool.fault(read(pair.cert), sent, { usage: how.usage ?? 'client', nowMs: how.nowMs ?? Date.now() });
+  return pool.verify(read(pair.cert), sent, { usage: how.usage ?? 'client', nowMs: how.nowMs ?? Date.now() });
 }
 
 describe('a chain', () => {
@@ -42,7 +42,7 @@ describe('a chain', () => {
     expect(fault(leaf, [root], { sent: [root, middle, low] })).toBeUndefined();
     expect(fault(leaf, [])).toBe(unknown);
     const itself = new TrustedCertificates([read(leaf.cert)]);
-    expect(itself.fault(read(leaf.cert), [], { usage: 'server', nowMs: Date.now() })).toBeUndefined();
+    expect(itself.verify(read(leaf.cert), [], { usage: 'server', nowMs: Date.now() })).toBeUndefined();
   });
 
   it('is held by signatures, not by names', () => {

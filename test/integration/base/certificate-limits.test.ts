@@ -13,7 +13,7 @@ const unknown = 'x509: certificate signed by unknown authority';
 const root = new Authority(`${place.dir}/root`, 'root');
 
 function fault(leaf: string, trusted: readonly string[], sent: readonly string[] = []): string | undefined {
-  return new TrustedCertificates(trusted.map(read)).fault(read(leaf), sent.map(read), {
+  return new TrustedCertificates(trusted.map(read)).verify(read(leaf), sent.map(read), {
     usage: 'server',
     nowMs: Date.now(),
   });

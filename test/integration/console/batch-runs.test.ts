@@ -29,7 +29,7 @@ const fill = async (): Promise<BatchPlan> => {
       .txn()
       .then(...Array.from({ length: 100 }, (_, k) => op.put(`d/${i + k}`, 'x')))
       .commit();
-  return visitor.ask('plan', deletion);
+  return visitor.params('plan', deletion);
 };
 const left = async (): Promise<number> =>
   (await visitor.member.client.get('d/', { prefix: true, countOnly: true })).count;
@@ -121,13 +121,13 @@ describe('a deletion', () => {
     const cluster = new SlowCluster(3);
     const deleted = cluster.carryOut({ batch: deletion, revision, id: 'mine' });
     await cluster.isReached;
-    const stopped = visitor.ask('stop', { id: 'mine' });
+    const stopped = visitor.params('stop', { id: 'mine' });
     cluster.goOn();
     await stopped;
     await deleted;
     const done = keys - (await left());
     expect(done).toBeGreaterThan(0);
-    const [found] = (await visitor.ask('interrupted', {})).changes;
+    const [found] = (await visitor.params('interrupted', {})).changes;
     expect(found).toMatchObject({ id: 'mine', batch: deletion, revision, done });
     expect((await visitor.lines('carryOut', { batch: deletion, revision, back: true })).at(-1)).toMatchObject({
       done,
@@ -148,7 +148,7 @@ describe('a deletion', () => {
     expect((await second).at(-1)).toMatchObject({ reason: 'outdated' });
     expect(await left()).toBe(keys);
     expect(
-      await visitor.lines('carryOut', { batch: deletion, revision: (await visitor.ask('plan', deletion)).revision }),
+      await visitor.lines('carryOut', { batch: deletion, revision: (await visitor.params('plan', deletion)).revision }),
     ).toContainEqual(expect.objectContaining({ done: keys, end: true }));
   });
 
@@ -157,7 +157,7 @@ describe('a deletion', () => {
     const cluster = new SlowCluster(3);
     const deleted = cluster.carryOut({ batch: deletion, revision });
     await cluster.isReached;
-    const planned = visitor.ask('plan', deletion);
+    const planned = visitor.params('plan', deletion);
     cluster.goOn();
     expect((await planned).total).toBe(0);
     await deleted;
@@ -172,7 +172,7 @@ describe('a deletion', () => {
     const other: KeyBatchOperation = { what: 'delete', ranges: [{ start: 'e/', end: 'e0' }] };
     const lines = await visitor.lines('carryOut', {
       batch: other,
-      revision: (await visitor.ask('plan', other)).revision,
+      revision: (await visitor.params('plan', other)).revision,
     });
     expect(lines).toEqual([{ done: 1, lost: 0, lostKeys: [], end: true }]);
     cluster.goOn();

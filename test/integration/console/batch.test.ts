@@ -23,7 +23,7 @@ const below = (prefix: string): { readonly start: string; readonly end: string }
   start: prefix,
   end: `${prefix.slice(0, -1)}0`,
 });
-const plan = (batch: KeyBatchOperation): Promise<BatchPlan> => visitor.ask('plan', batch);
+const plan = (batch: KeyBatchOperation): Promise<BatchPlan> => visitor.params('plan', batch);
 const carryOut = async (
   batch: KeyBatchOperation,
   revision: number,
@@ -191,11 +191,15 @@ describe('a copy', () => {
 it('a new key that was not written leaves no lease behind', async () => {
   await put({ there: '1' });
   const before = (await visitor.member.client.leases()).length;
-  expect(await visitor.ask('save', { key: 'there', value: '2', expected: 0, ttl: 60 })).toMatchObject({ saved: false });
+  expect(await visitor.params('save', { key: 'there', value: '2', expected: 0, ttl: 60 })).toMatchObject({
+    saved: false,
+  });
   expect((await visitor.member.client.leases()).length).toBe(before);
-  expect(await visitor.ask('save', { key: 'brief', value: '2', expected: 0, ttl: 60 })).toMatchObject({ saved: true });
+  expect(await visitor.params('save', { key: 'brief', value: '2', expected: 0, ttl: 60 })).toMatchObject({
+    saved: true,
+  });
   const lease = (await visitor.member.client.getOne('brief'))?.lease ?? 0n;
-  expect((await visitor.ask('left', { lease: lease.toString(16) })).ttl).toBeGreaterThan(50);
+  expect((await visitor.params('left', { lease: lease.toString(16) })).ttl).toBeGreaterThan(50);
 });
 
 it('a user deletes, brings back, copies and renames the keys that its role allows', async () => {
@@ -218,7 +222,7 @@ it('a user deletes, brings back, copies and renames the keys that its role allow
       { what: 'give-role', name: 'root', role: 'root' },
       { what: 'switch', on: true },
     ];
-    for (const change of changes) await guarded.ask('administer', change);
+    for (const change of changes) await guarded.params('administer', change);
     const { token } = JSON.parse((await guarded.post('login', { name: 'ann', password: 'pass' })).text) as {
       readonly token: string;
     };

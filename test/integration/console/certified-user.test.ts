@@ -29,14 +29,14 @@ it('its rights are those of its roles', async () => {
   const { client } = visitor.member;
   try {
     const own = { start: 'own/', end: 'own0' };
-    await visitor.ask('administer', {
+    await visitor.params('administer', {
       what: 'add-user',
       name: 'ann',
       password: 'pass',
       permission: { type: 'read', range: own },
     });
-    await visitor.ask('administer', { what: 'add-user', name: 'root', password: 'pass' });
-    await visitor.ask('administer', { what: 'switch', on: true });
+    await visitor.params('administer', { what: 'add-user', name: 'root', password: 'pass' });
+    await visitor.params('administer', { what: 'switch', on: true });
     const { token } = await client.call(Auth.authenticate, { name: 'ann', password: 'pass' });
     const access = (certified: string): ClusterAccess => ({
       ...visitor.access,

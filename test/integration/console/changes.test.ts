@@ -5,7 +5,7 @@ import type {
   BatchPlan,
   BatchProgressMessage,
   ImportBatch,
-  JobSummary,
+  KeyBatchJobSummary,
   KeyBatchOperation,
   RecentChange,
 } from '../../../src/console/protocol.ts';
@@ -29,26 +29,26 @@ async function all(): Promise<Record<string, string>> {
   const { kvs } = await visitor.member.client.get('', { prefix: true });
   return Object.fromEntries(kvs.map(({ key, value }) => [utf8Text(key), utf8Text(value)]));
 }
-const preview = (batch: KeyBatchOperation): Promise<BatchPlan> => visitor.ask('plan', { ...batch, withDiff: true });
+const preview = (batch: KeyBatchOperation): Promise<BatchPlan> => visitor.params('plan', { ...batch, withDiff: true });
 const apply = async (batch: KeyBatchOperation, { revision }: BatchPlan): Promise<BatchProgressMessage | undefined> =>
   (await visitor.lines('carryOut', { batch, revision })).at(-1);
-const undo = async ({ batch, revision }: JobSummary): Promise<BatchProgressMessage | undefined> =>
+const undo = async ({ batch, revision }: KeyBatchJobSummary): Promise<BatchProgressMessage | undefined> =>
   (await visitor.lines('carryOut', { batch, revision, back: true })).at(-1);
 async function newest(): Promise<RecentChange> {
-  const [change] = (await visitor.ask('recent', {})).changes;
+  const [change] = (await visitor.params('recent', {})).changes;
   if (change === undefined) throw new Error('no change is listed');
   return change;
 }
 async function save(key: string, value: string): Promise<RecentChange> {
   const expected = (await visitor.member.client.getOne(key))?.modRevision ?? 0;
-  await visitor.ask('save', { key, value, expected });
+  await visitor.params('save', { key, value, expected });
   return newest();
 }
 
 describe('saved values', () => {
   it('have a diff, and are undone from the newest to the oldest', async () => {
     const [created, first, second] = [await save('k', '1'), await save('k', '2'), await save('k', '3')];
-    expect((await visitor.ask('jobDiff', first)).keys).toEqual([
+    expect((await visitor.params('jobDiff', first)).keys).toEqual([
       { key: 'k', change: 'changed', values: { before: '1', after: '2' } },
     ]);
     expect(await undo(first)).toMatchObject({ done: 0, lostKeys: ['k'] });
@@ -62,7 +62,7 @@ describe('saved values', () => {
     const first = await save('k', '1');
     await save('k', '2');
     await undo(first);
-    expect((await visitor.ask('recent', {})).changes[1]).toMatchObject({ id: first.id, state: 'done' });
+    expect((await visitor.params('recent', {})).changes[1]).toMatchObject({ id: first.id, state: 'done' });
   });
 
   it('are not deleted by an undo after somebody else has created the key again', async () => {
@@ -121,7 +121,7 @@ describe('an import', () => {
     expect(await all()).toEqual({ 'p/A': '1', 'p/B': '2', 'p/C': '3' });
     const job = await newest();
     expect(JSON.stringify(job)).not.toContain('B=2');
-    expect((await visitor.ask('jobDiff', job)).counts).toEqual({ added: 1, changed: 1, removed: 0 });
+    expect((await visitor.params('jobDiff', job)).counts).toEqual({ added: 1, changed: 1, removed: 0 });
     await undo(job);
     expect(await all()).toEqual({ 'p/B': 'old', 'p/C': '3' });
   });
@@ -171,7 +171,7 @@ it('a page of an earlier release can undo its deletion', async () => {
 
 it('a comparison counts all keys, and names the first ones without their prefix', async () => {
   await put({ 'a/left': '', 'a/same': '1', 'a/x': '1', 'b/right': '', 'b/same': '1', 'b/x': '2' });
-  const { keys, same } = await visitor.ask('compare', { left: 'a/', right: 'b/' });
+  const { keys, same } = await visitor.params('compare', { left: 'a/', right: 'b/' });
   expect(keys.map(({ key, change }) => [key, change])).toEqual([
     ['left', 'removed'],
     ['right', 'added'],

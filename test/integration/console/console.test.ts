@@ -150,7 +150,7 @@ it('a visitor who logs out leaves the others of the same program their access', 
 
 it('a download is taken once, without a token', async () => {
   await visitor.member.client.put('down/x y"\r\n', 'content');
-  const { path } = await visitor.ask('ticket', { what: 'value', key: 'down/x y"\r\n' });
+  const { path } = await visitor.params('ticket', { what: 'value', key: 'down/x y"\r\n' });
   const reply = await request(visitor.served, path);
   expect([reply.status, reply.text]).toEqual([200, 'content']);
   expect(reply.headers['content-disposition']).toBe('attachment; filename="x-y"');
@@ -158,7 +158,7 @@ it('a download is taken once, without a token', async () => {
 });
 
 it('a question for another cluster than the console reaches changes nothing and downloads nothing', async () => {
-  const { clusterId } = await visitor.ask('me', {});
+  const { clusterId } = await visitor.params('me', {});
   const save = { key: 'meant/for/one', value: '', expected: 0 };
   for (const [method, question] of [
     ['save', save],
@@ -192,7 +192,7 @@ it('a console that only reads changes nothing', async () => {
       ['operate', { what: 'compact', revision: 1 }],
     ] as const)
       expect((await reader.post(method, question)).status).toBe(403);
-    expect((await reader.ask('me', {})).readOnly).toBe(true);
+    expect((await reader.params('me', {})).readOnly).toBe(true);
     expect((await reader.member.client.get('', { prefix: true })).count).toBe(0);
   } finally {
     await reader.close();

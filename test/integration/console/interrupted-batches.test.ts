@@ -13,7 +13,7 @@ import type {
   ConsoleParams,
   KeyBatchOperation,
   BatchProgressMessage,
-  JobSummary,
+  KeyBatchJobSummary,
   ConsoleMethodName,
 } from '../../../src/console/protocol.ts';
 import { createStoreIdentityProof } from '../../../src/console/cluster-identity.ts';
@@ -46,7 +46,16 @@ class Served {
     const { signal } = new AbortController();
     const send = (): Promise<void> => Promise.resolve();
     const checkCluster = (): Promise<void> => Promise.resolve();
-    return { access, ask, clock: new RealClock(), signal, runs: this.runs, cluster: this.cluster, checkCluster, send };
+    return {
+      access,
+      params: ask,
+      clock: new RealClock(),
+      signal,
+      runs: this.runs,
+      cluster: this.cluster,
+      checkCluster,
+      send,
+    };
   }
 
   /** Carries a change out, for a page that is gone when so many keys are done. Resolves to the last line. */
@@ -64,7 +73,7 @@ class Served {
     return last;
   }
 
-  async interrupted(access = this.access): Promise<readonly JobSummary[]> {
+  async interrupted(access = this.access): Promise<readonly KeyBatchJobSummary[]> {
     return (await handleListInterrupted(this.question<'interrupted'>({}, access))).changes;
   }
 
@@ -73,7 +82,7 @@ class Served {
   }
 
   /** Deletes a part of the keys, and returns what the next page is offered. */
-  async deleteHalf(): Promise<JobSummary> {
+  async deleteHalf(): Promise<KeyBatchJobSummary> {
     const revision = await this.plan(deletion);
     await this.carryOut({ batch: deletion, revision, id: 'mine' }, 300);
     const [change] = await this.interrupted();
@@ -89,7 +98,11 @@ class Served {
   }
 }
 
-const undoOf = ({ batch, revision }: JobSummary): ConsoleParams<'carryOut'> => ({ batch, revision, back: true });
+const undoOf = ({ batch, revision }: KeyBatchJobSummary): ConsoleParams<'carryOut'> => ({
+  batch,
+  revision,
+  back: true,
+});
 const fill = async (prefix = 'd/'): Promise<void> => {
   for (let i = 0; i < keys; i += 100)
     await visitor.member.client
@@ -302,7 +315,7 @@ it('names no keys that their user may not read any more', async () => {
   try {
     const { client } = guarded.member;
     for (let i = 0; i < 300; i++) await client.put(nameOf(i), 'x');
-    const administer = (change: ConsoleParams<'administer'>): Promise<object> => guarded.ask('administer', change);
+    const administer = (change: ConsoleParams<'administer'>): Promise<object> => guarded.params('administer', change);
     const permission = { type: 'readwrite', range: ranges[0] ?? { start: '' } } as const;
     await administer({ what: 'add-user', name: 'ann', password: 'pass', permission });
     await administer({ what: 'add-role', role: 'root' });

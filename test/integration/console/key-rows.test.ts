@@ -12,12 +12,12 @@ afterAll(() => visitor.close());
 it('a page ends at its limit, and counts the keys of all ranges once', async () => {
   for (const key of ['a/1', 'a/2', 'a/3', 'b', 'c/1', 'c/2']) await visitor.member.client.put(key, '');
   const ranges = [{ start: 'c/' }, { start: 'a/', end: 'a0' }, { start: 'a/2', single: true }];
-  expect(await visitor.ask('rows', { ranges, limit: 2 })).toMatchObject({
+  expect(await visitor.params('rows', { ranges, limit: 2 })).toMatchObject({
     rows: [{ key: 'a/1' }, { key: 'a/2' }],
     total: 5,
     next: 'a/2\0',
   });
-  const { rows, next } = await visitor.ask('rows', { ranges, limit: 5 });
+  const { rows, next } = await visitor.params('rows', { ranges, limit: 5 });
   expect([rows.map(({ key }) => key), next]).toEqual([['a/1', 'a/2', 'a/3', 'c/1', 'c/2'], undefined]);
 });
 
@@ -25,7 +25,7 @@ it('a page ends early after large values, and has only their beginnings, in whol
   const { client } = visitor.member;
   await client.put('binary', Buffer.from([0xff, 0]));
   for (let i = 0; i < 10; i++) await client.put(`large/${i}`, '€'.repeat(400_000));
-  const { rows, total } = await visitor.ask('rows', { ranges: [{ start: '' }], limit: 100 });
+  const { rows, total } = await visitor.params('rows', { ranges: [{ start: '' }], limit: 100 });
   expect([rows.length, total]).toEqual([8, 11]);
   expect(rows.slice(0, 2)).toMatchObject([
     { kind: 'binary', size: 2, preview: '' },

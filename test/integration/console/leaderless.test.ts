@@ -42,7 +42,7 @@ it.each(['users', 'leases', 'locks'] as const)(
       status: () => Promise.resolve({ leader: 0n }),
     } as unknown as Client;
     const access = { user: '', client, member: () => client } as unknown as ClusterAccess;
-    const question = { access, ask: {}, signal: new AbortController().signal } as unknown as ConsoleRequest<never>;
+    const question = { access, params: {}, signal: new AbortController().signal } as unknown as ConsoleRequest<never>;
     await expect(
       { users: handleListUsers, leases: handleListLeases, locks: handleListLocks }[list](question),
     ).rejects.toThrow('no leader');
@@ -161,7 +161,7 @@ it('an undo does not ask a member that may be behind for what is there', async (
   const lines: object[] = [];
   const question = {
     access,
-    ask: { batch: { what: 'delete', ranges: [{ start: '' }] }, revision: 5, back: true },
+    params: { batch: { what: 'delete', ranges: [{ start: '' }] }, revision: 5, back: true },
     signal: new AbortController().signal,
     clock: new RealClock(),
     runs: new BatchRunScheduler(),

@@ -77,7 +77,7 @@ describe('folders', () => {
               : prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
           const found: PrefixListEntry[] = [];
           for (let start: JsonBytes | undefined = prefix; start !== undefined;) {
-            const page: PrefixListPage = await visitor.ask('folder', {
+            const page: PrefixListPage = await visitor.params('folder', {
               within: { start, end },
               prefix,
               separator,
@@ -127,7 +127,7 @@ describe('folders', () => {
       return answer;
     };
     try {
-      const { entries } = await visitor.ask('folder', { within: { start: '' }, prefix: '', separator: '/' });
+      const { entries } = await visitor.params('folder', { within: { start: '' }, prefix: '', separator: '/' });
       expect(entries.map((e) => e.key)).toEqual(['a/', 'b/', 'c/']);
       expect(keys).toBeLessThanOrEqual(48);
     } finally {
@@ -205,7 +205,7 @@ it('what several roles allow is found and told once', async () => {
   await handleChangeFeed({
     ...alone,
     access: visitor.access,
-    ask: { ranges },
+    params: { ranges },
     signal: stop.signal,
     send: async ({ opened, changes }: FeedMessage) => {
       told.push(...changes);
@@ -221,24 +221,24 @@ it('a lease is revoked only with the keys that were shown', async () => {
   const { ID } = await client.grantLease(60);
   await client.put('b', '', { lease: ID });
   await client.put('a', '', { lease: ID });
-  const { leases } = await visitor.ask('leases', {});
+  const { leases } = await visitor.params('leases', {});
   const [{ id = '', keys = [], keyCount = 0 } = {}] = leases;
   expect(keys).toEqual(['a', 'b']);
   const revoke = { what: 'revoke-lease', lease: id, keys, keyCount } as const;
   await client.put('c', '', { lease: ID });
-  await expect(visitor.ask('operate', revoke)).rejects.toThrow('other keys now');
+  await expect(visitor.params('operate', revoke)).rejects.toThrow('other keys now');
   expect(await client.getText('c')).toBe('');
   await client.delete('c');
-  await visitor.ask('operate', revoke);
+  await visitor.params('operate', revoke);
   expect(await client.getText('a')).toBeUndefined();
 });
 
 it('a role whose permission is refused leaves its name free', async () => {
   const role = { what: 'add-role', role: 'reader' } as const;
   const permission = (start: string, end: string): object => ({ permission: { type: 'read', range: { start, end } } });
-  await expect(visitor.ask('administer', { ...role, ...permission('b', 'a') })).rejects.toThrow();
-  await visitor.ask('administer', { ...role, ...permission('a', 'b') });
-  await visitor.ask('administer', { what: 'delete-role', role: 'reader' });
+  await expect(visitor.params('administer', { ...role, ...permission('b', 'a') })).rejects.toThrow();
+  await visitor.params('administer', { ...role, ...permission('a', 'b') });
+  await visitor.params('administer', { what: 'delete-role', role: 'reader' });
 });
 
 it.each([
@@ -250,26 +250,26 @@ it.each([
   async (before, more, after) => {
     const range = { start: 'config/', end: 'config0' };
     const role = 'operator';
-    await visitor.ask('administer', { what: 'add-role', role, permission: { type: before, range } });
-    await visitor.ask('administer', { what: 'grant', role, permission: { type: more, range } });
-    expect((await visitor.ask('users', {})).roles.find(({ name }) => name === role)?.permissions).toEqual([
+    await visitor.params('administer', { what: 'add-role', role, permission: { type: before, range } });
+    await visitor.params('administer', { what: 'grant', role, permission: { type: more, range } });
+    expect((await visitor.params('users', {})).roles.find(({ name }) => name === role)?.permissions).toEqual([
       { type: after, range },
     ]);
-    await visitor.ask('administer', { what: 'delete-role', role });
+    await visitor.params('administer', { what: 'delete-role', role });
   },
 );
 
 describe('a write', () => {
   it('goes through only on what was seen', async () => {
     const { client } = visitor.member;
-    const first = await visitor.ask('save', { key: 'k', value: 'a', expected: 0 });
+    const first = await visitor.params('save', { key: 'k', value: 'a', expected: 0 });
     expect(first.saved).toBe(true);
-    expect((await visitor.ask('save', { key: 'k', value: 'b', expected: 0 })).pair?.value).toBe('a');
+    expect((await visitor.params('save', { key: 'k', value: 'b', expected: 0 })).pair?.value).toBe('a');
     await client.put('k', 'theirs');
-    const late = await visitor.ask('save', { key: 'k', value: 'mine', expected: first.revision });
+    const late = await visitor.params('save', { key: 'k', value: 'mine', expected: first.revision });
     expect([late.saved, late.pair?.value]).toEqual([false, 'theirs']);
     await client.delete('k');
-    expect(await visitor.ask('save', { key: 'k', value: 'mine', expected: first.revision })).toMatchObject({
+    expect(await visitor.params('save', { key: 'k', value: 'mine', expected: first.revision })).toMatchObject({
       saved: false,
     });
     expect(await client.getText('k')).toBeUndefined();
@@ -279,8 +279,8 @@ describe('a write', () => {
     const { client } = visitor.member;
     const { ID } = await client.grantLease(60);
     await client.put('leased', 'a', { lease: ID });
-    const { pair } = await visitor.ask('key', { key: 'leased' });
-    await visitor.ask('save', { key: 'leased', value: 'b', expected: pair?.modRevision ?? 0 });
+    const { pair } = await visitor.params('key', { key: 'leased' });
+    await visitor.params('save', { key: 'leased', value: 'b', expected: pair?.modRevision ?? 0 });
     expect((await client.getOne('leased'))?.lease).toBe(ID);
   });
 
@@ -304,7 +304,7 @@ it('history goes back as far as the store does', async () => {
   const { client } = visitor.member;
   for (const value of ['1', '2', '3']) await client.put('h', value);
   await client.delete('h');
-  const { versions, compacted } = await visitor.ask('history', { key: 'h' });
+  const { versions, compacted } = await visitor.params('history', { key: 'h' });
   expect(versions.map((v) => [v.type, v.value])).toEqual([
     ['delete', undefined],
     ['put', '3'],
@@ -314,7 +314,7 @@ it('history goes back as far as the store does', async () => {
   for (const { time = 0, user } of versions) expect([Math.abs(time - Date.now()) < 60_000, user]).toEqual([true, '']);
   expect(compacted).toBe(0);
   await client.compact(versions[1]?.revision ?? 0);
-  const later = await visitor.ask('history', { key: 'h' });
+  const later = await visitor.params('history', { key: 'h' });
   expect(later.versions.map((v) => v.type)).toEqual(['delete', 'put']);
   expect(later.compacted).toBeGreaterThan(0);
 });
@@ -324,7 +324,7 @@ it('locks are told with who holds them and who waits', async () => {
   const leases = [await client.grantLease(60), await client.grantLease(60)].map((l) => l.ID);
   for (const lease of leases.toReversed()) await client.put(`my/lock/${lease.toString(16)}`, '', { lease });
   await client.put('no/lock', '', { lease: leases[0] ?? 0n });
-  const { locks } = await visitor.ask('locks', {});
+  const { locks } = await visitor.params('locks', {});
   expect(locks.map((l) => [l.name, l.holders.map((h) => h.lease)])).toEqual([
     ['my/lock', leases.toReversed().map((l) => l.toString(16))],
   ]);
@@ -333,12 +333,12 @@ it('locks are told with who holds them and who waits', async () => {
 
 it('a member that is added is told all the flags that its start needs', async () => {
   const peerUrl = 'http://127.0.0.1:1';
-  const { text } = await visitor.ask('operate', { what: 'add-member', peerUrls: [peerUrl], learner: true });
+  const { text } = await visitor.params('operate', { what: 'add-member', peerUrls: [peerUrl], learner: true });
   expect(text).toMatch(
     /^--name NAME --initial-advertise-peer-urls 'http:\/\/127\.0\.0\.1:1' --initial-cluster '.*NAME=http:\/\/127\.0\.0\.1:1.*' --initial-cluster-state existing$/,
   );
   const added = (await visitor.member.client.members()).find((m) => m.peerURLs.includes(peerUrl));
-  await visitor.ask('operate', { what: 'remove-member', member: (added?.ID ?? 0n).toString(16) });
+  await visitor.params('operate', { what: 'remove-member', member: (added?.ID ?? 0n).toString(16) });
 });
 
 it('a download that cannot be is refused before the browser begins it', async () => {
@@ -371,7 +371,7 @@ it('an export has all its folders as they were at one revision', async () => {
 
 it('an export of one folder names it, so that it can be imported under another name', async () => {
   const head = async (...ranges: readonly AccessRange[]): Promise<unknown> => {
-    const { path } = await visitor.ask('ticket', { what: 'export', ranges });
+    const { path } = await visitor.params('ticket', { what: 'export', ranges });
     return JSON.parse((await request(visitor.served, path)).text.split('\n', 1)[0] ?? '');
   };
   expect(await head({ start: 'a/', end: 'a0' })).toMatchObject({ prefix: 'a/' });
@@ -385,19 +385,19 @@ it('an export of one folder names it, so that it can be imported under another n
 });
 
 it('the cluster and its figures are told', async () => {
-  const { members, leader, findings } = await visitor.ask('cluster', {});
+  const { members, leader, findings } = await visitor.params('cluster', {});
   expect(members.length).toBe(1);
   expect(leader).toBe(members[0]?.id);
   expect(findings.filter((f) => f.severe)).toEqual([]);
-  const before = (await visitor.ask('figures', {})).members[0]?.values?.puts ?? 0;
+  const before = (await visitor.params('figures', {})).members[0]?.values?.puts ?? 0;
   await visitor.member.client.put('p', '');
-  expect((await visitor.ask('figures', {})).members[0]?.values?.puts).toBe(before + 1);
+  expect((await visitor.params('figures', {})).members[0]?.values?.puts).toBe(before + 1);
 });
 
 it('a history has the sizes of long values, and holds no more of them', async () => {
   const { client } = visitor.member;
   for (const size of [100_000, 10]) await client.put('long', 'x'.repeat(size));
-  const { versions } = await visitor.ask('history', { key: 'long' });
+  const { versions } = await visitor.params('history', { key: 'long' });
   expect(versions.map(({ size, value }) => [size, value])).toEqual([
     [10, 'x'.repeat(10)],
     [100_000, undefined],
@@ -408,7 +408,7 @@ it('a feed that goes on where another ended repeats nothing, and holds up no his
   await visitor.member.client.put('quiet', '1');
   // The end of its history is then no change of the key: the member has to say how far it is.
   await visitor.member.client.put('other', '1');
-  const { revision } = await visitor.ask('key', { key: 'quiet' });
+  const { revision } = await visitor.params('key', { key: 'quiet' });
   const stop = new AbortController();
   const changes: FeedKeyChange[] = [];
   let ended: Promise<unknown> = Promise.resolve();
@@ -419,9 +419,9 @@ it('a feed that goes on where another ended repeats nothing, and holds up no his
       return Promise.resolve();
     };
     const ask = { ranges: [{ start: '' }], since: revision };
-    ended = handleChangeFeed({ ...alone, access: visitor.access, ask, signal: stop.signal, send });
+    ended = handleChangeFeed({ ...alone, access: visitor.access, params: ask, signal: stop.signal, send });
   });
-  expect((await visitor.ask('history', { key: 'quiet' })).versions).toHaveLength(1);
+  expect((await visitor.params('history', { key: 'quiet' })).versions).toHaveLength(1);
   stop.abort();
   await ended;
   expect(changes).toEqual([]);

@@ -79,7 +79,7 @@ export interface Visitor {
   readonly served: WebConsole;
   readonly token: string;
   post(method: string, question: unknown, headers?: Readonly<Record<string, string>>): Promise<Reply>;
-  ask<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>): Promise<ConsoleResponse<M>>;
+  params<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>): Promise<ConsoleResponse<M>>;
   /** All lines of a stream. */
   lines<M extends ConsoleMethodName>(method: M, question: ConsoleParams<M>): Promise<ConsoleResponse<M>[]>;
   close(): Promise<void>;
@@ -131,7 +131,7 @@ export async function visit(
     served,
     token,
     post,
-    ask: async (method, question) => JSON.parse(await told(method, question)) as never,
+    params: async (method, question) => JSON.parse(await told(method, question)) as never,
     lines: async (method, question) =>
       (await told(method, question))
         .trim()

@@ -136,7 +136,7 @@ describe('an authority', () => {
     // By Go's rules as well, which compare names byte by byte.
     const trusted = new TrustedCertificates([new X509Certificate(readFileSync(foreign.ca))]);
     expect(
-      trusted.fault(new X509Certificate(readFileSync(at('bob.crt'))), [], { usage: 'client', nowMs: Date.now() }),
+      trusted.verify(new X509Certificate(readFileSync(at('bob.crt'))), [], { usage: 'client', nowMs: Date.now() }),
     ).toBeUndefined();
   });
 

@@ -102,7 +102,7 @@ describe('logins', () => {
       const attempt = { from, user, password };
       return this.line.enter({
         ...attempt,
-        gone: () => this.clock.mono() - began > waitsMs,
+        isAbandoned: () => this.clock.mono() - began > waitsMs,
         refuse: () => {},
         go: () => {
           const now = this.clock.mono();

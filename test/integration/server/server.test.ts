@@ -212,9 +212,11 @@ it('metrics tell of the process and its runtime as far as they are known', async
     return names.filter((name) => text.includes(name));
   };
   expect(await known({})).toEqual([]);
-  expect(await known({ figures: processMetricReaders })).toEqual(names.slice(0, 1));
-  expect(await known({ runtimeFigures })).toEqual([]);
-  expect(await known({ figures: processMetricReaders, runtimeFigures, hasher: { ...silent, stats } })).toEqual(names);
+  expect(await known({ processMetrics: processMetricReaders })).toEqual(names.slice(0, 1));
+  expect(await known({ runtimeMetrics: runtimeFigures })).toEqual([]);
+  expect(
+    await known({ processMetrics: processMetricReaders, runtimeMetrics: runtimeFigures, hasher: { ...silent, stats } }),
+  ).toEqual(names);
 });
 
 it('a member that was removed has nobody to hand over to, and says once that it ends', async () => {

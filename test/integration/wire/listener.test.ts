@@ -83,7 +83,7 @@ async function ask(
   for (let i = 0; i < 2; i++) {
     answers.push(
       await new Promise<string | number | undefined>((resolve) => {
-        peer.ask({ method: 'GET', path: '/', bytesMax: 1_000 }, (error, a) => resolve(error?.message ?? a?.status));
+        peer.request({ method: 'GET', path: '/', bytesMax: 1_000 }, (error, a) => resolve(error?.message ?? a?.status));
       }),
     );
   }
@@ -202,7 +202,7 @@ describe('a certificate that is refused', () => {
         tls: { dialOptions: () => tls.dialOptions(), verifyServer: (socket, host) => tls.verifyServer(socket, host) },
       });
       const answer = await new Promise<string | number | undefined>((resolve) => {
-        peer.ask({ method: 'GET', path: '/', bytesMax: 10 }, (error, a) => resolve(error?.message ?? a?.status));
+        peer.request({ method: 'GET', path: '/', bytesMax: 10 }, (error, a) => resolve(error?.message ?? a?.status));
       });
       peer.close();
       return answer;

@@ -80,7 +80,7 @@ export class FencedPeers extends SimPeers implements FencingTransport {
 
   #request<T>(to: Machine | undefined, handle: (server: RunningServer) => T | undefined): Promise<T | undefined> {
     return new Promise((resolve) =>
-      this.ask<T | undefined>(to, requestTimeoutMs, (server, answer) => answer(handle(server)), resolve),
+      this.request<T | undefined>(to, requestTimeoutMs, (server, answer) => answer(handle(server)), resolve),
     );
   }
 
@@ -111,7 +111,7 @@ export class FencedPeers extends SimPeers implements FencingTransport {
   }
 
   hashAt(id: MemberId, rev: number, done: (hash: PeerKvHash | undefined) => void): void {
-    this.ask<PeerKvHash | undefined>(
+    this.request<PeerKvHash | undefined>(
       this.machineOf(id),
       requestTimeoutMs,
       ({ member: { kv } }, answer) =>
@@ -144,7 +144,7 @@ export class FencedPeers extends SimPeers implements FencingTransport {
   async serves(_clusterId: bigint, urls: readonly string[], timeoutMs: number): Promise<string | undefined> {
     const reads = (url: string): Promise<boolean | undefined> =>
       new Promise((resolve) =>
-        this.ask<boolean>(
+        this.request<boolean>(
           this.#machineAt(url),
           timeoutMs,
           ({ member }, answer) => member.linearizableRead((error) => answer(error === undefined)),

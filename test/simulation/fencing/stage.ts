@@ -200,7 +200,7 @@ export class Stage {
     const view = m.process?.server?.member.backend.view();
     if (view === undefined) throw new Error(`${m.name} is down`);
     return this.#run('the backup', async () => {
-      const snapshot = new BoltSnapshot({ view, clock: this.#clock, damaged: () => undefined });
+      const snapshot = new BoltSnapshot({ view, clock: this.#clock, reportCorruptRow: () => undefined });
       const chunks: Uint8Array[] = [];
       await snapshot.totalBytes();
       for (let chunk = await snapshot.next(); chunk; chunk = await snapshot.next()) chunks.push(Buffer.from(chunk));

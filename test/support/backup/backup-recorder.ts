@@ -25,7 +25,7 @@ const recoverySecondsMax = 7200;
 const storedWithinSeconds = 12;
 
 export interface ModelRecorderOptions {
-  readonly place: MemoryPlace;
+  readonly storage: MemoryPlace;
   readonly cluster: { readonly id: string; readonly store: ModelStore };
   readonly wallMs: number;
   /** Whether the keys for the storage also expire. */
@@ -89,7 +89,7 @@ export class ModelRecorder {
         stop: this.#stop.signal,
         everyMs: 24 * 3_600_000,
         makeBase: (chain) => this.#makeBase(chain),
-        tell,
+        report: tell,
         log: options.log,
         observe: (event) => {
           if (event.type === 'state') this.states.push(event.state);
@@ -185,7 +185,7 @@ export class ModelRecorder {
       client,
       leaseClient: client,
       watch: { connection: watching.connection, dialMs: 0 },
-      place: this.#storage(),
+      storage: this.#storage(),
       disk: new RealDisk(),
       timeoutMs: 5000,
       explain: (error) => (error instanceof RpcError ? rpcErrorToCommandError(error) : error),
@@ -194,7 +194,7 @@ export class ModelRecorder {
 
   /** The same files, but without the failures that are meant for the process that makes a base. */
   #storage(): MemoryPlace {
-    const { place, written } = this.#options;
+    const { storage: place, written } = this.#options;
     const view = Object.create(place, { silent: { value: false } }) as MemoryPlace;
     const authorize = this.#bucket.connect();
     view.list = () => authorize().then(() => place.list.call(view));
@@ -207,7 +207,7 @@ export class ModelRecorder {
   }
 
   #accepted(bytes: Uint8Array): { readonly bytes: Uint8Array; readonly changedMs: number } {
-    if (this.#options.place.full) throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
+    if (this.#options.storage.full) throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
     return { bytes, changedMs: this.#clock.wall() };
   }
 

@@ -254,8 +254,8 @@ export class BackupWorld {
   }
 
   readonly #look = async (file: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }> => {
-    const { state, after } = this.#read(file.difference?.snapshot ?? file);
-    state.store.show(tracer, file.difference === undefined ? after : 0);
+    const { state, after } = this.#read(file.differential?.snapshot ?? file);
+    state.store.show(tracer, file.differential === undefined ? after : 0);
     return { revision: state.store.rows.at(-1)?.main ?? 0 };
   };
 
@@ -267,7 +267,7 @@ export class BackupWorld {
     try {
       await pruneBackups(this.#backups, place, backups.parseRetentionRules(rules), {
         clusterId,
-        tell,
+        report: tell,
         ...(made === undefined ? {} : { made }),
       });
     } catch (error) {
@@ -280,7 +280,7 @@ export class BackupWorld {
   #startRecorder(place: MemoryPlace, cluster: Cluster): ModelRecorder {
     const delivered = new Map<number, State>();
     return new ModelRecorder({
-      place,
+      storage: place,
       cluster,
       wallMs: Math.floor(this.#nowMs + this.#one(this.#clocksMs)),
       areKeysTemporary: this.#below(2) === 0,
@@ -416,7 +416,7 @@ export class BackupWorld {
   #open(place: MemoryPlace, target: RestoreTarget, backupName = ''): Promise<RestorePoint> {
     const context = {
       backups,
-      place,
+      storage: place,
       tool: { disk: new RealDisk(), clock: { wall: () => this.#nowMs } },
       reporter: { log: (line: string) => this.log.push(`  restore: ${line}`) },
       quiet: () => undefined,
@@ -476,14 +476,14 @@ export class BackupWorld {
     // Sometimes another process prunes the place at the same moment, and relies on this backup.
     if (this.#below(12) === 0) place.listed = () => this.#clear(place, this.#one(ruleSets), '');
     try {
-      const { entry, marksServed = [] } = await backups
+      const { entry, markersServed: marksServed = [] } = await backups
         .makeBackup({
-          place,
+          storage: place,
           key: undefined,
           timeMs,
           silenceMs,
           line,
-          wholeEveryMs: everyMs,
+          fullEveryMs: everyMs,
           take: async (write, _restart, mark, wholeOf) => {
             const since = await wholeOf(cluster.id);
             if (since !== undefined) write(encodeDifferentialHeader(since, 0, new RetainedRowSet()));
@@ -513,7 +513,7 @@ export class BackupWorld {
       this.counts.runs++;
       if (
         !place.files.has(entry.name) ||
-        !place.files.has(manifestFileName(parseBackupFileName(entry.name)?.stem ?? ''))
+        !place.files.has(manifestFileName(parseBackupFileName(entry.name)?.backupId ?? ''))
       )
         throw new Lost(`${entry.name} was made, and is gone`);
     } catch (error) {

@@ -244,7 +244,7 @@ it('the console finds two members that have lost each other while all serve', { 
   const access = new NetworkClusterAccess({ endpoints: c.members.map((m) => m.endpoint), connect: connectHttp2 });
   const question = {
     access,
-    ask: {},
+    params: {},
     clock: new RealClock(),
     signal: new AbortController().signal,
   } as unknown as ConsoleRequest<'cluster'>;

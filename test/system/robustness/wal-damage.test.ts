@@ -103,7 +103,7 @@ describe('the WAL of a killed member', () => {
         expect((outcome as WalError).message, `bit at ${at}`).toMatch(
           /0000000000000000-0000000000000000\.wal, offset \d+, record \d+\)/,
         );
-        const place = (outcome as WalError).place.offset as number;
+        const place = (outcome as WalError).location.offset as number;
         expect(offsets, `bit at ${at}`).toContain(place);
         const hit = offsets.filter((o) => o <= at).length - 1;
         // A wrong checksum to begin with can show only in the next record, which does not fit it.

@@ -43,7 +43,7 @@ class Listed {
   readonly removed: string[] = [];
   written = 0;
   broken = false;
-  readonly place = {
+  readonly storage = {
     name: 'the place',
     list: async () => [...this.files.values()].map((f) => f.stored),
     read: async (name: string) => this.files.get(name)?.text,
@@ -79,7 +79,7 @@ it('a backup is named after its time, and its files after it', () => {
     'run',
     'db.part',
   ]);
-  expect(parseBackupFileName(manifestFileName(a))?.stem).toBe(a);
+  expect(parseBackupFileName(manifestFileName(a))?.backupId).toBe(a);
   for (const other of [`x${a}.db`, `${a}.db.part.part`, `${a}.txt`, `${a}.dbx`, `${a}0.db`, a])
     expect(parseBackupFileName(other), other).toBeUndefined();
 });
@@ -148,10 +148,10 @@ it('a place lists what is whole, the newest first, and says what is not', async 
   for (const stem of [a, c, b])
     held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
   held.add('etcd-notes.json', '{').add(`${a}.json.part`, '{');
-  expect((await readBackupCatalog(held.place)).entries.map((e) => e.name)).toEqual([c, b, a].map(backupDataFileName));
+  expect((await readBackupCatalog(held.storage)).entries.map((e) => e.name)).toEqual([c, b, a].map(backupDataFileName));
   held.add(backupDataFileName(a), 99).add(manifestFileName(b), '{');
   held.files.delete(backupDataFileName(c));
-  const { entries, problems } = await readBackupCatalog(held.place);
+  const { entries, problems } = await readBackupCatalog(held.storage);
   expect(entries).toEqual([]);
   expect([...problems].sort()).toEqual([
     `${a}.db is 99 bytes long instead of 100`,
@@ -159,9 +159,9 @@ it('a place lists what is whole, the newest first, and says what is not', async 
     `${c}.db is missing`,
   ]);
   // Removed since the files were listed.
-  const files = await held.place.list();
+  const files = await held.storage.list();
   held.files.clear();
-  expect(await readBackupCatalog(held.place, files)).toEqual({ entries: [], problems: [] });
+  expect(await readBackupCatalog(held.storage, files)).toEqual({ entries: [], problems: [] });
 });
 
 it('a backup is left out with the damaged whole one that it needs', async () => {
@@ -171,7 +171,7 @@ it('a backup is left out with the damaged whole one that it needs', async () => 
   held
     .add(manifestFileName(c), encodeManifest(entry(c, { since: backupDataFileName(b) })))
     .add(backupDataFileName(c), 100);
-  const { entries, problems, incomplete } = await readBackupCatalog(held.place);
+  const { entries, problems, incomplete } = await readBackupCatalog(held.storage);
   expect([entries, incomplete].map((of) => of?.map((e) => e.name))).toEqual([
     [backupDataFileName(a)],
     [backupDataFileName(c)],
@@ -185,16 +185,16 @@ it('a backup is left out with the damaged whole one that it needs', async () => 
   held
     .add(manifestFileName(d), encodeManifest(entry(d, { since: backupDataFileName(b) })))
     .add(backupDataFileName(d), 100);
-  expect((await readBackupCatalog(held.place)).problems[1]).toMatch(
+  expect((await readBackupCatalog(held.storage)).problems[1]).toMatch(
     `${d}.db and 1 before it need ${b}.db, which is 99 bytes long`,
   );
   for (const name of [manifestFileName(d), backupDataFileName(d)]) held.files.delete(name);
   // The whole one may lie there without its entry.
   held.files.delete(manifestFileName(b));
-  expect((await readBackupCatalog(held.place)).entries).toHaveLength(2);
+  expect((await readBackupCatalog(held.storage)).entries).toHaveLength(2);
   const slow = { name: backupDataFileName(b), bytes: 100, changedMs: 0, fault: 'it was archived' };
   held.files.set(backupDataFileName(b), { stored: slow, text: Buffer.alloc(0) });
-  expect((await readBackupCatalog(held.place)).problems).toContain(
+  expect((await readBackupCatalog(held.storage)).problems).toContain(
     `${c}.db needs ${b}.db, which cannot be read: it was archived`,
   );
 });
@@ -209,9 +209,9 @@ it('an entry that cannot be read costs no other backup', async () => {
   };
   const read = async (name: string): Promise<Uint8Array | undefined> => {
     if (refusals[name] !== undefined) throw refusals[name];
-    return held.place.read(name);
+    return held.storage.read(name);
   };
-  const place = { ...held.place, read } as BackupStorage;
+  const place = { ...held.storage, read } as BackupStorage;
   const { entries, problems } = await readBackupCatalog(place);
   expect(entries.map((e) => e.name)).toEqual([backupDataFileName(c)]);
   expect([...problems].sort()).toEqual([
@@ -229,12 +229,12 @@ it('an entry that cannot be read costs no other backup', async () => {
 it('a backup without its entry is named, unless somebody is making it', async () => {
   const held = new Listed().add(backupDataFileName(a), 100).add(backupDataFileName(b), 100).add(`${b}.run`, 1);
   const why = `${backupDataFileName(a)} has no ${manifestFileName(a)}; \`backup relist\` rebuilds it`;
-  expect(await readBackupCatalog(held.place)).toEqual({ entries: [], problems: [why] });
-  await expect(readManifestByName(held.place, backupDataFileName(a))).rejects.toThrow(
+  expect(await readBackupCatalog(held.storage)).toEqual({ entries: [], problems: [why] });
+  await expect(readManifestByName(held.storage, backupDataFileName(a))).rejects.toThrow(
     'has no manifest in the place; `backup relist` rebuilds it',
   );
-  await expect(readManifestByName(held.place, backupDataFileName(c))).rejects.toThrow('no backup');
-  await expect(readManifestByName(held.place, 'notes')).rejects.toThrow(
+  await expect(readManifestByName(held.storage, backupDataFileName(c))).rejects.toThrow('no backup');
+  await expect(readManifestByName(held.storage, 'notes')).rejects.toThrow(
     'no backup notes in the place; `backup list` shows the available backups',
   );
 });
@@ -244,7 +244,7 @@ it('a place of many backups lists all of them', async () => {
   const many = Array.from({ length: 33 }, (_, i) => `etcd-20260102T030405Z-000000${(i + 16).toString(16)}`);
   for (const stem of many)
     held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
-  expect((await readBackupCatalog(held.place)).entries.map((e) => e.name)).toEqual(
+  expect((await readBackupCatalog(held.storage)).entries.map((e) => e.name)).toEqual(
     many.reverse().map(backupDataFileName),
   );
 });
@@ -391,7 +391,7 @@ describe('the one that is meant', () => {
 
 it('a backup is taken out of the catalogue before it goes away', async () => {
   const held = new Listed();
-  await removeBackup(held.place, { ...entry(a), format: 1, timeMs: 0 });
+  await removeBackup(held.storage, { ...entry(a), format: 1, timeMs: 0 });
   expect(held.removed).toEqual([manifestFileName(a), backupDataFileName(a), `${a}.run`]);
 });
 
@@ -425,9 +425,9 @@ it('a backup that may not be removed stays as it was', async () => {
   const held = new Listed().add(backupDataFileName(a), 1).add(manifestFileName(a), 1);
   const remove = async (name: string): Promise<void> => {
     if (name === manifestFileName(a)) throw new BackupError('AccessDenied');
-    await held.place.remove(name);
+    await held.storage.remove(name);
   };
-  await expect(removeBackup({ ...held.place, remove }, { ...entry(a), format: 1, timeMs: 0 })).rejects.toThrow(
+  await expect(removeBackup({ ...held.storage, remove }, { ...entry(a), format: 1, timeMs: 0 })).rejects.toThrow(
     'AccessDenied',
   );
   expect([...held.files.keys()]).toEqual([backupDataFileName(a), manifestFileName(a)]);
@@ -437,13 +437,13 @@ it('a backup whose removal was cut off is cleared later', async () => {
   const held = new Listed().add(backupDataFileName(a), 1).add(manifestFileName(a), 1).add(backupDataFileName(b), 1);
   const remove = async (name: string): Promise<void> => {
     if (name === backupDataFileName(a)) throw new BackupError('killed');
-    await held.place.remove(name);
+    await held.storage.remove(name);
   };
-  await expect(removeBackup({ ...held.place, remove }, { ...entry(a), format: 1, timeMs: 0 })).rejects.toThrow(
+  await expect(removeBackup({ ...held.storage, remove }, { ...entry(a), format: 1, timeMs: 0 })).rejects.toThrow(
     'killed',
   );
-  expect((await readBackupCatalog(held.place)).problems).toEqual([expect.stringContaining(backupDataFileName(b))]);
-  expect(await cleanUpKilledBackupRuns(held.place, await held.place.list(), 5000, 1000)).toHaveLength(1);
+  expect((await readBackupCatalog(held.storage)).problems).toEqual([expect.stringContaining(backupDataFileName(b))]);
+  expect(await cleanUpKilledBackupRuns(held.storage, await held.storage.list(), 5000, 1000)).toHaveLength(1);
   expect([...held.files.keys()]).toEqual([backupDataFileName(b)]);
 });
 
@@ -459,7 +459,7 @@ describe('what is cleared', () => {
       .add(`${c}.db`, 1, 100)
       .add('etcd-notes', 1, 0);
     const at = async (nowMs: number): Promise<unknown> => [
-      await cleanUpKilledBackupRuns(held.place, await held.place.list(), nowMs, 1000),
+      await cleanUpKilledBackupRuns(held.storage, await held.storage.list(), nowMs, 1000),
       held.removed.splice(0),
     ];
     expect(await at(1100)).toEqual([[], []]);
@@ -477,7 +477,7 @@ describe('what is cleared', () => {
     const held = new Listed();
     for (const name of [...left, `${a}.5-7.changes`, `${line}.line`, 'etcd-notes.part']) held.add(name, 1, 0);
     for (const nowMs of [1000, 1001])
-      expect(await cleanUpKilledBackupRuns(held.place, await held.place.list(), nowMs, 1000)).toEqual([]);
+      expect(await cleanUpKilledBackupRuns(held.storage, await held.storage.list(), nowMs, 1000)).toEqual([]);
     expect(held.removed.sort()).toEqual(left.sort());
   });
 
@@ -486,11 +486,11 @@ describe('what is cleared', () => {
       .add(backupDataFileName(a), 1, 0)
       .add(`${backupDataFileName(b)}.part`, 1, 0)
       .add(`${c}.json.part`, 1, 0);
-    expect(await cleanUpKilledBackupRuns(held.place, await held.place.list(), 5000, 1000)).toEqual([]);
+    expect(await cleanUpKilledBackupRuns(held.storage, await held.storage.list(), 5000, 1000)).toEqual([]);
     expect(held.removed.splice(0)).toEqual([`${c}.json.part`]);
     // The sign was copied while the backup was being made, and the backup on another day.
     held.add(`${a}.run`, 1, 0).add(backupDataFileName(a), 1, 1001);
-    expect(await cleanUpKilledBackupRuns(held.place, await held.place.list(), 5000, 1000)).toEqual([]);
+    expect(await cleanUpKilledBackupRuns(held.storage, await held.storage.list(), 5000, 1000)).toEqual([]);
     expect(held.removed).toEqual([`${a}.run`]);
   });
 
@@ -504,8 +504,12 @@ describe('what is cleared', () => {
       throw new BackupError('AccessDenied');
     };
     const clear = async (): Promise<unknown> =>
-      cleanUpKilledBackupRuns({ ...held.place, remove } as BackupStorage, await held.place.list(), 5000, 1000, (line) =>
-        told.push(line),
+      cleanUpKilledBackupRuns(
+        { ...held.storage, remove } as BackupStorage,
+        await held.storage.list(),
+        5000,
+        1000,
+        (line) => told.push(line),
       );
     // Signs of life alone do no harm.
     expect([await clear(), told, asked]).toEqual([[], [], 3]);
@@ -521,7 +525,7 @@ describe('the sign of life of a backup', () => {
   afterEach(() => void vi.useRealTimers());
   const begun = async (held: Listed): Promise<BackupRunHeartbeat> => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'Date', 'performance'], now: 1_000_000 });
-    const hold = new BackupRunHeartbeat(held.place, a, 10_000);
+    const hold = new BackupRunHeartbeat(held.storage, a, 10_000);
     expect(await hold.begin()).toBe(1);
     return hold;
   };
@@ -566,7 +570,7 @@ describe('the sign of life of a backup', () => {
 
   it('has to be seen there', async () => {
     const held = new Listed();
-    const blind = { ...held.place, stat: async () => undefined } as BackupStorage;
+    const blind = { ...held.storage, stat: async () => undefined } as BackupStorage;
     await expect(new BackupRunHeartbeat(blind, a, 10_000).begin()).rejects.toThrow(
       'the place does not show a file that was just written',
     );

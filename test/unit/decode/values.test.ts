@@ -123,7 +123,7 @@ describe('a changed text', () => {
   const edited = (value: string | Uint8Array, change: (text: string) => string): string => {
     const stored = Buffer.from(value);
     const form = toEditableValue(stored, createValueDecoder('auto')(stored));
-    return Buffer.from(form.bytesOf(change(form.text))).toString('latin1');
+    return Buffer.from(form.encode(change(form.text))).toString('latin1');
   };
   it.each([
     ['{"a":1,"b":[2]}', '{"a":7,"b":[2]}'],

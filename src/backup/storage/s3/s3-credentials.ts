@@ -45,8 +45,8 @@ export function chooseCredentialSource(env: AwsEnvironment, profile: AwsProfile)
     return { kind: 'static', credentials: { accessKeyId, secretAccessKey, sessionToken } };
   }
 
-  const { name, settings, files, fault } = profile;
-  if (fault !== undefined) throw fault;
+  const { name, settings, files, problem } = profile;
+  if (problem !== undefined) throw problem;
   const setting = (key: string): string => settings.get(key) ?? '';
   // Exported variables cannot be refreshed, so recommend `credential_process`.
   const viaAws = `set AWS_PROFILE to another profile with \`credential_process = aws configure export-credentials --profile ${name}\``;

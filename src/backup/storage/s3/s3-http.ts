@@ -110,14 +110,14 @@ async function tunnel(proxy: URL, { hostname, port }: URL, signal: AbortSignal):
   const path = `${hostname}:${port || 443}`;
   const headers = { host: path, ...proxyAuthHeaders(proxy) };
   return new Promise((resolve, reject) => {
-    const asked = clientFor(proxy).request(proxy, { method: 'CONNECT', path, headers, signal, agent: false });
-    asked.once('error', reject);
-    asked.once('connect', ({ statusCode }, socket) => {
+    const request = clientFor(proxy).request(proxy, { method: 'CONNECT', path, headers, signal, agent: false });
+    request.once('error', reject);
+    request.once('connect', ({ statusCode }, socket) => {
       if (statusCode === 200) return resolve(socket);
       socket.destroy();
       reject(new BackupError(`the proxy ${proxy.host} refuses a connection to ${path} (status ${statusCode})`));
     });
-    asked.end();
+    request.end();
   });
 }
 

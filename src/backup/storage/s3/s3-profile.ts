@@ -34,7 +34,7 @@ export interface AwsProfile {
    * Why one of the files cannot be read although it exists. Thrown only if a setting from it may be
    * needed.
    */
-  readonly fault: BackupError | undefined;
+  readonly problem: BackupError | undefined;
   /** Paths for error messages. */
   readonly files: { readonly config: string; readonly credentials: string };
 }
@@ -42,16 +42,16 @@ export interface AwsProfile {
 export function readAwsProfile(env: AwsEnvironment): AwsProfile {
   const name = env['AWS_PROFILE'] || env['AWS_DEFAULT_PROFILE'] || 'default';
   const files = {
-    config: pathOf(env['AWS_CONFIG_FILE'] || '~/.aws/config'),
-    credentials: pathOf(env['AWS_SHARED_CREDENTIALS_FILE'] || '~/.aws/credentials'),
+    config: resolvePath(env['AWS_CONFIG_FILE'] || '~/.aws/config'),
+    credentials: resolvePath(env['AWS_SHARED_CREDENTIALS_FILE'] || '~/.aws/credentials'),
   };
-  let fault: BackupError | undefined;
+  let problem: BackupError | undefined;
   const read = (file: string): ReadonlyMap<string, AwsConfigSection> => {
     try {
       return readSections(file);
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
-      fault ??= error;
+      problem ??= error;
       return new Map();
     }
   };
@@ -66,12 +66,12 @@ export function readAwsProfile(env: AwsEnvironment): AwsProfile {
     config: config ?? new Map(),
     credentials: credentials ?? new Map(),
     services: sections.get(`services ${settings.get('services') ?? ''}`) ?? new Map(),
-    fault,
+    problem,
     files,
   };
 }
 
-function pathOf(path: string): string {
+function resolvePath(path: string): string {
   return path.startsWith('~/') ? join(homedir(), path.slice(2)) : path;
 }
 

@@ -28,18 +28,18 @@ const bucketName = /^[a-z0-9][\w.-]{0,254}$/i;
 const hostName = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
 
 /**
- * @param place  `s3://BUCKET/PREFIX`
+ * @param location  `s3://BUCKET/PREFIX`
  * @param endpoint  URL of a service other than Amazon's; if empty, it is taken from the environment or the profile
  * @throws BackupError
  */
-export function resolveS3Settings(place: string, endpoint: string, env: AwsEnvironment): S3Settings {
-  const m = /^s3:\/\/([^/]+)(?:\/(.*))?$/s.exec(place);
+export function resolveS3Settings(location: string, endpoint: string, env: AwsEnvironment): S3Settings {
+  const m = /^s3:\/\/([^/]+)(?:\/(.*))?$/s.exec(location);
   const bucket = m?.[1] ?? '';
   if (!bucketName.test(bucket))
-    throw new BackupError(`${place} names no bucket`, 'it is s3://BUCKET or s3://BUCKET/PREFIX');
+    throw new BackupError(`${location} names no bucket`, 'it is s3://BUCKET or s3://BUCKET/PREFIX');
   const path = (m?.[2] ?? '').replace(/\/+$/, '');
   if (path.split('/').some((part) => part === '.' || part === '..'))
-    throw new BackupError(`${place} has "." or ".." as a part`, 'a bucket has no directories: write out the prefix');
+    throw new BackupError(`${location} has "." or ".." as a part`, 'a bucket has no directories: write out the prefix');
   const profile = readAwsProfile(env);
   const region = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || profile.settings.get('region') || 'us-east-1';
   const service = endpoint || configuredEndpoint('s3', env, profile);
@@ -74,13 +74,13 @@ export function resolveS3Settings(place: string, endpoint: string, env: AwsEnvir
 function configuredEndpoint(
   service: 's3' | 'sts',
   env: AwsEnvironment,
-  { settings, services, found, fault, name, files }: AwsProfile,
+  { settings, services, found, problem, name, files }: AwsProfile,
 ): string {
   const isOn = (text: string | undefined): boolean => text?.toLowerCase() === 'true';
   if (isOn(env['AWS_IGNORE_CONFIGURED_ENDPOINT_URLS'] || settings.get('ignore_configured_endpoint_urls'))) return '';
   const named = env[`AWS_ENDPOINT_URL_${service.toUpperCase()}`] || env['AWS_ENDPOINT_URL'];
   if (named) return named;
-  if (fault !== undefined) throw fault;
+  if (problem !== undefined) throw problem;
   // If the profile does not exist, its name may be misspelled. Do not continue with Amazon, since
   // the intended profile may name another service.
   if (!found && name !== 'default')

@@ -54,7 +54,7 @@ export class S3Storage implements BackupStorage {
       'continuation-token': 'NextContinuationToken',
     }))
       for (const one of findXmlElements(page, 'Contents')) {
-        const name = this.#nameOf(page, one);
+        const name = this.#parseName(page, one);
         if (name !== undefined)
           found.push({
             name,
@@ -86,8 +86,8 @@ export class S3Storage implements BackupStorage {
     // A writer without delete permission accumulates millions of files, so the number of pages is unlimited.
     for (const seen = new Set<string>(); !seen.has(JSON.stringify(from));) {
       seen.add(JSON.stringify(from));
-      const asked = { ...query, ...from, prefix: this.#prefix + begin, 'encoding-type': 'url' };
-      const { status, body } = await this.#client.request('GET', '', statuses, { query: asked });
+      const parameters = { ...query, ...from, prefix: this.#prefix + begin, 'encoding-type': 'url' };
+      const { status, body } = await this.#client.request('GET', '', statuses, { query: parameters });
       const text = body.toString('utf8');
       if (status !== 200) return;
       if (xmlRootName(text) !== kind)
@@ -97,9 +97,9 @@ export class S3Storage implements BackupStorage {
         );
       yield text;
       if (xmlElementText(text, 'IsTruncated') !== 'true') return;
-      const markerOf = (from: string): string =>
+      const parseMarker = (from: string): string =>
         from === 'NextKeyMarker' ? this.#decodeListedKey(text, xmlElementText(text, from)) : xmlElementText(text, from);
-      const following = Object.fromEntries(Object.entries(next).map(([name, from]) => [name, markerOf(from)]));
+      const following = Object.fromEntries(Object.entries(next).map(([name, from]) => [name, parseMarker(from)]));
       if (Object.values(following)[0] === '')
         throw new BackupError(`the service of ${this.name} returned a truncated listing without a continuation token`);
       from = following;
@@ -111,7 +111,7 @@ export class S3Storage implements BackupStorage {
    * The name below the prefix. Undefined for other files, since some services compare only part of
    * the prefix.
    */
-  #nameOf(page: string, xml: string): string | undefined {
+  #parseName(page: string, xml: string): string | undefined {
     const name = this.#decodeListedKey(page, xmlElementText(xml, 'Key'));
     return this.#isOurs(name) ? name.slice(this.#prefix.length) : undefined;
   }
@@ -145,7 +145,7 @@ export class S3Storage implements BackupStorage {
     const found = [];
     for await (const page of this.#pages({ uploads: '' }, begin, next))
       for (const one of findXmlElements(page, 'Upload')) {
-        const name = this.#nameOf(page, one);
+        const name = this.#parseName(page, one);
         if (name !== undefined)
           found.push({
             name,
@@ -228,13 +228,13 @@ export class S3Storage implements BackupStorage {
   }
 
   async #upload(name: string, uploadId: string, file: DiskFile, bytes: number): Promise<void> {
-    const pieceBytes = Math.max(partBytesMin, Math.ceil(bytes / partsMax));
+    const segmentBytes = Math.max(partBytesMin, Math.ceil(bytes / partsMax));
     let parts = '';
-    for (let n = 1, at = 0; at < bytes; n++, at += pieceBytes) {
+    for (let n = 1, at = 0; at < bytes; n++, at += segmentBytes) {
       const query = { partNumber: String(n), uploadId };
-      const body = readPart(file, at, pieceBytes);
+      const body = readPart(file, at, segmentBytes);
       const { headers } = await this.#client.request('PUT', name, [200], { query, body, timeoutMs: partTimeoutMs });
-      this.#progress?.('upload', Math.min(bytes, at + pieceBytes), bytes);
+      this.#progress?.('upload', Math.min(bytes, at + segmentBytes), bytes);
       // Some proxies strip the ETag header. Without server-side encryption, the ETag is the MD5.
       const tag = getResponseHeader(headers, 'etag') || `"${createHash('md5').update(body).digest('hex')}"`;
       parts += `<Part><PartNumber>${n}</PartNumber><ETag>${escapeXml(tag)}</ETag></Part>`;

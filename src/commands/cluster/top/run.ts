@@ -14,7 +14,7 @@ import { type ClusterLoad, ClusterLoadSampler } from '../../../ops/top/load-samp
 import { TerminalScreen } from './screen.ts';
 import { type HotKeysSummary, renderTopLines } from './view.ts';
 import { sleep } from '../../../base/sleep.ts';
-import { processTimers } from '../../../host/process-timers.ts';
+import { processClock } from '../../../host/process-clock.ts';
 
 /** Maximum number of keys and prefixes in a plain report. */
 const shownMax = 20;
@@ -57,13 +57,16 @@ class ChangeCounter {
 
 export async function runTop(inv: CommandInvocation, options: TopOptions): Promise<number> {
   const client = await inv.client();
-  const lookMs = Math.min(probeTimeoutMsMax, options.intervalMs, Math.max(1, inv.commandTimeoutMs));
-  const readings = new ClusterLoadSampler({ client: await clientOptionsFromFlags(inv.flags), lookMs, lookup }, client);
+  const probeTimeoutMs = Math.min(probeTimeoutMsMax, options.intervalMs, Math.max(1, inv.commandTimeoutMs));
+  const readings = new ClusterLoadSampler(
+    { client: await clientOptionsFromFlags(inv.flags), probeTimeoutMs, lookup },
+    client,
+  );
   try {
     await readings.next();
     const changing = new ChangeCounter(client, argumentToBytes(inv.flags.string('prefix')));
     if (isatty(1) && !inv.flags.bool('once') && !options.json) return await runLiveView(readings, changing, options);
-    await sleep(processTimers, options.intervalMs);
+    await sleep(processClock, options.intervalMs);
     const shown = { load: await readings.next(), changes: changing.seen() };
     writeStdout(
       options.json

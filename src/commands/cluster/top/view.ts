@@ -66,14 +66,14 @@ export function renderTopLines({ load, changes }: TopViewData, { rows, columns: 
       load.members,
       columns.filter(([name]) => !optionalColumns.slice(0, without).includes(name)),
     );
-  const away = load.members.flatMap((m) =>
+  const down = load.members.flatMap((m) =>
     m.away === undefined
       ? []
       : [
           `${nameOf(m)} ${m.role === 'away' ? 'is down' : 'is cut off'}: ${quoteIfUnprintable(argumentToBytes(m.away))}`,
         ],
   );
-  return [head, '', ...lines, ...away, '', ...changeLines(changes, rows - lines.length - away.length - 3)];
+  return [head, '', ...lines, ...down, '', ...changeLines(changes, rows - lines.length - down.length - 3)];
 }
 
 function tableLines(members: readonly MemberLoad[], shown: typeof columns): string[] {
@@ -88,11 +88,11 @@ function tableLines(members: readonly MemberLoad[], shown: typeof columns): stri
 
 function changeLines({ refused, seconds, keys, folders }: HotKeysSummary, rows: number): string[] {
   if (refused !== undefined) return [`changes cannot be watched: ${quoteIfUnprintable(argumentToBytes(refused))}`];
-  const lineOf = ({ name, changes }: HotKeyCount): string =>
+  const formatLine = ({ name, changes }: HotKeyCount): string =>
     `${rate(changes / seconds).padStart(9)}  ${quoteIfUnprintable(name)}`;
   const half = Math.max(1, Math.floor((rows - 3) / 2));
-  const below = folders.slice(0, half).map(lineOf);
-  const single = keys.slice(0, Math.max(1, rows - 3 - below.length)).map(lineOf);
+  const below = folders.slice(0, half).map(formatLine);
+  const single = keys.slice(0, Math.max(1, rows - 3 - below.length)).map(formatLine);
   if (single.length === 0) return ['no key changes'];
   return [...(below.length === 0 ? [] : ['changes/s  below', ...below, '']), 'changes/s  key', ...single];
 }

@@ -1,6 +1,6 @@
 /** A dialog that applies exactly the plan that it shows, and reports the progress and the skipped keys. */
 import type { ComponentChildren, JSX } from 'preact';
-import type { BatchPlan, BatchProgressMessage, JobSummary, KeyBatchOperation } from '../../protocol.ts';
+import type { BatchPlan, BatchProgressMessage, KeyBatchJobSummary, KeyBatchOperation } from '../../protocol.ts';
 import { useNavigationGuard } from '../route.ts';
 import { Dialog, ErrorNotice } from '../components.tsx';
 import { Form, FormFooter } from '../controls.tsx';
@@ -26,7 +26,7 @@ export interface BatchDialogProps {
   /** `begun`: keys may have been changed. */
   readonly children: (phase: 'ready' | 'begun' | 'over') => ComponentChildren;
   /** `job` is undefined if nothing was written. */
-  readonly onClose: (job: JobSummary | undefined) => void;
+  readonly onClose: (job: KeyBatchJobSummary | undefined) => void;
 }
 
 export function BatchDialog({ planned, onClose, ...props }: BatchDialogProps): JSX.Element {
@@ -34,7 +34,7 @@ export function BatchDialog({ planned, onClose, ...props }: BatchDialogProps): J
   // Without its dialog, a batch would stop halfway.
   useNavigationGuard(() => begun);
   const isOver = state?.end === true;
-  const summarize = (last: BatchProgressMessage | undefined): JobSummary | undefined => {
+  const summarize = (last: BatchProgressMessage | undefined): KeyBatchJobSummary | undefined => {
     const { done = 0, end = false } = last ?? {};
     if (planned === undefined || (end && done === 0)) return undefined;
     return { id, batch: planned.batch, revision: planned.plan.revision, done, state: end ? 'done' : 'interrupted' };

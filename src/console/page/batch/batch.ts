@@ -1,6 +1,6 @@
 /** Runs a planned change of many keys on the server, and follows its progress. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ConsoleParams, BatchProgressMessage, JobSummary, RunningBatch } from '../../protocol.ts';
+import type { ConsoleParams, BatchProgressMessage, KeyBatchJobSummary, RunningBatch } from '../../protocol.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { useLatest } from '../components.tsx';
 import { useUnloadWarning } from '../route.ts';
@@ -59,33 +59,33 @@ export function markBatchDialogClosed(id: string): void {
 /** Calls `onChanges` with this user's interrupted batches that this page does not already show. */
 export function useInterruptedBatches(
   feed: ChangeFeedClient,
-  onChanges: (changes: readonly JobSummary[]) => void,
+  onChanges: (changes: readonly KeyBatchJobSummary[]) => void,
 ): void {
   const latest = useLatest(onChanges);
   useEffect(() => {
     const gone = new AbortController();
-    let told = '';
+    let reported = '';
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const look = (): void => {
+    const check = (): void => {
       clearTimeout(timer);
       callConsoleApi('interrupted', {}, gone.signal).then(
         ({ changes }) => latest.current(changes.filter(({ id }) => !shownBatches.has(id))),
         () => {
-          if (!gone.signal.aborted) timer = setTimeout(look, retryMs);
+          if (!gone.signal.aborted) timer = setTimeout(check, retryMs);
         },
       );
     };
     const stop = feed.listen(({ interrupted = [] }) => {
-      if (interrupted.join() === told) return;
-      told = interrupted.join();
-      look();
+      if (interrupted.join() === reported) return;
+      reported = interrupted.join();
+      check();
     });
-    addEventListener(batchHiddenEvent, look);
+    addEventListener(batchHiddenEvent, check);
     return () => {
       gone.abort();
       clearTimeout(timer);
       stop();
-      removeEventListener(batchHiddenEvent, look);
+      removeEventListener(batchHiddenEvent, check);
     };
   }, [feed]);
 }

@@ -11,12 +11,12 @@ import { KeyDiffs } from './key-diff-list.tsx';
 
 export function CompareDialog({ prefix, onClose }: { prefix: JsonBytes; onClose: () => void }): JSX.Element {
   const [other, setOther] = useState('');
-  const [asked, setAsked] = useState({ right: '', round: 0 });
+  const [requested, setRequested] = useState({ right: '', round: 0 });
   return (
     <Dialog wide title={`${t.compare.button}: ${toDisplayString(prefix)}`} onClose={onClose}>
-      <Form onSubmit={() => setAsked({ right: other, round: asked.round + 1 })}>
+      <Form onSubmit={() => setRequested({ right: other, round: requested.round + 1 })}>
         <Field class="mono" autoFocus label={t.compare.other} value={other} onInput={setOther} />
-        {asked.round > 0 && <Comparison key={asked.round} left={prefix} right={asked.right} />}
+        {requested.round > 0 && <Comparison key={requested.round} left={prefix} right={requested.right} />}
         <FormFooter close={t.close} onClose={onClose} submit={t.compare.button} disabled={other === ''} />
       </Form>
     </Dialog>

@@ -46,7 +46,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
     if (end?.end === true && end.lost === 0) onClose(back ? undefined : to);
   };
   /** Plans the change. A single key is copied immediately if there is no conflict. */
-  const look = async (overwrite: boolean): Promise<void> => {
+  const planBatch = async (overwrite: boolean): Promise<void> => {
     // Overwrite only the keys that conflicted when the user was asked.
     const question = { ...batch(overwrite), asOf: overwrite ? plan?.revision : undefined };
     const found = await callConsoleApi('plan', question);
@@ -67,7 +67,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
   const next = !isHalfway ? button : returning ? t.transfer.goBack : t.transfer.goOn;
   return (
     <Dialog title={`${button}: ${toDisplayString(from)}`} onClose={close}>
-      <Form onSubmit={() => (ready ? carryOut(plan, plan.overwrite, returning) : attempt(() => look(false)))}>
+      <Form onSubmit={() => (ready ? carryOut(plan, plan.overwrite, returning) : attempt(() => planBatch(false)))}>
         <p>{about}</p>
         <Field
           label={one ? t.transfer.newName : t.transfer.newPrefix}
@@ -109,7 +109,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
           disabled={busy || to === '' || to === from}
         >
           {plan !== undefined && plan.conflicts > 0 && (
-            <button type="button" class="danger" disabled={busy} onClick={() => attempt(() => look(true))}>
+            <button type="button" class="danger" disabled={busy} onClick={() => attempt(() => planBatch(true))}>
               {t.transfer.overwrite}
             </button>
           )}

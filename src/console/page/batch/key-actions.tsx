@@ -1,7 +1,7 @@
 /** Runs actions on keys and prefixes from all views, with one dialog at a time. */
 import { createContext, type JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { JobSummary, JsonBytes } from '../../protocol.ts';
+import type { KeyBatchJobSummary, JsonBytes } from '../../protocol.ts';
 import { jsonPrefixRange } from '../bytes.ts';
 import { DeleteKeysDialog, type DeleteKeysDialogProps } from './delete-dialog.tsx';
 import { EditDialog } from '../value/edit-dialog.tsx';
@@ -40,18 +40,18 @@ export interface KeyActionsOptions {
   /** Called after many keys were written or deleted. */
   readonly onDone: () => void;
   /** Called with a deletion, restore or import, whose undo is offered at once. */
-  readonly onDeleted: (job: JobSummary) => void;
+  readonly onDeleted: (job: KeyBatchJobSummary) => void;
 }
 
 export function useKeyActions({ chosen, onChoose, onDone, onDeleted }: KeyActionsOptions): KeyActions {
   const [action, start] = useState<KeyAction>();
   const close = (): void => start(undefined);
-  const removed = (done: JobSummary | undefined): void => {
+  const removed = (done: KeyBatchJobSummary | undefined): void => {
     applied(done);
     if (done?.batch.what === 'delete' && chosen !== undefined && isKeyInAccessRanges(chosen, done.batch.ranges))
       onChoose(undefined);
   };
-  const applied = (job: JobSummary | undefined): void => {
+  const applied = (job: KeyBatchJobSummary | undefined): void => {
     close();
     if (job === undefined) return;
     onDeleted(job);

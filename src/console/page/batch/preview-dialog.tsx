@@ -18,10 +18,10 @@ export interface PreviewDialogProps extends Pick<BatchDialogProps, 'title' | 'bu
 export function PreviewDialog({ title, button, children, readBatch, onClose }: PreviewDialogProps): JSX.Element {
   const [planned, setPlanned] = useState<PlannedBatch>();
   const { isBusy, error, attempt } = useAction();
-  const gone = useUnmountSignal();
+  const unmounted = useUnmountSignal();
   const makePlan = async (): Promise<void> => {
     const batch = await readBatch();
-    setPlanned({ batch, plan: await callConsoleApi('plan', { ...batch, withDiff: true }, gone) });
+    setPlanned({ batch, plan: await callConsoleApi('plan', { ...batch, withDiff: true }, unmounted) });
   };
   const { notes = {}, diff } = planned?.plan ?? {};
   return (

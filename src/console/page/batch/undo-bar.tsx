@@ -4,7 +4,7 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { JobSummary, JsonBytes, KeyBatchOperation, RunningBatch } from '../../protocol.ts';
+import type { KeyBatchJobSummary, JsonBytes, KeyBatchOperation, RunningBatch } from '../../protocol.ts';
 import { formatBatchProgress, useBatchRunner, useInterruptedBatches, useUntrackedBatches } from './batch.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { callConsoleApi } from '../api-client.ts';
@@ -16,7 +16,7 @@ import { formatThousands, t } from '../texts.ts';
 const offeredMax = 3;
 
 interface UndoOffer {
-  readonly change: JobSummary;
+  readonly change: KeyBatchJobSummary;
   /** Whether a dialog of this page started the change; otherwise the server reported it. */
   readonly isOwn: boolean;
   /** `begun`: the user is undoing or finishing the change. */
@@ -28,9 +28,9 @@ interface UndoOffer {
 export interface UndoBars {
   readonly bars: JSX.Element;
   /** Adds the bar of a change. */
-  readonly add: (change: JobSummary) => void;
+  readonly add: (change: KeyBatchJobSummary) => void;
   /** Undoes a change in a bar, which stays when the user opens another view. */
-  readonly start: (change: JobSummary) => void;
+  readonly start: (change: KeyBatchJobSummary) => void;
   /** Changes whenever a bar starts or finishes a run. */
   readonly version: number;
   /** An undo has started and has not restored all keys yet. */
@@ -54,7 +54,7 @@ export function useUndoBars(feed: ChangeFeedClient): UndoBars {
       return [...kept, ...fresh.map((change) => ({ change, isOwn: false, state: 'offered' as const }))];
     }),
   );
-  const add = (change: JobSummary): void =>
+  const add = (change: KeyBatchJobSummary): void =>
     setOffers((before) => {
       const own = before.filter(({ isOwn, state }) => isOwn && state === 'offered').slice(1 - offeredMax);
       return [
@@ -64,7 +64,7 @@ export function useUndoBars(feed: ChangeFeedClient): UndoBars {
         { change, isOwn: true, state: 'offered' },
       ];
     });
-  const start = (change: JobSummary): void =>
+  const start = (change: KeyBatchJobSummary): void =>
     setOffers((before) => [
       ...before.filter((one) => one.change.id !== change.id && one.state !== 'over'),
       { change, isOwn: true, state: 'begun', undoAt: performance.now() },
@@ -73,7 +73,7 @@ export function useUndoBars(feed: ChangeFeedClient): UndoBars {
     setOffers((before) => before.map((one) => (one.change.id === id ? { ...one, state } : one)));
     setVersion((n) => n + 1);
   };
-  const close = ({ id, batch, revision }: JobSummary): void => {
+  const close = ({ id, batch, revision }: KeyBatchJobSummary): void => {
     setOffers((before) => before.filter(({ change }) => change.id !== id));
     // If this request fails, another page offers the change again.
     callConsoleApi('forget', { batch, revision }).catch(() => undefined);
@@ -133,7 +133,7 @@ function RunningBar({ running }: { running: RunningBatch }): JSX.Element {
 
 interface OfferBarProps {
   readonly undoesAtOnce: boolean;
-  readonly change: JobSummary;
+  readonly change: KeyBatchJobSummary;
   /** Called with true when the user starts to undo or finish the change, and with false when that run ends. */
   readonly onBegun: (begun: boolean) => void;
   readonly onClose: () => void;
@@ -197,7 +197,7 @@ function listKeyNames(batch: KeyBatchOperation): readonly JsonBytes[] {
 }
 
 /** The keys or prefixes of a change. */
-export function BatchKeyNames({ batch }: Pick<JobSummary, 'batch'>): JSX.Element {
+export function BatchKeyNames({ batch }: Pick<KeyBatchJobSummary, 'batch'>): JSX.Element {
   const names = listKeyNames(batch);
   const more = batch.what === 'delete' ? batch.ranges.length - 1 : 0;
   return (

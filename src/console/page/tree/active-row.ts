@@ -25,12 +25,12 @@ function currentIndex(rows: readonly KeyTreeRow[], { index, row }: RowAnchor): n
 
 /** Returns the index of the row with the keyboard focus. If keys are inserted above it, the same row stays active. */
 export function useActiveRow(rows: readonly KeyTreeRow[]): readonly [number, (index: number) => void] {
-  const place = useRef<RowAnchor>({ index: 0, row: undefined });
+  const anchor = useRef<RowAnchor>({ index: 0, row: undefined });
   const [, draw] = useState(0);
-  const index = currentIndex(rows, place.current);
-  place.current = { index, row: rows[index] };
+  const index = currentIndex(rows, anchor.current);
+  anchor.current = { index, row: rows[index] };
   const setActive = (to: number): void => {
-    place.current = { index: to, row: rows[to] };
+    anchor.current = { index: to, row: rows[to] };
     draw((n) => n + 1);
   };
   return [index, setActive];

@@ -11,16 +11,18 @@ import { isWholeKeyspace, isPrefixJsonRange, treeNodeRange, type KeyTreeNode } f
 
 export interface TreeRowMenuProps {
   readonly node: KeyTreeNode;
-  readonly place: ActionMenuProps['place'];
+  readonly position: ActionMenuProps['position'];
   /** Opens the dialog for jumping to a key in a long folder. */
   readonly onJump: (folder: KeyTreeNode) => void;
   readonly onClose: () => void;
 }
 
-export function TreeRowMenu({ node, place, onJump, onClose }: TreeRowMenuProps): JSX.Element {
+export function TreeRowMenu({ node, position, onJump, onClose }: TreeRowMenuProps): JSX.Element {
   const items = buildMenuItems(node, useContext(KeyActionContext));
   if (isLong(node)) items.push({ label: t.tree.jump, run: () => onJump(node) });
-  return <ActionMenu label={t.tree.actions(toDisplayString(node.key))} items={items} place={place} onClose={onClose} />;
+  return (
+    <ActionMenu label={t.tree.actions(toDisplayString(node.key))} items={items} position={position} onClose={onClose} />
+  );
 }
 
 /** Whether a folder has more than its first page. */

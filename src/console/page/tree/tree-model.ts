@@ -260,17 +260,17 @@ export class KeyTreeModel {
     if (this.#counting) return;
     const isStale = (n: KeyTreeNode): boolean =>
       n.count === undefined || (n.countedRevision < this.#completeFrom && this.#isDue(n.countedAt));
-    const asked = folders.filter((n) => n.folder && isStale(n)).slice(0, countedAtOnce);
-    if (asked.length === 0) return;
+    const candidates = folders.filter((n) => n.folder && isStale(n)).slice(0, countedAtOnce);
+    if (candidates.length === 0) return;
     this.#counting = true;
     try {
-      const { counts } = await this.#source.counts({ ranges: asked.map(treeNodeRange) });
-      asked.forEach((n, i) => this.#setCount(n, counts[i]?.keys ?? -1, counts[i]?.revision ?? 0));
+      const { counts } = await this.#source.counts({ ranges: candidates.map(treeNodeRange) });
+      candidates.forEach((n, i) => this.#setCount(n, counts[i]?.keys ?? -1, counts[i]?.revision ?? 0));
     } catch {
       // A folder is usable without its count.
-      for (const n of asked) n.count ??= -1;
+      for (const n of candidates) n.count ??= -1;
     } finally {
-      for (const n of asked) n.countedAt = this.#source.now();
+      for (const n of candidates) n.countedAt = this.#source.now();
       this.#counting = false;
       this.changed();
     }

@@ -30,7 +30,7 @@ export interface TreeRowProps {
   readonly onToggle: () => void;
   readonly onSelect: (range: boolean) => void;
   /** Opens the row's menu at a viewport position. */
-  readonly onMenu: (place: { readonly x: number; readonly y: number }) => void;
+  readonly onMenu: (point: { readonly x: number; readonly y: number }) => void;
 }
 
 export function TreeRow({

@@ -27,7 +27,7 @@ export interface TreeViewProps {
   readonly onPrefix: (prefix: JsonBytes) => void;
   readonly selection: TreeSelection;
   readonly onChoose: (key: JsonBytes) => void;
-  readonly onMenu: (node: KeyTreeNode, place: { readonly x: number; readonly y: number }) => void;
+  readonly onMenu: (node: KeyTreeNode, position: { readonly x: number; readonly y: number }) => void;
 }
 
 export function TreeView({ model, chosen, prefix, onPrefix, selection, onChoose, onMenu }: TreeViewProps): JSX.Element {
@@ -109,9 +109,9 @@ export function TreeView({ model, chosen, prefix, onPrefix, selection, onChoose,
             }}
             onToggle={() => toggle(model, row.node)}
             onSelect={(range) => select(first + i, range)}
-            onMenu={(place) => {
+            onMenu={(position) => {
               setActive(first + i);
-              onMenu(row.node, place);
+              onMenu(row.node, position);
             }}
           />
         ))}

@@ -37,13 +37,13 @@ function DiffRows({ before, after }: ValueChange): JSX.Element {
   if (typeof rows === 'string') return <p class="quiet">{rows}</p>;
   return (
     <div class="diff" tabIndex={0} role="group" aria-label={t.diff.label}>
-      {(all ? rows : rows.slice(0, rowsMax)).map(({ sign, pieces }, i) => (
+      {(all ? rows : rows.slice(0, rowsMax)).map(({ sign, spans }, i) => (
         <div key={i} class={names[sign]}>
           <span class="sign">{sign}</span>
           <code>
-            {pieces.length === 0
+            {spans.length === 0
               ? ' '
-              : pieces.map(({ text, changed }, k) =>
+              : spans.map(({ text, changed }, k) =>
                   changed ? (
                     <mark key={k}>{<EscapedBytes value={text} />}</mark>
                   ) : (

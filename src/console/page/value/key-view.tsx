@@ -273,7 +273,7 @@ function LeaseTime({ lease, ttl }: { lease: string; ttl: number | undefined }): 
  * Only the cluster knows whether a lease has expired: it may have been renewed, and it does not expire while there is
  * no leader.
  */
-function leaseText(left: number, since: number, isAway: boolean): string {
+function leaseText(left: number, since: number, isUnreachable: boolean): string {
   if (left < 0) return t.key.expired;
-  return isAway ? t.key.unknownTime : t.key.expires(formatSecondsAsDuration(left - since));
+  return isUnreachable ? t.key.unknownTime : t.key.expires(formatSecondsAsDuration(left - since));
 }

@@ -29,9 +29,9 @@ interface RenderedChunks {
   readonly done: boolean;
 }
 
-/** Reads `pieces` only once. To show another text, remount with a different `key`. */
-export function LongText({ pieces, language }: { pieces: Iterable<string>; language: TextLanguage }): JSX.Element {
-  const [source] = useState(() => pieces[Symbol.iterator]());
+/** Reads `chunks` only once. To show another text, remount with a different `key`. */
+export function LongText({ chunks, language }: { chunks: Iterable<string>; language: TextLanguage }): JSX.Element {
+  const [source] = useState(() => chunks[Symbol.iterator]());
   const [made, setMade] = useState(() =>
     renderMoreChunks(source, { language, elements: [], texts: [], done: false }, (count) => count >= initialChunks),
   );
@@ -86,7 +86,7 @@ function renderMoreChunks(
  * Copies the selection exactly as it is stored: without newlines between chunks, and with the original characters in
  * place of escapes.
  */
-function copyExactly(event: TargetedClipboardEvent<HTMLElement>, pieces: readonly string[]): void {
+function copyExactly(event: TargetedClipboardEvent<HTMLElement>, chunks: readonly string[]): void {
   const selection = getSelection();
   if (selection === null || selection.rangeCount === 0) return;
   const selected = selection.getRangeAt(0);
@@ -96,7 +96,7 @@ function copyExactly(event: TargetedClipboardEvent<HTMLElement>, pieces: readonl
     if (!selected.intersectsNode(element)) continue;
     const from = element.contains(startContainer) ? charOffsetIn(element, startContainer, startOffset) : 0;
     const to = element.contains(endContainer) ? charOffsetIn(element, endContainer, endOffset) : Infinity;
-    text += sliceByDisplayOffsets(pieces[i] ?? '', from, to);
+    text += sliceByDisplayOffsets(chunks[i] ?? '', from, to);
   }
   event.clipboardData?.setData('text/plain', text);
   event.preventDefault();

@@ -20,7 +20,7 @@ export interface DiffSpan {
 export interface DiffRow {
   /** `⋮` stands for omitted equal lines. */
   readonly sign: '+' | '-' | ' ' | '⋮';
-  readonly pieces: readonly DiffSpan[];
+  readonly spans: readonly DiffSpan[];
 }
 
 export function diffTexts(before: string, after: string): readonly DiffRow[] {
@@ -32,7 +32,7 @@ export function diffTexts(before: string, after: string): readonly DiffRow[] {
     if (left <= 1) for (const line of lines) rows.push(plainRow(' ', line));
     else {
       for (const line of lines.slice(0, from)) rows.push(plainRow(' ', line));
-      rows.push({ sign: '⋮', pieces: [] });
+      rows.push({ sign: '⋮', spans: [] });
       for (const line of lines.slice(lines.length - to)) rows.push(plainRow(' ', line));
     }
   };
@@ -78,7 +78,7 @@ function splitLines(text: string): readonly string[] {
 
 const plainRow = (sign: DiffRow['sign'], text: string): DiffRow => ({
   sign,
-  pieces: [{ text: shortened(text, true, true), changed: false }],
+  spans: [{ text: shortened(text, true, true), changed: false }],
 });
 
 type Word = DiffSpan & { readonly side?: '+' | '-' };
@@ -100,11 +100,11 @@ function changedLines(before: string, after: string): readonly DiffRow[] {
       });
     }
     if (lines.length > 1 && lines.at(-1)?.length === 0) lines.pop();
-    return lines.map((pieces) => ({
+    return lines.map((spans) => ({
       sign,
-      pieces: pieces.map((p, i) => ({
+      spans: spans.map((p, i) => ({
         ...p,
-        text: shortened(p.text, p.changed || i === 0, p.changed || i === pieces.length - 1),
+        text: shortened(p.text, p.changed || i === 0, p.changed || i === spans.length - 1),
       })),
     }));
   };
@@ -118,7 +118,7 @@ function markFinalNewline(rows: readonly DiffRow[]): readonly DiffRow[] {
   const last = rows.at(-1);
   return last === undefined
     ? rows
-    : [...rows.slice(0, -1), { ...last, pieces: [...last.pieces, { text: '⏎', changed: true }] }];
+    : [...rows.slice(0, -1), { ...last, spans: [...last.spans, { text: '⏎', changed: true }] }];
 }
 
 /** A word character or a UTF-16 surrogate. */

@@ -89,7 +89,7 @@ function FormattedValue({ value, form }: { value: JsonBytes; form: ValueDisplayF
         ? guessTextLanguage(value)
         : 'text',
   );
-  return <LongText pieces={formatValueChunks(value, form)} language={language} />;
+  return <LongText chunks={formatValueChunks(value, form)} language={language} />;
 }
 
 /** Shows bytes that only the server can decode. */

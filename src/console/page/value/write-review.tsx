@@ -50,7 +50,7 @@ export function WriteReview({
 }: WriteReviewProps): JSX.Element {
   const [theirs, setTheirs] = useState<ConflictingWrite>();
   const { isBusy, error, attempt } = useAction();
-  const gone = useUnmountSignal();
+  const unmounted = useUnmountSignal();
   const there = theirs === undefined ? seen : theirs.pair;
   // A layout effect, so that the old value is never shown as the current one.
   useLayoutEffect(() => {
@@ -63,7 +63,7 @@ export function WriteReview({
   const save = async (): Promise<void> => {
     onSent?.(true);
     const question = { key: name, value, expected: there?.modRevision ?? 0, ...life };
-    const { saved, pair } = await callConsoleApi('save', question, gone).catch((problem: unknown) => {
+    const { saved, pair } = await callConsoleApi('save', question, unmounted).catch((problem: unknown) => {
       if (!(problem instanceof ConsoleRequestError) || !problem.mayBeDone) onSent?.(false);
       throw problem;
     });

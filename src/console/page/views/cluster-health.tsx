@@ -17,9 +17,9 @@ export function countVotersUp(members: readonly MemberOverview[]): readonly [num
 
 function summarizeHealth(
   state: ClusterOverview | undefined,
-  trouble: ChangeFeedProblem | undefined,
+  problem: ChangeFeedProblem | undefined,
 ): readonly [level: string, text: string] {
-  if (trouble !== undefined) return ['bad', t.health[trouble.kind]];
+  if (problem !== undefined) return ['bad', t.health[problem.kind]];
   // The watch works, so members without a status are up and only deny it to this user.
   if (state === undefined || state.members.every((m) => m.status === undefined)) return ['unknown', t.health.unknown];
   const outage = state.findings.find(isOutage)?.kind;

@@ -13,8 +13,8 @@ import { t } from '../texts.ts';
 
 export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Polled<ClusterOverview> }): JSX.Element {
   const { value: state, error, reload } = cluster;
-  const figures = useMetricsHistory();
-  const slow = findSlowDisks(figures.points);
+  const metrics = useMetricsHistory();
+  const slow = findSlowDisks(metrics.points);
   const [chosen, setChosen] = useState<SelectedAdminOperation>();
   if (state === undefined) return <Pending error={error} />;
   const mayAct = me.admin && !me.readOnly;
@@ -77,7 +77,7 @@ export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Pol
       </DataTable>
       <h2>{t.cluster.plots}</h2>
       <p class="quiet">{t.cluster.plotAbout(state.revision)}</p>
-      <MetricsPlots {...figures} />
+      <MetricsPlots {...metrics} />
       {chosen !== undefined && (
         <AdminOperationDialog
           chosen={chosen}

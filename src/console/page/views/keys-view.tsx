@@ -1,7 +1,13 @@
 /** Shows folders or search results on one side, and the chosen key or the table of a prefix on the other. */
 import type { JSX } from 'preact';
 import { useContext, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { JobSummary, JsonBytes, CurrentUserInfo, SearchQuery, DisplayedKeyRevision } from '../../protocol.ts';
+import type {
+  KeyBatchJobSummary,
+  JsonBytes,
+  CurrentUserInfo,
+  SearchQuery,
+  DisplayedKeyRevision,
+} from '../../protocol.ts';
 import { type KeyAction, KeyActionContext, parentKeyPrefix, useKeyActions } from '../batch/key-actions.tsx';
 import { jsonBytesMapKey, jsonPrefixRange } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
@@ -31,7 +37,7 @@ export interface KeysViewProps {
   readonly prefix: JsonBytes | undefined;
   readonly onPrefix: (prefix: JsonBytes) => void;
   readonly onChoose: (key: JsonBytes | undefined) => void;
-  readonly onDeleted: (job: JobSummary) => void;
+  readonly onDeleted: (job: KeyBatchJobSummary) => void;
 }
 
 export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDeleted }: KeysViewProps): JSX.Element {
@@ -39,16 +45,16 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
   const writes = me.writable.length > 0;
   const selection = useTreeSelection(tree.model);
   const [search, setSearch] = useState<{ readonly id: number; readonly query: SearchQuery }>();
-  const [menu, setMenu] = useState<Pick<TreeRowMenuProps, 'node' | 'place'>>();
+  const [menu, setMenu] = useState<Pick<TreeRowMenuProps, 'node' | 'position'>>();
   const [jumping, setJumping] = useState<KeyTreeNode>();
-  const look = (query: SearchQuery): void => setSearch({ id: Date.now(), query });
+  const startSearch = (query: SearchQuery): void => setSearch({ id: Date.now(), query });
   /** Counts the user's own batches. The table is reset after each one. */
   const [changes, setChanges] = useState(0);
   const onDone = (): void => {
     setChanges((n) => n + 1);
     selection.clear();
     // Matches may have been deleted or renamed.
-    if (search !== undefined) look(search.query);
+    if (search !== undefined) startSearch(search.query);
   };
   const shown = useRef<DisplayedKeyRevision>(undefined);
   const { start: begin, dialog } = useKeyActions({ chosen, onChoose, onDone, onDeleted });
@@ -69,7 +75,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
   const view = (
     <div class={`keys ${chosen !== undefined ? 'with-key' : prefix !== undefined ? 'with-prefix' : ''}`}>
       <div class="side">
-        <SearchForm ranges={me.roots} onSearch={look} />
+        <SearchForm ranges={me.roots} onSearch={startSearch} />
         {search !== undefined ? (
           <MatchPattern.Provider value={pattern}>
             <SearchView
@@ -77,7 +83,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
               query={search.query}
               chosen={chosen}
               onChoose={onChoose}
-              onSearch={look}
+              onSearch={startSearch}
               onBack={() => setSearch(undefined)}
             />
           </MatchPattern.Provider>
@@ -97,7 +103,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
               onPrefix={onPrefix}
               selection={selection}
               onChoose={onChoose}
-              onMenu={(node, place) => setMenu({ node, place })}
+              onMenu={(node, position) => setMenu({ node, position })}
             />
           </>
         )}

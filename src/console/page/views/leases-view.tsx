@@ -176,8 +176,8 @@ function RevokeDialog({ lease: { id, keys, keyCount }, onClose }: { lease: Lease
       about={t.operations['revoke-lease'].about}
       button={t.leases.revoke}
       danger
-      run={async (gone) =>
-        (await callConsoleApi('operate', { what: 'revoke-lease', lease: id, keys, keyCount }, gone)).text
+      run={async (removed) =>
+        (await callConsoleApi('operate', { what: 'revoke-lease', lease: id, keys, keyCount }, removed)).text
       }
       onClose={onClose}
     >

@@ -38,10 +38,10 @@ export function AdminOperationDialog({
     what === 'compact' && revision > keptRevisions ? String(revision - keptRevisions) : '',
   );
   const [learner, setLearner] = useState(true);
-  const run = async (gone: AbortSignal): Promise<string | undefined> => {
+  const run = async (unmounted: AbortSignal): Promise<string | undefined> => {
     const id = member?.id ?? '';
     if (what !== 'snapshot')
-      return (await callConsoleApi('operate', buildOperation(what, id, { text, learner }), gone)).text;
+      return (await callConsoleApi('operate', buildOperation(what, id, { text, learner }), unmounted)).text;
     await startDownload({ what, member: id });
     return undefined;
   };

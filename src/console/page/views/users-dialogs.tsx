@@ -58,8 +58,8 @@ export function AuthChangeDialog({ change, onClose }: { change: AuthDialogAction
     <ConfirmDialog
       {...dialogTexts(change)}
       danger={dangerous.has(change.what) || (change.what === 'switch' && !change.on)}
-      run={async (gone) => {
-        await callConsoleApi('administer', buildAuthRequest(change, filled), gone);
+      run={async (removed) => {
+        await callConsoleApi('administer', buildAuthRequest(change, filled), removed);
         return undefined;
       }}
       onClose={onClose}

@@ -19,7 +19,7 @@ export interface IncomingStoreFileOptions {
   /** Whether to keep it out of the system's page cache. */
   readonly uncached: boolean;
   /** Buffers of `incomingFileChunkBytes` that can be used again. */
-  readonly spare: Buffer[];
+  readonly spareBuffers: Buffer[];
   /** Called with the number of bytes that have become durable, or once with an error. */
   readonly onSynced: (error: DiskError | undefined, bytes: number) => void;
 }
@@ -39,9 +39,10 @@ export class IncomingStoreFile {
 
   write(chunk: Uint8Array): void {
     for (let at = 0; at < chunk.length;) {
-      const piece = (this.#chunk ??= this.#options.spare.pop() ?? Buffer.allocUnsafeSlow(incomingFileChunkBytes));
+      const buffer = (this.#chunk ??=
+        this.#options.spareBuffers.pop() ?? Buffer.allocUnsafeSlow(incomingFileChunkBytes));
       const part = chunk.subarray(at, at + incomingFileChunkBytes - this.#chunkUsed);
-      piece.set(part, this.#chunkUsed);
+      buffer.set(part, this.#chunkUsed);
       this.#chunkUsed += part.length;
       this.bytes += part.length;
       at += part.length;
@@ -74,17 +75,17 @@ export class IncomingStoreFile {
 
   /** Writes the current chunk. */
   #flush(then: () => void): void {
-    const { file, write, spare, uncached } = this.#options;
-    const piece = this.#chunk;
+    const { file, write, spareBuffers, uncached } = this.#options;
+    const buffer = this.#chunk;
     const bytes = this.#chunkUsed;
     this.#chunk = undefined;
     this.#chunkUsed = 0;
     const ops: DiskOp[] =
-      piece === undefined
+      buffer === undefined
         ? []
-        : [{ kind: 'write', file, bytes: piece.subarray(0, bytes), position: this.bytes - bytes, uncached }];
+        : [{ kind: 'write', file, bytes: buffer.subarray(0, bytes), position: this.bytes - bytes, uncached }];
     this.#run(write, ops, () => {
-      if (piece !== undefined) spare.push(piece);
+      if (buffer !== undefined) spareBuffers.push(buffer);
       this.#unsyncedBytes += bytes;
       then();
     });

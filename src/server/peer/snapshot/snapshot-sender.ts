@@ -29,10 +29,10 @@ export function sendSnapshot({ message, snapshot, ...common }: SnapshotSendOptio
     await snapshot.totalBytes();
     await to.write(lengthPrefixedRaftMessage(message));
     for (;;) {
-      const piece = to.isOver ? undefined : await snapshot.next();
-      if (to.isOver || piece === undefined) return;
+      const chunk = to.isOver ? undefined : await snapshot.next();
+      if (to.isOver || chunk === undefined) return;
       // Reuse the buffer once the kernel has copied it or the connection is closed.
-      await to.write(piece, () => snapshot.giveBack(piece));
+      await to.write(chunk, () => snapshot.giveBack(chunk));
     }
   };
   return uploadToPeer({ ...common, path: '/raft/snapshot', body, close: () => snapshot.close() }, done);

@@ -158,7 +158,7 @@ export class StoreTransferInbox {
       file,
       write: this.#submit,
       sync: this.#submitSync,
-      spare: this.#spareBuffers,
+      spareBuffers: this.#spareBuffers,
       uncached,
       onSynced,
     });

@@ -102,13 +102,13 @@ async function writeFile(to: UploadBodyWriter, from: StoreFile, reader: ChunkRea
     const checksum = createFileChecksum(from.name);
     let next = reader.read(file, 0, bytes, uncached);
     for (let at = 0; at < bytes;) {
-      const piece = await next;
+      const chunk = await next;
       if (to.isOver) return;
-      at += piece.length;
+      at += chunk.length;
       // Read ahead while this chunk is sent.
       if (at < bytes) next = reader.read(file, at, bytes, uncached);
-      checksum.push(piece);
-      await to.write(piece, () => reader.giveBack(piece));
+      checksum.push(chunk);
+      await to.write(chunk, () => reader.giveBack(chunk));
     }
     await to.write(uint32Buffer(checksum.value));
     from.sum = { bytes, crc: checksum.value };
@@ -121,9 +121,9 @@ async function writeContent(to: UploadBodyWriter, name: string, content: Uint8Ar
   await to.write(lengthPrefixedJson({ name, bytes: content.length }));
   const checksum = createFileChecksum(name);
   for (let at = 0; at < content.length && !to.isOver; at += chunkBytes) {
-    const piece = content.subarray(at, at + chunkBytes);
-    checksum.push(piece);
-    await to.write(piece);
+    const chunk = content.subarray(at, at + chunkBytes);
+    checksum.push(chunk);
+    await to.write(chunk);
   }
   await to.write(uint32Buffer(checksum.value));
 }
@@ -156,7 +156,7 @@ class ChunkReader {
     return read;
   }
 
-  giveBack(piece: Buffer): void {
-    this.#free.push(Buffer.from(piece.buffer));
+  giveBack(chunk: Buffer): void {
+    this.#free.push(Buffer.from(chunk.buffer));
   }
 }

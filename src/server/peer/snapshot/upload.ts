@@ -40,7 +40,7 @@ export interface UploadBodyWriter {
    * Resolves when the next chunk can be written. Calls `written` when the kernel has copied the chunk or the connection
    * is closed.
    */
-  write(piece: Uint8Array, written?: () => void): Promise<void>;
+  write(chunk: Uint8Array, written?: () => void): Promise<void>;
 }
 
 export interface PeerUploadOptions {
@@ -124,13 +124,13 @@ export function uploadToPeer(options: PeerUploadOptions, done: UploadCallback): 
     get isOver() {
       return over;
     },
-    async write(piece, written) {
-      const delayMs = rate?.delayMs(piece.length) ?? 0;
+    async write(chunk, written) {
+      const delayMs = rate?.delayMs(chunk.length) ?? 0;
       if (delayMs > 0) await pause(delayMs);
       if (over) return;
       const req = (request ??= open());
-      bytes += piece.length;
-      if (!req.write(piece, written))
+      bytes += chunk.length;
+      if (!req.write(chunk, written))
         await new Promise<void>((resolve) => {
           goOn = resolve;
           req.once('drain', resolve);

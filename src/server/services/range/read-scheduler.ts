@@ -88,9 +88,9 @@ export class ReadScheduler {
   }
 
   #startWaiting(): void {
-    let looks = Math.min(this.#waiting.length - this.#at, checksPerTurn);
+    let checks = Math.min(this.#waiting.length - this.#at, checksPerTurn);
     let parked = 0;
-    for (; looks > 0; looks--) {
+    for (; checks > 0; checks--) {
       const read = this.#waiting[this.#at] as ScheduledRead;
       const call = mustExist(read.call, 'a read that waits has its call');
       if (call.cancelled) this.end(read);

@@ -71,15 +71,15 @@ function checkStreamRequest(r: RangeRequest): Status | undefined {
 function startRangeStream(
   streams: RangeStreamContext,
   scope: RangeStreamScope,
-  asked: GuardedStreamRequest<RangeRequest>,
+  guarded: GuardedStreamRequest<RangeRequest>,
 ): void {
   const { member } = streams.context;
-  const bad = asked.shape(checkStreamRequest);
+  const bad = guarded.shape(checkStreamRequest);
   if (bad !== undefined) return scope.fail(bad);
   const read = (error: Status | undefined): void => {
     if (scope.over) return;
     if (error !== undefined) return scope.fail(error);
-    const request = asked.open();
+    const request = guarded.open();
     if (request === undefined) return;
     const { span } = scope.call;
     if (span !== undefined) beginRangeStreamSpan(span, request);
@@ -93,7 +93,7 @@ function startRangeStream(
         if (result === undefined) return;
         const rev = request.revision > 0 ? request.revision : result.rev;
         if (request.sortTarget !== RangeRequest_SortTarget.KEY && !request.countOnly) {
-          const at = { headerRev: result.rev, info: asked.info };
+          const at = { headerRev: result.rev, info: guarded.info };
           member.kv.rangeSliced({ ...toRangeQuery(request), rev }, scope.call, (refused, rows) => {
             if (scope.over) return;
             if (refused !== undefined) scope.fail(revisionErrorStatus(refused));
@@ -109,7 +109,7 @@ function startRangeStream(
         scope.onStreamEnd(sharing.leave);
         const rows = storeRowSource(member.kv.walk(range, rev), keysOnly, sharing);
         new RangeStreamJob(streams, scope, {
-          info: asked.info,
+          info: guarded.info,
           headerRev: result.rev,
           count: result.count,
           more: !request.countOnly && wanted < result.count,
@@ -118,7 +118,7 @@ function startRangeStream(
       },
     );
   };
-  if (asked.shape((r) => r.serializable)) read(undefined);
+  if (guarded.shape((r) => r.serializable)) read(undefined);
   else member.linearizableRead(read);
 }
 

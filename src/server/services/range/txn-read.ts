@@ -67,7 +67,7 @@ export class ReadOnlyTxnJob implements ScheduledRead {
     else this.#respond(answered);
   }
 
-  *#read(pace: TimeSliceBudget): PausableSteps<TxnReadResult> {
+  *#read(budget: TimeSliceBudget): PausableSteps<TxnReadResult> {
     const { context, call } = this.#options;
     const { kv, lessor } = context.member;
     for (let attempt = 1; ; attempt++) {
@@ -85,7 +85,7 @@ export class ReadOnlyTxnJob implements ScheduledRead {
         },
       };
       try {
-        return { ...(yield* executeReadTxnSteps({ range }, call.request, scope, pace)), rev };
+        return { ...(yield* executeReadTxnSteps({ range }, call.request, scope, budget)), rev };
       } catch (error) {
         if (error instanceof CompactedError && attempt < attemptsMax) continue;
         return { error: readErrorStatusOrThrow(error), body: emptyBytes, rev };

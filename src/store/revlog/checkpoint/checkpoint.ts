@@ -137,13 +137,13 @@ export function loadCheckpoint(disk: Disk, dir: string): { loaded: LoadedCheckpo
 
 /** Like `loadCheckpoint`, given the file's content. The result does not alias `b`. */
 export function decodeCheckpoint(b: Buffer): { loaded: LoadedCheckpoint | undefined; why: string } {
-  const damaged = { loaded: undefined, why: 'the index checkpoint is corrupt' };
-  if (b.length < 24 || b.latin1Slice(0, 7) !== magic || b.readUInt32LE(12) !== b.length) return damaged;
+  const corrupt = { loaded: undefined, why: 'the index checkpoint is corrupt' };
+  if (b.length < 24 || b.latin1Slice(0, 7) !== magic || b.readUInt32LE(12) !== b.length) return corrupt;
   // Check the layout first. The checksum may be right, but this program would read the pages
   // differently.
   const layout = (b[7] as number) - 0x30;
   if (!layouts.includes(layout)) return { loaded: undefined, why: 'the index checkpoint has a different layout' };
-  if (crc32(b.subarray(12)) !== b.readUInt32LE(8)) return damaged;
+  if (crc32(b.subarray(12)) !== b.readUInt32LE(8)) return corrupt;
   const textBytes = b.readUInt32LE(16);
   const state = JSON.parse(b.utf8Slice(20, 20 + textBytes)) as CheckpointState;
   let o = 20 + textBytes;

@@ -40,9 +40,9 @@ export class IndexBulkLoader {
   #staged = 0;
   #bytes = 0;
 
-  constructor(index: KeyIndex, place: IndexSorterOptions) {
+  constructor(index: KeyIndex, options: IndexSorterOptions) {
     this.#index = index;
-    this.#rows = new IndexEntrySorter(place);
+    this.#rows = new IndexEntrySorter(options);
   }
 
   /** Adds a row, which takes effect with `finish`. Its key is copied. */

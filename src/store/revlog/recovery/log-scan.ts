@@ -317,22 +317,22 @@ export class LogScan implements RowScan {
    */
   #corrupt(at: number): void {
     const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
-    const damaged = this.#blockStart + at;
+    const corrupt = this.#blockStart + at;
     const row = this.#corruptError(at);
     const main = row.revision?.main ?? this.#from;
     const read = (from: number, to: number): Buffer => this.#store.readByteRange(file, from, to);
     const directory = (): RowDirectory => this.#store.directoryOf(file);
-    const { next, isSingleRecord } = scanCorruptRange(read, directory, { offset: damaged, end: this.#end });
-    const isUnwanted = main < this.#from || this.#snapshot.isDead(file, damaged);
+    const { next, isSingleRecord } = scanCorruptRange(read, directory, { offset: corrupt, end: this.#end });
+    const isUnwanted = main < this.#from || this.#snapshot.isDead(file, corrupt);
     // Even if the first row is unwanted, the corrupt range may contain further rows, which would be missed.
-    const missed = main < this.#to && !(isUnwanted && isSingleRecord) && !this.#store.rowless.has(file, damaged, next);
+    const missed = main < this.#to && !(isUnwanted && isSingleRecord) && !this.#store.rowless.has(file, corrupt, next);
     const what = 'record with a wrong checksum';
-    const size = next - damaged;
+    const size = next - corrupt;
     const { path, revision, key } = row;
     const error = new StoreCorruptError(
       isUnwanted || revision === undefined
-        ? { path, offset: damaged, what, size, lostBytes: size }
-        : { path, offset: damaged, what: row.what, revision, key, lostBytes: isSingleRecord ? undefined : size },
+        ? { path, offset: corrupt, what, size, lostBytes: size }
+        : { path, offset: corrupt, what: row.what, revision, key, lostBytes: isSingleRecord ? undefined : size },
     );
     if (missed && this.#onCorrupt === undefined) throw error;
     this.#offset = next;

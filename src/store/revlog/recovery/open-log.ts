@@ -54,7 +54,7 @@ export interface OpenLogOptions {
   readonly log: Log;
   readonly readers: SegmentReaderPool;
   /** Opens the log even if a file is corrupt; only the corrupt records are lost. */
-  readonly opensDamaged: boolean;
+  readonly toleratesCorruption: boolean;
   /** See the store's option of this name. */
   readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
 }
@@ -98,8 +98,8 @@ function refuseNewerVersion(path: string, head: Buffer): void {
  * Opens the valid files, and removes obsolete ones where possible.
  * @throws StoreCorruptError if a file is missing or corrupt; NewerFormatError
  */
-export function openLogFiles(place: OpenLogOptions): OpenLogResult {
-  const { disk, dir } = place;
+export function openLogFiles(options: OpenLogOptions): OpenLogResult {
+  const { disk, dir } = options;
   const names = disk.list(dir);
   const found = names.flatMap((name) => {
     const parsed = parseSegmentName(name);
@@ -110,16 +110,17 @@ export function openLogFiles(place: OpenLogOptions): OpenLogResult {
   for (const f of found) refuseNewerVersion(f.path, f.head);
   const { chosen, leftovers } = chooseSegments(dir, found);
   const durable = durableEnd(disk, dir);
-  const { headers, broken } = readHeaders(place, chosen, durable);
+  const { headers, broken } = readHeaders(options, chosen, durable);
   const files = headers.map((header, i) => {
     const { path } = chosen[i] as Segment;
     const last = i === headers.length - 1;
-    return new LogSegmentFile(path, last ? disk.open(path, { write: true }) : place.readers.reader(path), header);
+    return new LogSegmentFile(path, last ? disk.open(path, { write: true }) : options.readers.reader(path), header);
   });
   try {
-    for (const [i, f] of files.entries()) if (i < files.length - 1) loadRows(place, f, files[i + 1] as LogSegmentFile);
+    for (const [i, f] of files.entries())
+      if (i < files.length - 1) loadRows(options, f, files[i + 1] as LogSegmentFile);
     checkEnds(files);
-    for (const b of broken) quarantineSegment(place, b);
+    for (const b of broken) quarantineSegment(options, b);
     const unneeded = [...names.filter((name) => name.endsWith('.tmp')), ...leftovers.map((l) => l.name)].map(
       (name) => `${dir}/${name}`,
     );
@@ -190,7 +191,7 @@ function durableEnd(disk: Disk, dir: string): LogPosition {
  * durable.
  */
 function readHeaders(
-  place: OpenLogOptions,
+  options: OpenLogOptions,
   chosen: readonly Segment[],
   durable: LogPosition,
 ): { headers: SegmentHeader[]; broken: Segment[] } {
@@ -207,23 +208,23 @@ function readHeaders(
       continue;
     }
     const rest = chosen.slice(i);
-    if (f.first > durable.segment && !rest.some((r) => r.generation !== 0 || hasDurableCommit(place, r)))
+    if (f.first > durable.segment && !rest.some((r) => r.generation !== 0 || hasDurableCommit(options, r)))
       return { headers, broken: rest };
-    const made = place.opensDamaged ? headerFromContent(place, f) : undefined;
+    const made = options.toleratesCorruption ? headerFromContent(options, f) : undefined;
     if (made === undefined)
       throw new StoreCorruptError({ path: f.path, offset: 0, what: 'segment header with a wrong checksum' });
-    place.log.warn('a log segment has a corrupt header; it was read without it', { path: f.path });
+    options.log.warn('a log segment has a corrupt header; it was read without it', { path: f.path });
     headers.push(made);
   }
   return { headers, broken: [] };
 }
 
 /** Reconstructs a corrupt header from the file name and, for a segment that was never rewritten, its first commit. */
-function headerFromContent(place: OpenLogOptions, segment: Segment): SegmentHeader | undefined {
+function headerFromContent(options: OpenLogOptions, segment: Segment): SegmentHeader | undefined {
   const { first, last, generation } = segment;
   const header = { first, last, generation, before: logStartPosition, commitsBefore: 0, deadAsOf: logStartPosition };
   if (generation !== 0) return header;
-  const file = place.readers.reader(segment.path);
+  const file = options.readers.reader(segment.path);
   try {
     const commit = findFirstCommitRecord(new LogSegmentFile(segment.path, file, header));
     if (commit === undefined) return undefined;
@@ -237,8 +238,8 @@ function headerFromContent(place: OpenLogOptions, segment: Segment): SegmentHead
 }
 
 /** Whether a segment contains a commit that proves that the log was durable up to this segment. */
-function hasDurableCommit(place: OpenLogOptions, segment: Segment): boolean {
-  const file = place.readers.reader(segment.path);
+function hasDurableCommit(options: OpenLogOptions, segment: Segment): boolean {
+  const file = options.readers.reader(segment.path);
   const header = {
     first: segment.first,
     last: segment.first,
@@ -258,8 +259,8 @@ function hasDurableCommit(place: OpenLogOptions, segment: Segment): boolean {
  * Renames a segment without a durable commit, so that it no longer belongs to the log. The WAL
  * contains its entries. The file is never removed automatically.
  */
-function quarantineSegment(place: OpenLogOptions, segment: Segment): void {
-  const { disk, log } = place;
+function quarantineSegment(options: OpenLogOptions, segment: Segment): void {
+  const { disk, log } = options;
   const { path } = segment;
   if (isEmpty(disk, path)) {
     disk.unlink(path);
@@ -297,7 +298,7 @@ function isEmpty(disk: Disk, path: string): boolean {
 }
 
 /** Reads the row statistics of a finished segment from its trailer, or counts the rows. */
-function loadRows(place: OpenLogOptions, f: LogSegmentFile, next: LogSegmentFile): void {
+function loadRows(options: OpenLogOptions, f: LogSegmentFile, next: LogSegmentFile): void {
   if (f.loadTrailer()) return;
   if (f.original) {
     // A segment that was never rewritten can be used without its trailer: count its rows.
@@ -305,14 +306,14 @@ function loadRows(place: OpenLogOptions, f: LogSegmentFile, next: LogSegmentFile
     if (expected.segment !== f.last || expected.offset > f.file.size())
       throw new StoreCorruptError({ path: f.path, offset: f.file.size(), what: 'segment truncated' });
     f.end = expected.offset;
-  } else f.end = findEndWithoutTrailer(place, f);
-  rebuildRowStats(f, place.opensDamaged);
+  } else f.end = findEndWithoutTrailer(options, f);
+  rebuildRowStats(f, options.toleratesCorruption);
   f.sealed = true;
-  place.log.warn('a log segment had no readable trailer; its rows were recounted', { path: f.path });
+  options.log.warn('a log segment had no readable trailer; its rows were recounted', { path: f.path });
 }
 
 /** Rebuilds a file's row statistics and directory from its records. */
-function rebuildRowStats(f: LogSegmentFile, opensDamaged: boolean): void {
+function rebuildRowStats(f: LogSegmentFile, toleratesCorruption: boolean): void {
   f.rows = 0;
   f.rowBytes = 0;
   f.setDirectory(new RowDirectory());
@@ -322,11 +323,11 @@ function rebuildRowStats(f: LogSegmentFile, opensDamaged: boolean): void {
     if (isRowRecordType(b[at + 8] as number))
       f.noteRow(rowMainRevision(b, at), rowSubRevision(b, at), offset, b.readUInt32LE(at + 4));
   };
-  walkSegmentRecords(f, headerRecordBytes, f.end, true, each, opensDamaged ? passOver : undefined);
+  walkSegmentRecords(f, headerRecordBytes, f.end, true, each, toleratesCorruption ? passOver : undefined);
 }
 
 /** Finds the end of the rows in a rewritten file whose trailer is unreadable. @throws StoreCorruptError */
-function findEndWithoutTrailer({ opensDamaged, onTruncated }: OpenLogOptions, f: LogSegmentFile): number {
+function findEndWithoutTrailer({ toleratesCorruption, onTruncated }: OpenLogOptions, f: LogSegmentFile): number {
   const { path } = f;
   const size = f.file.size();
   const what = 'segment without a trailer';
@@ -339,7 +340,7 @@ function findEndWithoutTrailer({ opensDamaged, onTruncated }: OpenLogOptions, f:
   const passOver: CorruptRecordHandler = (_b, _at, offset) =>
     scanCorruptRangeAtOpen(f, offset, size, { from: 0, to: Infinity }).next;
   f.setDirectory(new RowDirectory());
-  if (opensDamaged) walkSegmentRecords(f, headerRecordBytes, size, true, each, passOver);
+  if (toleratesCorruption) walkSegmentRecords(f, headerRecordBytes, size, true, each, passOver);
   if (footer !== undefined) return footer;
   if (onTruncated === undefined) throw new StoreCorruptError({ path, offset: Math.max(0, size - 1), what });
   onTruncated(new StoreCorruptError({ path, offset: intactEnd, what, lostBytes: Infinity }));

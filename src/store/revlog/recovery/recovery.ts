@@ -31,7 +31,7 @@ export interface LogTail {
   /** Whether the truncated bytes contain an invalid record: a torn write, or corruption of the last commit. */
   readonly isTorn: boolean;
   /** Whether there are corrupt records before the end. */
-  readonly isDamaged: boolean;
+  readonly isCorrupt: boolean;
   /** Whether the last commit was durable, but is corrupt. Its records are truncated; the WAL contains them. */
   readonly lostCommit: boolean;
 }
@@ -54,13 +54,13 @@ export function findLogTail(
   const size = f.file.size();
   let end = from;
   let commit: CommitRecord | undefined;
-  let isDamaged = false;
+  let isCorrupt = false;
   let isTorn = false;
-  const takeDamaged: CorruptRecordHandler = (b, at, offset) => {
+  const onCorruptRecord: CorruptRecordHandler = (b, at, offset) => {
     if (passOver === undefined) return undefined;
     // If nothing proves that this part was durable, the log has a torn tail here.
     if (compareLogPositions({ segment: f.last, offset }, durable) >= 0 && !isDurableBeyond(f, offset)) return undefined;
-    isDamaged = true;
+    isCorrupt = true;
     return passOver(b, at, offset);
   };
   const each = (b: Buffer, at: number, offset: number): void => {
@@ -73,7 +73,7 @@ export function findLogTail(
     end = offset + b.readUInt32LE(at + 4);
   };
   try {
-    walkSegmentRecords(f, from, size, true, each, takeDamaged);
+    walkSegmentRecords(f, from, size, true, each, onCorruptRecord);
   } catch (error) {
     if (!(error instanceof StoreCorruptError)) throw error;
     if (isDurableBeyond(f, error.offset)) throw error;
@@ -82,14 +82,14 @@ export function findLogTail(
     isTorn = true;
   }
   const isShort = compareLogPositions({ segment: f.last, offset: end }, durable) < 0;
-  const lostCommit = isShort && isDamaged && f.last === durable.segment && size >= durable.offset;
+  const lostCommit = isShort && isCorrupt && f.last === durable.segment && size >= durable.offset;
   if (isShort && !lostCommit)
     throw new StoreCorruptError({
       path: f.path,
       offset: end,
       what: `the log ends here, and was durable up to segment ${durable.segment}, offset ${durable.offset}`,
     });
-  return { end, commit, cutBytes: size - end, isTorn, isDamaged, lostCommit };
+  return { end, commit, cutBytes: size - end, isTorn, isCorrupt, lostCommit };
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
  * Replays the log into the index: at startup only the part after the index checkpoint, or everything if the index has
- * to be rebuilt. With `opensDamaged`, only the corrupt records are lost, and they are reported.
+ * to be rebuilt. With `toleratesCorruption`, only the corrupt records are lost, and they are reported.
  */
 import { copyBytes } from '../../../base/bytes.ts';
 import { pageCacheBypassBytesMin } from '../../../base/disk.ts';
@@ -87,8 +87,8 @@ export class LogReplay {
   readonly #parts: StoreContext;
   /** The position up to which the log was durable when the index was last written. */
   readonly #knownDurable: LogPosition;
-  /** Rows that were found corrupt when the log was read; only with `opensDamaged`. */
-  readonly damaged: StoreCorruptError[] = [];
+  /** Rows that were found corrupt when the log was read; only with `toleratesCorruption`. */
+  readonly corruptions: StoreCorruptError[] = [];
   /** Buckets that are incomplete because of such corruption: their content does not match the last commit. */
   readonly incomplete: BucketName[] = [];
   /** The truncated end of the log, if it contained an invalid record. */
@@ -124,7 +124,7 @@ export class LogReplay {
     const commit = shown !== undefined && shown.original ? readCommitRecord(shown, checkpoint.at) : undefined;
     if (
       commit === undefined &&
-      options.opensDamaged === true &&
+      options.toleratesCorruption === true &&
       shown?.original === true &&
       shown.file.size() >= end.offset
     )
@@ -187,7 +187,12 @@ export class LogReplay {
     const { disk, dir, options, state, checkpoints, commits } = this.#parts;
     const passOver: CorruptRecordHandler = (_b, _at, offset) =>
       scanCorruptRangeAtOpen(tail, offset, tail.file.size(), { from: 0, to: Infinity }).next;
-    const found = findLogTail(tail, from, this.#knownDurable, options.opensDamaged === true ? passOver : undefined);
+    const found = findLogTail(
+      tail,
+      from,
+      this.#knownDurable,
+      options.toleratesCorruption === true ? passOver : undefined,
+    );
     this.#mainMax = found.commit?.lastMain ?? 0;
     tail.sealed = false;
     tail.end = found.end;
@@ -207,7 +212,7 @@ export class LogReplay {
     tail.file.sync();
     disk.syncDir(dir);
     if (from === headerRecordBytes) resetRows(tail);
-    this.#read(tail, { from, to: found.end, countRows: true, verifyChecksums: found.isDamaged });
+    this.#read(tail, { from, to: found.end, countRows: true, verifyChecksums: found.isCorrupt });
     // The very first commit never became durable.
     if (found.commit === undefined && found.end === headerRecordBytes && tail.first === 1)
       state.imageSegment = state.imageDurable = 1;
@@ -281,7 +286,7 @@ export class LogReplay {
       this.#building = undefined;
     }
     checkpoints.bytesSince = checkpointBytesFactorMax * options.checkpointBytes;
-    if (options.opensDamaged === true && this.#lostUpTo === 0) this.#recount();
+    if (options.toleratesCorruption === true && this.#lostUpTo === 0) this.#recount();
   }
 
   /**
@@ -298,7 +303,7 @@ export class LogReplay {
     );
     const what = `${this.#versions} rows were found, but the store counted ${state.liveRows}`;
     // Rows already known to be corrupt may explain the mismatch, and can be repaired.
-    if (this.damaged.length === 0) this.damaged.push(new StoreCorruptError({ path: dir, offset: 0, what }));
+    if (this.corruptions.length === 0) this.corruptions.push(new StoreCorruptError({ path: dir, offset: 0, what }));
     state.liveRows = this.#versions;
   }
 
@@ -364,11 +369,12 @@ export class LogReplay {
 
   #read(file: LogSegmentFile, range: ReplayRange): void {
     const { from, to, verifyChecksums = true, countRows = false, rowsOnly = false } = range;
-    const takeDamaged: CorruptRecordHandler = (b, at, offset) => this.#applyCorrupt(file, b, at, offset, to, countRows);
+    const onCorruptRecord: CorruptRecordHandler = (b, at, offset) =>
+      this.#applyCorrupt(file, b, at, offset, to, countRows);
     const take = (b: Buffer, at: number, offset: number): void => {
       if (!rowsOnly || isRowRecordType(b[at + 8] as number)) this.#apply(file, b, at, offset, countRows);
     };
-    walkSegmentRecords(file, from, to, verifyChecksums, take, takeDamaged, this.#building?.copier);
+    walkSegmentRecords(file, from, to, verifyChecksums, take, onCorruptRecord, this.#building?.copier);
   }
 
   /**
@@ -383,16 +389,16 @@ export class LogReplay {
     end: number,
     countRows: boolean,
   ): number | undefined {
-    if (this.#parts.options.opensDamaged !== true) return undefined;
+    if (this.#parts.options.toleratesCorruption !== true) return undefined;
     const { path } = file;
     const before = this.#last;
     const mainMax = countRows ? this.#mainMax : file.lastMain;
     const range = scanCorruptRangeAtOpen(file, offset, end, { from: before.main, to: mainMax });
-    const { next, bytes: place } = range;
+    const { next, bytes: position } = range;
     // A later commit contains everything that this one did.
     if (looksLikeCommitRecord(b, at) && b.readUInt32LE(at + 4) === next - offset) return next;
     // Exclude the bytes after the record, so that they are not taken for part of its key.
-    const record = correctSingleByteError(place.subarray(0, firstCorruptRowBytes(place)));
+    const record = correctSingleByteError(position.subarray(0, firstCorruptRowBytes(position)));
     const row = identifyRowByNeighbors(file, record, 0, { before, next, end, mainMax });
     if (row === undefined) {
       this.#reportLostBytes(file, offset, next);
@@ -400,7 +406,7 @@ export class LogReplay {
     }
     const { revision, key } = row;
     const { main, sub } = revision;
-    this.damaged.push(
+    this.corruptions.push(
       new StoreCorruptError({ path, offset, what: `row ${main}.${sub} with a wrong checksum`, revision, key }),
     );
     const { lease } = readKeyValueFields(record.subarray(rowValueStart(record, 0)));
@@ -416,13 +422,13 @@ export class LogReplay {
       countRows,
     );
     if (!range.isSingleRecord)
-      this.#reportLostBytes(file, record.length < place.length ? offset + record.length : offset, next);
+      this.#reportLostBytes(file, record.length < position.length ? offset + record.length : offset, next);
     return next;
   }
 
   /** Reports bytes that may have held any records. */
   #reportLostBytes(file: LogSegmentFile, offset: number, end: number): void {
-    this.damaged.push(
+    this.corruptions.push(
       new StoreCorruptError({ path: file.path, offset, what: `${end - offset} bytes that cannot be recognised` }),
     );
     this.#lostUpTo = file.last;
@@ -472,7 +478,7 @@ export class LogReplay {
     // being rebuilt spills its pages itself. Do not checkpoint after corruption: the member may refuse to start, and
     // with this checkpoint the next start would miss the corruption.
     const isLarge = !pages.spill && pages.dirtyPages > pages.dirtyPagesMax;
-    if (!isLarge || this.damaged.length > 0 || housekeeping.isBackingOff || this.#building !== undefined) return;
+    if (!isLarge || this.corruptions.length > 0 || housekeeping.isBackingOff || this.#building !== undefined) return;
     checkpoints.writeEarly(c, end);
   }
 
@@ -577,7 +583,7 @@ export class LogReplay {
     const { log, options } = this.#parts;
     const offsets = file.footerDead();
     if (offsets === undefined) {
-      if (options.opensDamaged === true) return false;
+      if (options.toleratesCorruption === true) return false;
       throw new StoreCorruptError({ path: file.path, offset: file.end, what: 'footer with a wrong checksum' });
     }
     const b = Buffer.alloc(recordHeaderBytes);

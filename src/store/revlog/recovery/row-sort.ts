@@ -55,9 +55,9 @@ export class IndexEntrySorter {
   readonly #runs: SortedEntryRun[] = [];
   #lastMain = 0;
 
-  constructor(place: IndexSorterOptions) {
-    this.#options = place;
-    this.#batchBytes = place.batchBytes ?? batchBytesDefault;
+  constructor(options: IndexSorterOptions) {
+    this.#options = options;
+    this.#batchBytes = options.batchBytes ?? batchBytesDefault;
     this.#batch = new IndexEntryBatch(this.#batchBytes);
   }
 

@@ -81,14 +81,14 @@ export class LostRowFinder {
     this.#isBusy = true;
     const { clock, index, isDisposed } = this.#options;
     const found: IndexVersionWithKey[] = [];
-    let place: typeof firstKeyIndexPosition | undefined = firstKeyIndexPosition;
+    let position: typeof firstKeyIndexPosition | undefined = firstKeyIndexPosition;
     const slice = (): void => {
       if (isDisposed()) return;
       const until = clock.mono() + sliceMs;
       do {
-        place = index.versionsOf(mains, place ?? firstKeyIndexPosition, versionsPerClockCheck, found);
-      } while (place !== undefined && clock.mono() < until);
-      if (place !== undefined) return clock.defer(slice);
+        position = index.versionsOf(mains, position ?? firstKeyIndexPosition, versionsPerClockCheck, found);
+      } while (position !== undefined && clock.mono() < until);
+      if (position !== undefined) return clock.defer(slice);
       this.#isBusy = false;
       if (this.#searchedRanges.size >= searchedRangesMax) this.#searchedRanges.clear();
       this.#searchedRanges.set(stretch, found);

@@ -142,8 +142,8 @@ function copyMatchesRecord(file: LogSegmentFile, { offset, size, revision }: Sto
   )
     return false;
   if (size !== undefined) return size === length;
-  const damaged = Buffer.alloc(length);
-  file.read(damaged, offset);
+  const corrupt = Buffer.alloc(length);
+  file.read(corrupt, offset);
   const head = recordHeaderBytes + revisionKeyBytes;
-  return damaged.readUInt32LE(0) === copy.readUInt32LE(0) || damaged.subarray(4, head).equals(copy.subarray(4, head));
+  return corrupt.readUInt32LE(0) === copy.readUInt32LE(0) || corrupt.subarray(4, head).equals(copy.subarray(4, head));
 }

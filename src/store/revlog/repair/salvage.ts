@@ -51,36 +51,36 @@ export function scanCorruptRange(
 }
 
 /**
- * Finds the next intact record after the corrupt one at `damaged`; returns `end` if there is none. If the corrupt
+ * Finds the next intact record after the corrupt one at `corrupt`; returns `end` if there is none. If the corrupt
  * record's length is right, the next record follows directly. Otherwise every offset is tried, up to the next row in
  * the row directory.
  */
 function findNextIntactRecord(
   read: SegmentRangeReader,
   directory: RowDirectory,
-  damaged: number,
+  corrupt: number,
   end: number,
   isOwn: LogRecordPredicate = () => true,
 ): number {
-  const bound = directory.offsetAfter(damaged, end);
-  const head = damaged + recordHeaderBytes <= end ? read(damaged, damaged + recordHeaderBytes).readUInt32LE(4) : 0;
-  const next = damaged + head;
+  const bound = directory.offsetAfter(corrupt, end);
+  const head = corrupt + recordHeaderBytes <= end ? read(corrupt, corrupt + recordHeaderBytes).readUInt32LE(4) : 0;
+  const next = corrupt + head;
   if (
     head >= recordHeaderBytes &&
     next <= bound &&
     (next === end || looksLikeRow(read, next, end) || isIntactAt(read, next, end))
   )
-    return damaged + inferCorruptRecordLength(read(damaged, next));
-  const b = read(damaged, bound);
+    return corrupt + inferCorruptRecordLength(read(corrupt, next));
+  const b = read(corrupt, bound);
   for (let at = 1; at + recordHeaderBytes <= b.length; at++) {
-    if (!mayStartRecord(b, at, end - damaged)) continue;
+    if (!mayStartRecord(b, at, end - corrupt)) continue;
     // If the checksum proves the length, any record may follow.
-    if (differInOneByte(at, head) && isSingleCorruptRecord(b.subarray(0, at))) return damaged + at;
+    if (differInOneByte(at, head) && isSingleCorruptRecord(b.subarray(0, at))) return corrupt + at;
     // A value full of small numbers passes `mayStartRecord` at many positions, and each checksum is expensive.
     const isLikely = isRowRecordType(b[at + 8] as number)
       ? b[at + recordHeaderBytes + 8] === 0x5f
       : looksLikeCommitRecord(b, at);
-    if (isLikely && isIntactAt(read, damaged + at, end, isOwn)) return damaged + at;
+    if (isLikely && isIntactAt(read, corrupt + at, end, isOwn)) return corrupt + at;
   }
   return bound;
 }
@@ -90,21 +90,21 @@ function differInOneByte(a: number, b: number): boolean {
 }
 
 /**
- * Length of the corrupt record that appears to fill `place`. A wrong byte in its length can point to the start of a
+ * Length of the corrupt record that appears to fill `positionBytes`. A wrong byte in its length can point to the start of a
  * later record, especially if rows have equal sizes. The checksum then matches a shorter length.
  */
-function inferCorruptRecordLength(place: Buffer): number {
-  for (let unit = 1; unit <= place.length; unit *= 256) {
-    const lowest = place.length - (Math.floor(place.length / unit) % 256) * unit;
-    for (let length = lowest; length < place.length; length += unit)
+function inferCorruptRecordLength(positionBytes: Buffer): number {
+  for (let unit = 1; unit <= positionBytes.length; unit *= 256) {
+    const lowest = positionBytes.length - (Math.floor(positionBytes.length / unit) % 256) * unit;
+    for (let length = lowest; length < positionBytes.length; length += unit)
       if (
-        length + recordHeaderBytes <= place.length &&
-        mayStartRecord(place, length, place.length) &&
-        isSingleCorruptRecord(place.subarray(0, length))
+        length + recordHeaderBytes <= positionBytes.length &&
+        mayStartRecord(positionBytes, length, positionBytes.length) &&
+        isSingleCorruptRecord(positionBytes.subarray(0, length))
       )
         return length;
   }
-  return place.length;
+  return positionBytes.length;
 }
 
 /**
@@ -113,7 +113,7 @@ function inferCorruptRecordLength(place: Buffer): number {
  */
 export function scanCorruptRangeAtOpen(
   f: LogSegmentFile,
-  damaged: number,
+  corrupt: number,
   end: number,
   mains: { readonly from: number; readonly to: number },
 ): CorruptRange {
@@ -131,7 +131,7 @@ export function scanCorruptRangeAtOpen(
       rowMainRevision(b, 0) <= mains.to
     );
   };
-  return scanCorruptRange(read, () => f.directory(), { offset: damaged, end }, isOwn);
+  return scanCorruptRange(read, () => f.directory(), { offset: corrupt, end }, isOwn);
 }
 
 /**
@@ -142,9 +142,9 @@ export function identifyRowByNeighbors(
   f: LogSegmentFile,
   b: Buffer,
   at: number,
-  place: { readonly before: Revision; readonly next: number; readonly end: number; readonly mainMax: number },
+  positionBytes: { readonly before: Revision; readonly next: number; readonly end: number; readonly mainMax: number },
 ): { readonly revision: Revision; readonly key: Uint8Array } | undefined {
-  const { before, next, end, mainMax } = place;
+  const { before, next, end, mainMax } = positionBytes;
   const { revision, key } = identifyCorruptRow(b, at, { from: before.main, to: mainMax });
   if (revision === undefined || key === undefined || compareRevisions(before, revision) >= 0) return undefined;
   const head = Buffer.alloc(recordHeaderBytes + revisionKeyBytes);
@@ -177,10 +177,10 @@ function looksLikeRow(read: SegmentRangeReader, offset: number, end: number): bo
 }
 
 /** Whether a corrupt range is a single record: its length field matches, or is the only thing that is wrong. */
-function isSingleCorruptRecord(place: Buffer): boolean {
-  if (place.length < recordHeaderBytes) return false;
-  if (place.readUInt32LE(4) === place.length) return true;
-  const b = Buffer.from(place);
+function isSingleCorruptRecord(positionBytes: Buffer): boolean {
+  if (positionBytes.length < recordHeaderBytes) return false;
+  if (positionBytes.readUInt32LE(4) === positionBytes.length) return true;
+  const b = Buffer.from(positionBytes);
   b.writeUInt32LE(b.length, 4);
   return isRecordIntact(b, 0, b.length);
 }
@@ -189,9 +189,11 @@ function isSingleCorruptRecord(place: Buffer): boolean {
  * Length of the first row of a corrupt range. A bad sector usually starts within one row, and destroys further records
  * too.
  */
-export function firstCorruptRowBytes(place: Buffer): number {
-  const length = place.length < recordHeaderBytes ? 0 : place.readUInt32LE(4);
-  return length >= rowRecordBytesMin && length < place.length && !isSingleCorruptRecord(place) ? length : place.length;
+export function firstCorruptRowBytes(positionBytes: Buffer): number {
+  const length = positionBytes.length < recordHeaderBytes ? 0 : positionBytes.readUInt32LE(4);
+  return length >= rowRecordBytesMin && length < positionBytes.length && !isSingleCorruptRecord(positionBytes)
+    ? length
+    : positionBytes.length;
 }
 
 /**
@@ -261,14 +263,14 @@ export function findIntactRow(b: Buffer, main: number, sub: number): number {
  * record lengths must lead exactly to `end`.
  */
 export function findCorruptionAtRevision(b: Buffer, end: number, revision: Revision): number {
-  let damaged = -1;
+  let corrupt = -1;
   for (let at = 0; at < end; at += b.readUInt32LE(at + 4)) {
-    if (!isRecordIntact(b, at, end)) damaged = damaged < 0 ? at : damaged;
+    if (!isRecordIntact(b, at, end)) corrupt = corrupt < 0 ? at : corrupt;
     else if (!isRowRecordType(b[at + 8] as number)) continue;
-    else if (compareRevisions({ main: rowMainRevision(b, at), sub: rowSubRevision(b, at) }, revision) < 0) damaged = -1;
+    else if (compareRevisions({ main: rowMainRevision(b, at), sub: rowSubRevision(b, at) }, revision) < 0) corrupt = -1;
     else break;
   }
-  return damaged;
+  return corrupt;
 }
 
 /**

@@ -96,7 +96,7 @@ export class SegmentRewriteScheduler {
   #groups(reason: RewriteReason, before: number, done?: ReadonlySet<LogSegmentFile>): LogSegmentFile[][] {
     const { log, state, dead, options } = this.#parts;
     const { segmentBytes } = options;
-    const isExcluded = (f: LogSegmentFile): boolean => dead.isDamaged(f) || done?.has(f) === true;
+    const isExcluded = (f: LogSegmentFile): boolean => dead.isCorrupt(f) || done?.has(f) === true;
     const share = reason === 'background' ? rewriteDeadShareThreshold(log.files, segmentBytes, isExcluded) : 0;
     return planRewriteGroups(
       log.files,
@@ -138,13 +138,13 @@ export class SegmentRewriteScheduler {
 
   /** Rewrites every finished segment that has dead rows. Skips a segment that was known to be corrupt and still is. */
   async rewriteEverything(): Promise<void> {
-    const damaged = this.#parts.dead.clearCorruptMarks();
+    const corrupt = this.#parts.dead.clearCorruptMarks();
     while (this.#groups('defragmentation', Infinity).length > 0) {
       try {
         return await this.#rewriteAll('defragmentation');
       } catch (error) {
         this.#failed(error);
-        if (!(error instanceof StoreCorruptError && damaged.delete(error.path))) throw error;
+        if (!(error instanceof StoreCorruptError && corrupt.delete(error.path))) throw error;
       }
     }
   }

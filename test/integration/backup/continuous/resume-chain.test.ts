@@ -44,7 +44,7 @@ it('goes on with the changes of a run that was ended before its first backup, an
     await place.write(chainStateFileName('0a1b2c3d'), Buffer.from(JSON.stringify(state)));
     return (
       await findResumableChain({
-        place,
+        storage: place,
         client,
         timeoutMs: 1,
         clusterId: 'c',
@@ -72,7 +72,7 @@ it('goes on with a line although the first member asked is cut off from the othe
     const client = { endpoints: idle.map(String), call } as unknown as Client;
     return (
       await findResumableChain({
-        place,
+        storage: place,
         client,
         timeoutMs: 1,
         clusterId: 'c',
@@ -112,7 +112,7 @@ it('goes on with no earlier line when the cluster has lost the changes of a late
   };
   const found = async (): Promise<(string | undefined)[]> => {
     const { joined, lost } = await findResumableChain({
-      place,
+      storage: place,
       client,
       timeoutMs: 1,
       clusterId: 'c',
@@ -144,8 +144,8 @@ it('tries no line whose next changes the cluster has compacted', async () => {
   }
   const ended = new Set(['0000000c']);
   const joined = async (compacted: number): Promise<string | undefined> =>
-    (await findResumableChain({ place, client, timeoutMs: 1, clusterId: 'c', revision: 9, ended, compacted })).joined
-      ?.line;
+    (await findResumableChain({ storage: place, client, timeoutMs: 1, clusterId: 'c', revision: 9, ended, compacted }))
+      .joined?.line;
   expect([await joined(7), await joined(8)]).toEqual(['0000000b', undefined]);
 });
 
@@ -162,7 +162,7 @@ it('knows by the last changes whether a passphrase is the same, and by notes whe
   await place.write(last?.name ?? '', encodeSegmentFile([await compressSegmentRecords(Buffer.from('x'))], state, seal));
   const joined = { line: '0a1b2c3d', state, base: seal.note as unknown as Manifest, bases: [], last };
   const isSame = async (key: BackupEncryption | undefined, of: ResumableChain = joined): Promise<boolean> =>
-    usesSameEncryptionKey(of, { place, disk, key, note: (await key?.begin())?.note });
+    usesSameEncryptionKey(of, { storage: place, disk, key, note: (await key?.begin())?.note });
   expect(await isSame(withPhrase('one'))).toBe(true);
   expect(await isSame(withPhrase('two'))).toBe(false);
   expect(await isSame(undefined)).toBe(false);

@@ -82,8 +82,15 @@ async function at(moment: ReplayTarget | number): Promise<number> {
   const files = new SegmentScratchFile(disk);
   const wanted = typeof moment === 'number' ? { atMs: start + moment * minute } : moment;
   try {
-    return (await readChangesToTarget(base, { place, files: await place.list(), keys, scratch: files, moment: wanted }))
-      .revision;
+    return (
+      await readChangesToTarget(base, {
+        storage: place,
+        files: await place.list(),
+        keys,
+        scratch: files,
+        target: wanted,
+      })
+    ).revision;
   } finally {
     files.close();
   }
@@ -100,9 +107,9 @@ it('finds a compaction at the last revision of a segment that was recorded two s
   const note = buildChainState(new ChainTailChecksums(14), false, { clusterId: 'c', timeMs, idle: 0 });
   const bytes = encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined);
   await place.write(formatSegmentName({ line, from: 14, to: 14, timeMs }), bytes);
-  const options = { place, files: await place.list(), keys, scratch: new SegmentScratchFile(disk) };
+  const options = { storage: place, files: await place.list(), keys, scratch: new SegmentScratchFile(disk) };
   const compactedAt = async (revision: number): Promise<number> =>
-    (await readChangesToTarget(base, { ...options, moment: { revision } })).compacted;
+    (await readChangesToTarget(base, { ...options, target: { revision } })).compacted;
   expect([await compactedAt(11), await compactedAt(12), await compactedAt(13)]).toEqual([0, 11, 11]);
   options.scratch.close();
 });
@@ -170,11 +177,11 @@ it('lets no key stay for ever whose lease could not be asked for, since the clus
   };
   const files = new SegmentScratchFile(disk);
   const changes = await readChangesToTarget(base, {
-    place,
+    storage: place,
     files: await place.list(),
     keys,
     scratch: files,
-    moment: {},
+    target: {},
   });
   const leases = new ReplayedStore(snapshot as unknown as StoreContent, changes)
     .entries('lease')
@@ -205,11 +212,11 @@ it('finds the TTL of a lease that the cluster told only after the moment', async
   for (const revision of [11, 12, 13]) {
     const files = new SegmentScratchFile(disk);
     const { leases, untimed } = await readChangesToTarget(base, {
-      place,
+      storage: place,
       files: await place.list(),
       keys,
       scratch: files,
-      moment: { revision },
+      target: { revision },
     });
     files.close();
     expect([[...leases], [...untimed]]).toEqual([[[7n, 3600]], []]);
@@ -220,7 +227,7 @@ it('gives no earlier revision of a backup that was compacted since', async () =>
   const trace = { term: 2, index: 30, compacted: 8, below: 0, keys: '', tail: '' };
   const files = new SegmentScratchFile(disk);
   const read = (revision: number, of: Manifest): Promise<{ readonly revision: number }> =>
-    readChangesToTarget(of, { place, files: [], keys, scratch: files, moment: { revision } });
+    readChangesToTarget(of, { storage: place, files: [], keys, scratch: files, target: { revision } });
   expect(await read(8, { ...base, trace })).toMatchObject({ revision: 8 });
   for (const of of [{ ...base, trace }, base])
     await expect(read(7, of)).rejects.toThrow(
@@ -254,7 +261,7 @@ it('hands no mark of a later backup to an earlier state', async () => {
   const idsAt = async (revision: number): Promise<bigint[]> => {
     const changes = await readChangesToTarget(
       { ...base, trace },
-      { place, files: [], keys, scratch: files, moment: { revision } },
+      { storage: place, files: [], keys, scratch: files, target: { revision } },
     );
     return new ReplayedStore(snapshot as unknown as StoreContent, changes)
       .entries('lease')
@@ -283,11 +290,11 @@ it('knows which changes were made while no run followed the cluster', async () =
   );
   const files = new SegmentScratchFile(disk);
   const changes = await readChangesToTarget(base, {
-    place,
+    storage: place,
     files: await place.list(),
     keys,
     scratch: files,
-    moment: {},
+    target: {},
   });
   expect([...changes.records()].filter((one) => !changes.hasTimeOf(one)).map(({ main }) => main)).toEqual([12, 13, 14]);
   files.close();
@@ -311,7 +318,13 @@ it('takes the later changes of a time that came twice', async () => {
 async function doubts(minutes: number): Promise<string[]> {
   const scratchFiles = new SegmentScratchFile(disk);
   const [files, atMs] = [await place.list(), start + minutes * minute];
-  const changes = await readChangesToTarget(base, { place, files, keys, scratch: scratchFiles, moment: { atMs } });
+  const changes = await readChangesToTarget(base, {
+    storage: place,
+    files,
+    keys,
+    scratch: scratchFiles,
+    target: { atMs },
+  });
   scratchFiles.close();
   return clockSkewWarnings(base, files, changes, atMs).map((text) =>
     text.replace(/^.*?(revision \d+).*(--revision=\d+) .*$/, '$1 $2'),
@@ -327,11 +340,11 @@ it('goes by the run that followed the cluster when another one was cut off from 
   expect(await doubts(5)).toEqual([]);
   const files = new SegmentScratchFile(disk);
   const changes = await readChangesToTarget(base, {
-    place,
+    storage: place,
     files: await place.list(),
     keys,
     scratch: files,
-    moment: {},
+    target: {},
   });
   expect([...changes.records()].every((one) => changes.hasTimeOf(one))).toBe(true);
   files.close();

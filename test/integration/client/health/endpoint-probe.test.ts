@@ -44,7 +44,7 @@ async function listening(server: Server | HttpServer): Promise<string> {
 const look = (endpoint: string, client: Partial<ClientOptions> = {}, lookMs = 3000): Promise<EndpointProbe> =>
   probeEndpoint(endpoint, true, {
     client: { endpoints: [endpoint], connect: connectHttp2, ...client },
-    lookMs,
+    probeTimeoutMs: lookMs,
     lookup: () => Promise.resolve(),
   });
 const files = ({ cert, key }: Pair) => ({ cert: readFileSync(cert), key: readFileSync(key) });
@@ -61,7 +61,7 @@ describe('an endpoint that serves', () => {
       secure: false,
       given: true,
     });
-    expect([seen.trouble, seen.status?.version, seen.metrics?.sum('etcd_server_has_leader')]).toEqual([
+    expect([seen.failure, seen.status?.version, seen.metrics?.sum('etcd_server_has_leader')]).toEqual([
       undefined,
       '3.7.1',
       1,
@@ -83,7 +83,7 @@ describe('an endpoint that serves', () => {
     const one = await member({ tls: { options: files(pair) } });
     const ca = readFileSync(authority.ca);
     const seen = await look(one.endpoint, { tls: { ca, insecureSkipVerify: false } });
-    expect([seen.trouble, seen.address, seen.status?.version]).toEqual([undefined, `https://${one.endpoint}`, '3.7.1']);
+    expect([seen.failure, seen.address, seen.status?.version]).toEqual([undefined, `https://${one.endpoint}`, '3.7.1']);
     const { fromMs = 0, untilMs = 0 } = seen.certificate ?? {};
     expect(Math.round((untilMs - fromMs) / 86_400_000)).toBe(10);
   });
@@ -91,7 +91,7 @@ describe('an endpoint that serves', () => {
 
 describe('the reason', () => {
   const reason = async (endpoint: string, client: Partial<ClientOptions> = {}, lookMs = 1500): Promise<string> => {
-    const { trouble } = await look(endpoint, client, lookMs);
+    const { failure: trouble } = await look(endpoint, client, lookMs);
     return trouble === undefined
       ? 'none'
       : `${trouble.kind}: ${trouble.text}${trouble.instead === undefined ? '' : `, but ${trouble.instead}`}`;
@@ -191,7 +191,7 @@ describe('a clock', () => {
     const target = { text: endpoint, address: endpoint, secure: false, unix: false };
     const { clockAheadMs = NaN, code } = await probeHttp(target, '/', {
       client: { endpoints: [endpoint] },
-      lookMs: 3000,
+      probeTimeoutMs: 3000,
     });
     expect(code).toBe(200);
     // The time that the answer took, and the parts of a second that a date leaves out, are not certain.
@@ -208,19 +208,23 @@ describe('a name', () => {
     ['that the resolver fails at', failing('ESERVFAIL'), true],
     ['that the resolver is silent of', () => new Promise(() => undefined), true],
   ])('%s', async (_what, lookup, has) => {
-    expect(await isHostResolvable('name', { client: { endpoints: [] }, lookMs: 50, lookup })).toBe(has);
+    expect(await isHostResolvable('name', { client: { endpoints: [] }, probeTimeoutMs: 50, lookup })).toBe(has);
   });
 
   it('without an address is not called', async () => {
     const client = { endpoints: [], connect: connectHttp2 };
-    const seen = await probeEndpoint('gone.test:1', false, { client, lookMs: 3000, lookup: failing('ENOTFOUND') });
+    const seen = await probeEndpoint('gone.test:1', false, {
+      client,
+      probeTimeoutMs: 3000,
+      lookup: failing('ENOTFOUND'),
+    });
     expect(seen).toEqual({
       endpoint: 'gone.test:1',
       address: 'http://gone.test:1',
       host: 'gone.test',
       secure: false,
       given: false,
-      trouble: { kind: 'unknown-name', text: 'the name gone.test does not resolve' },
+      failure: { kind: 'unknown-name', text: 'the name gone.test does not resolve' },
     });
   });
 });

@@ -46,7 +46,7 @@ it('ends a minute after the signal at the latest, although nothing answers', { t
     stop: stop.signal,
     everyMs: 1000,
     makeBase: () => Promise.reject(new Error('no backup is due')),
-    tell: (error) => {
+    report: (error) => {
       told.push(error);
       if (!stop.signal.aborted) throw error;
     },
@@ -76,7 +76,7 @@ it('logs in again when the cluster does not answer: a restored etcd waits for th
     stop: stop.signal,
     everyMs: 1000,
     makeBase: () => Promise.reject(new Error('no backup is due')),
-    tell: () => stop.abort(),
+    report: () => stop.abort(),
     clock: new RealClock(),
   });
   expect(forgetToken).toHaveBeenCalled();
@@ -116,7 +116,7 @@ describe('with a member', () => {
         stop.abort();
         return Promise.reject(stop.signal.reason as Error);
       },
-      tell: (error) => told.push(error),
+      report: (error) => told.push(error),
       clock,
     });
     expect([isWhole, told.map(String)]).toEqual([
@@ -136,7 +136,7 @@ describe('with a member', () => {
       stop: stop.signal,
       everyMs: 60_000,
       makeBase: () => failOnStop(stop.signal),
-      tell: () => undefined,
+      report: () => undefined,
       clock,
     });
     await until('the place to hang', () => cover.mock.calls.length > 1);
@@ -159,7 +159,7 @@ describe('with a member', () => {
       stop: stop.signal,
       everyMs: 60_000,
       makeBase: () => failOnStop(stop.signal),
-      tell: (error) => told.push(String(error)),
+      report: (error) => told.push(String(error)),
       clock,
     });
     await until('the next watch', () => follow.mock.calls.length > 1);
@@ -179,7 +179,7 @@ describe('with a member', () => {
         if (++attempts === 3) stop.abort();
         return Promise.reject(new CommandError(ExitCode.Error, 'no member gives a snapshot'));
       },
-      tell: () => undefined,
+      report: () => undefined,
       clock,
     });
     expect(attempts).toBe(3);

@@ -35,10 +35,10 @@ const check: MakeBackupOptions['check'] = async (file, tracer) => {
 async function run(store: ModelStore, keep: string, takesMarks = true, corrupt = false): Promise<string> {
   const {
     entry,
-    marksServed = [],
+    markersServed: marksServed = [],
     notes = [],
   } = await backups.makeBackup({
-    place,
+    storage: place,
     key: undefined,
     timeMs: nowMs,
     silenceMs: 600_000,
@@ -54,7 +54,7 @@ async function run(store: ModelStore, keep: string, takesMarks = true, corrupt =
   await pruneBackups(backups, place, backups.parseRetentionRules(keep.split(',')), {
     clusterId,
     made: entry,
-    tell: (line) => told.push(line),
+    report: (line) => told.push(line),
   });
   nowMs += hourMs;
   return entry.name;
@@ -300,7 +300,7 @@ it('a backup of a corrupt member replaces none either after its entry was made a
   expect(await backups.rebuildManifest(place, corrupt, { keys, clusterId, check })).toMatchObject({ corrupt: true });
   await pruneBackups(backups, place, backups.parseRetentionRules(['1y']), {
     clusterId,
-    tell: (line) => told.push(line),
+    report: (line) => told.push(line),
   });
   expect(names()).toEqual([sound, corrupt]);
   // The alarm of a member that is gone says nothing.

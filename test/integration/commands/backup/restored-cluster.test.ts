@@ -67,7 +67,7 @@ beforeAll(async () => {
     key: undefined,
     stop: stop.signal,
     everyMs: 3_600_000,
-    tell: (error) => expect.unreachable(String(error)),
+    report: (error) => expect.unreachable(String(error)),
     makeBase: async (chain) => {
       const made = JSON.parse(await desk.ok(['backup', 'run', `--to=${backups}`, '-w', 'json'])) as Manifest;
       const line = await chain.idAt(made.revision);

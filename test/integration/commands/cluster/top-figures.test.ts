@@ -66,7 +66,10 @@ describe('figures', () => {
         .join('');
     const options = { endpoints: [one.endpoint], connect: connectHttp2 };
     client = new Client(options);
-    readings = new ClusterLoadSampler({ client: options, lookMs: 5000, lookup: () => Promise.resolve() }, client);
+    readings = new ClusterLoadSampler(
+      { client: options, probeTimeoutMs: 5000, lookup: () => Promise.resolve() },
+      client,
+    );
     nowMs = 1000;
     vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   });

@@ -6,7 +6,7 @@ import { discoveryClientOptions } from '../../../../src/commands/server/discover
 import type { ServerConfig, TokenDiscoveryConfig } from '../../../../src/server/config/config.ts';
 import { formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';
 import { Desk } from '../../../support/command-line.ts';
-import { processTimers } from '../../../../src/host/process-timers.ts';
+import { processClock } from '../../../../src/host/process-clock.ts';
 
 let desk: Desk;
 beforeAll(async () => {
@@ -46,7 +46,7 @@ const found = async (more?: Partial<ServerConfig>): Promise<unknown> => {
     config(more),
     silentLog,
     discoveryClientOptions,
-    processTimers,
+    processClock,
   );
   expect(initialClusterToken).toBe('/tok/');
   return [...initialCluster];
@@ -98,5 +98,5 @@ it('a member that joins a cluster which is there asks nobody', async () => {
   expect(await found({ initialClusterState: 'existing' })).toEqual([['me', own]]);
   expect(await desk.pairs('')).toEqual({});
   const plain = config({ discovery: undefined });
-  expect(await discoverCluster(plain, silentLog, discoveryClientOptions, processTimers)).toBe(plain);
+  expect(await discoverCluster(plain, silentLog, discoveryClientOptions, processClock)).toBe(plain);
 });

@@ -291,7 +291,7 @@ describe('the others of its cluster', () => {
     asked = [];
     const by =
       (name: string) =>
-      async ({ config }: joining.JoinOptions) => {
+      async ({ config }: Pick<joining.JoinOptions, 'config'>) => {
         asked.push(name);
         return { ...config, name };
       };

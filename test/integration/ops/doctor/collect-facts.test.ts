@@ -16,7 +16,7 @@ import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { ClientListener } from '../../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../../src/wire/server-call.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
-import { processTimers } from '../../../../src/host/process-timers.ts';
+import { processClock } from '../../../../src/host/process-clock.ts';
 
 async function serving(table: GrpcHandlerTable): Promise<ClientListener> {
   const listener = new ClientListener({
@@ -54,8 +54,8 @@ it.each([
     expect(
       await collectFacts({
         client,
-        clock: processTimers,
-        lookMs: 20_000,
+        clock: processClock,
+        probeTimeoutMs: 20_000,
         deep: false,
         lookup: () => Promise.resolve(),
       }),
@@ -82,8 +82,8 @@ it('knows the alarms from the status of members when the list of alarms gets no 
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${member.port}`] };
     const { alarms } = await collectFacts({
       client,
-      clock: processTimers,
-      lookMs: 1000,
+      clock: processClock,
+      probeTimeoutMs: 1000,
       deep: false,
       lookup: () => Promise.resolve(),
     });
@@ -116,10 +116,10 @@ it.each([
   const member = await serving(table);
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${member.port}`] };
-    const { visits, isStalled } = await collectFacts({
+    const { probes: visits, isStalled } = await collectFacts({
       client,
-      clock: processTimers,
-      lookMs: 1000,
+      clock: processClock,
+      probeTimeoutMs: 1000,
       deep: false,
       lookup: () => Promise.resolve(),
     });
@@ -158,8 +158,8 @@ it('asks those that know a leader for what a member that is cut off cannot answe
     const client = { connect: connectHttp2, endpoints: urls.slice(0, 1) };
     const facts = await collectFacts({
       client,
-      clock: processTimers,
-      lookMs: 1500,
+      clock: processClock,
+      probeTimeoutMs: 1500,
       deep: false,
       lookup: () => Promise.resolve(),
     });
@@ -176,8 +176,8 @@ it('a gRPC proxy, which lists itself, is no cluster without a leader, nor a heal
     const report = diagnoseCluster(
       await collectFacts({
         client,
-        clock: processTimers,
-        lookMs: 20_000,
+        clock: processClock,
+        probeTimeoutMs: 20_000,
         deep: false,
         lookup: () => Promise.resolve(),
       }),
@@ -219,7 +219,13 @@ it('a load balancer that leads to a member which hangs leads to the others, too,
   try {
     const client = { connect: connectHttp2, endpoints: [url] };
     const report = diagnoseCluster(
-      await collectFacts({ client, clock: processTimers, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }),
+      await collectFacts({
+        client,
+        clock: processClock,
+        probeTimeoutMs: 1500,
+        deep: false,
+        lookup: () => Promise.resolve(),
+      }),
       'tsetcd',
     );
     expect(report.members).toBe(3);
@@ -247,7 +253,13 @@ it('an endpoint that was too busy to refuse at first is told by its refusal', as
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${(busy.address() as AddressInfo).port}`] };
     const { findings } = diagnoseCluster(
-      await collectFacts({ client, clock: processTimers, lookMs: 1000, deep: false, lookup: () => Promise.resolve() }),
+      await collectFacts({
+        client,
+        clock: processClock,
+        probeTimeoutMs: 1000,
+        deep: false,
+        lookup: () => Promise.resolve(),
+      }),
       'tsetcd',
     );
     expect(findings.map((f) => f.id)).toEqual(['not-etcd']);
@@ -289,7 +301,13 @@ it('a member that was too busy to answer at first is not away', async () => {
   try {
     const client = { connect: connectHttp2, endpoints: urls.slice(0, 1) };
     const report = diagnoseCluster(
-      await collectFacts({ client, clock: processTimers, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }),
+      await collectFacts({
+        client,
+        clock: processClock,
+        probeTimeoutMs: 1500,
+        deep: false,
+        lookup: () => Promise.resolve(),
+      }),
       'tsetcd',
     );
     expect([isBusy, report.findings.filter((f) => f.severity === 'critical')]).toEqual([false, []]);
@@ -317,8 +335,15 @@ it('a load balancer that led only the question for the members to one that hangs
   try {
     const client = { connect: connectHttp2, endpoints: [url] };
     expect(
-      (await collectFacts({ client, clock: processTimers, lookMs: 1500, deep: false, lookup: () => Promise.resolve() }))
-        .members,
+      (
+        await collectFacts({
+          client,
+          clock: processClock,
+          probeTimeoutMs: 1500,
+          deep: false,
+          lookup: () => Promise.resolve(),
+        })
+      ).members,
     ).toHaveLength(3);
   } finally {
     await member.close(0);
@@ -348,10 +373,10 @@ it('a member that was asked earlier than the others does not lag', async () => {
   );
   try {
     const client = { connect: connectHttp2, endpoints: members.map((m) => `http://127.0.0.1:${m.port}`) };
-    const { visits } = await collectFacts({
+    const { probes: visits } = await collectFacts({
       client,
-      clock: processTimers,
-      lookMs: 20_000,
+      clock: processClock,
+      probeTimeoutMs: 20_000,
       deep: false,
       lookup: () => Promise.resolve(),
     });
@@ -375,10 +400,10 @@ it.each([
   const fake = await FakeCluster.start([{ metrics }]);
   try {
     const client = { connect: connectHttp2, endpoints: fake.endpoints };
-    const { paces } = await collectFacts({
+    const { latencies: paces } = await collectFacts({
       client,
-      clock: processTimers,
-      lookMs: 20_000,
+      clock: processClock,
+      probeTimeoutMs: 20_000,
       deep: false,
       lookup: () => Promise.resolve(),
     });

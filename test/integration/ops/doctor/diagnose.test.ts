@@ -9,7 +9,7 @@ import { diagnoseCluster } from '../../../../src/ops/doctor/diagnose.ts';
 import { collectFacts } from '../../../../src/ops/doctor/collect-facts.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
-import { processTimers } from '../../../../src/host/process-timers.ts';
+import { processClock } from '../../../../src/host/process-clock.ts';
 
 const dayMs = 24 * 60 * 60 * 1000;
 const nowMs = Date.UTC(2026, 0, 1);
@@ -38,7 +38,7 @@ function members(...list: readonly MessageInit<Member>[]): readonly Member[] {
 
 const well: DoctorFacts = {
   nowMs,
-  visits: [met('10.0.0.1')],
+  probes: [met('10.0.0.1')],
   members: members({ ID: 1n, name: 'm1', peerURLs: ['http://10.0.0.1:2380'], clientURLs: ['http://10.0.0.1:2379'] }),
   alarms: [],
   authEnabled: true,
@@ -64,7 +64,7 @@ describe('doctor', () => {
 
   it('tells of doors that stand open to the network', () => {
     expect(ids({ authEnabled: false })).toEqual(['warning open-to-all']);
-    expect(ids({ authEnabled: false, visits: [met('127.0.0.1')] })).not.toContain('warning open-to-all');
+    expect(ids({ authEnabled: false, probes: [met('127.0.0.1')] })).not.toContain('warning open-to-all');
     expect(ids({ sendsPassword: true })).toEqual(['warning plain-password']);
   });
 
@@ -89,8 +89,8 @@ describe('doctor', () => {
 
   it('tells of certificates that are not valid yet: yours, and those for other members', () => {
     const early = { fromMs: nowMs + dayMs, untilMs: nowMs + 365 * dayMs };
-    const knocks = [{ url: 'http://10.0.0.1:2380', door: 'open', why: '', certificate: early }] as const;
-    expect([ids({ ownCertificate: early }), ids({ knocks })]).toEqual([
+    const knocks = [{ url: 'http://10.0.0.1:2380', portState: 'open', why: '', certificate: early }] as const;
+    expect([ids({ ownCertificate: early }), ids({ peerProbes: knocks })]).toEqual([
       ['critical certificate-ends'],
       ['critical certificate-ends'],
     ]);
@@ -102,7 +102,7 @@ describe('doctor', () => {
   it('writes commands that a shell takes as they are meant', () => {
     const evil = met('h', { endpoint: "http://h:1/$(reboot)'; reboot" });
     const { findings } = diagnoseCluster(
-      { ...well, visits: [evil], users: 1, hasRoot: true, authEnabled: false },
+      { ...well, probes: [evil], users: 1, hasRoot: true, authEnabled: false },
       'tsetcd',
     );
     expect(findings[0]?.remedy.split('  #')[0]).toBe(
@@ -136,7 +136,7 @@ describe('doctor', () => {
         : Promise.resolve();
     try {
       const client = { endpoints: [...fake.endpoints], connect: connectHttp2 };
-      const facts = await collectFacts({ client, clock: processTimers, lookMs: 3000, deep: false, lookup });
+      const facts = await collectFacts({ client, clock: processClock, probeTimeoutMs: 3000, deep: false, lookup });
       expect(
         diagnoseCluster(facts, 'tsetcd')
           .findings.map((f) => `${f.severity} ${f.id}`)
@@ -157,13 +157,13 @@ describe('doctor', () => {
     };
     const client = { endpoints: [...fake.endpoints], connect: connectHttp2 };
     try {
-      const facts = await collectFacts({ client, clock: processTimers, lookMs: 3000, deep: false, lookup });
+      const facts = await collectFacts({ client, clock: processClock, probeTimeoutMs: 3000, deep: false, lookup });
       expect(diagnoseCluster(facts, 'tsetcd').findings.map((f) => f.id)).toEqual([
         'unknown-peer',
         'advertises-loopback',
       ]);
-      const nowhere = await probeEndpoint('http://gone.test:2379', true, { client, lookMs: 3000, lookup });
-      expect(nowhere.trouble?.kind).toBe('unknown-name');
+      const nowhere = await probeEndpoint('http://gone.test:2379', true, { client, probeTimeoutMs: 3000, lookup });
+      expect(nowhere.failure?.kind).toBe('unknown-name');
     } finally {
       await fake.close();
     }

@@ -4,7 +4,7 @@ import { type Log, silentLog } from '../../../../src/base/log.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { discoverCluster } from '../../../../src/ops/join/discovery.ts';
 import { DnsServer } from '../../../support/net/dns.ts';
-import { processTimers } from '../../../../src/host/process-timers.ts';
+import { processClock } from '../../../../src/host/process-clock.ts';
 
 let dns: DnsServer;
 const former = process.env.TSETCD_DNS_SERVERS;
@@ -39,7 +39,7 @@ async function found(own: string): Promise<{ cluster: Record<string, readonly st
     config,
     log,
     () => Promise.reject(new Error('there is no registry')),
-    processTimers,
+    processClock,
   );
   return { cluster: Object.fromEntries(initialCluster), errors };
 }

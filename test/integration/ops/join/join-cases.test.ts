@@ -22,7 +22,7 @@ import { nobody } from '../../../support/nobody.ts';
 import { sleep } from '../../../support/wait.mjs';
 import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
 import type { RunningServer } from '../../../../src/server/server-types.ts';
-import { processTimers } from '../../../../src/host/process-timers.ts';
+import { processClock } from '../../../../src/host/process-clock.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 
 const open: { close(): unknown }[] = [];
@@ -63,7 +63,7 @@ async function join({
   id,
   advertise,
   name = 'late',
-  clock = processTimers,
+  clock = processClock,
 }: Known = {}): Promise<{
   result: Promise<unknown>;
   own: string;
@@ -125,7 +125,7 @@ it('gives up after 20 s on a cluster that has not agreed on a version', async ()
     wall: () => now,
     after(ms, fn) {
       now += ms;
-      return processTimers.after(0, fn);
+      return processClock.after(0, fn);
     },
   };
   await expect((await join({ cluster: 'not_decided', clock })).result).rejects.toThrow(/not agreed on a version/);
@@ -140,7 +140,7 @@ it('a member that has its data goes on without an answer', async () => {
   const options = {
     config: config as JoinOptions['config'],
     log: silentLog,
-    clock: processTimers,
+    clock: processClock,
     clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
   };
   expect(await fetchCurrentMembership(options)).toBe(options.config);
@@ -161,7 +161,7 @@ it('a gRPC proxy, which lists itself alone, is refused at once, and is no answer
   const options = {
     config: config as JoinOptions['config'],
     log: silentLog,
-    clock: processTimers,
+    clock: processClock,
     clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
   };
   await expect(joinCluster(options)).rejects.toThrow(/^a gRPC proxy answers at .*: give the client URL of a member$/);

@@ -13,7 +13,7 @@ import { readServerOptions } from '../../../../src/server/config/options.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { nobody } from '../../../support/nobody.ts';
 import { ScriptedMember } from '../../commands/scripted-member.ts';
-import { processTimers } from '../../../../src/host/process-timers.ts';
+import { processClock } from '../../../../src/host/process-clock.ts';
 
 let member: ScriptedMember;
 let peer: Server;
@@ -70,7 +70,7 @@ const log = {
   info: (_text: string, fields?: { readonly reason?: unknown }) => void (fields?.reason && told.push(fields.reason)),
 } as Log;
 const join = async (): Promise<unknown> => [
-  ...(await joinCluster({ config, log, clock: processTimers, clientOptions: () => joinClientOptions(config, {}) }))
+  ...(await joinCluster({ config, log, clock: processClock, clientOptions: () => joinClientOptions(config, {}) }))
     .initialCluster,
 ];
 
@@ -157,7 +157,7 @@ describe('a new member', () => {
 it('the port for other members is no port to join at', async () => {
   const there = { ...config, join: { ...config.join, endpoints: [peerUrl] } };
   await expect(
-    joinCluster({ config: there, log, clock: processTimers, clientOptions: () => joinClientOptions(there, {}) }),
+    joinCluster({ config: there, log, clock: processClock, clientOptions: () => joinClientOptions(there, {}) }),
   ).rejects.toThrow(/^no member serves clients at http:.*--listen-client-urls, usually 2379/);
 });
 

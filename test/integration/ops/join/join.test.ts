@@ -9,7 +9,7 @@ import { readServerOptions } from '../../../../src/server/config/options.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
-import { processTimers } from '../../../../src/host/process-timers.ts';
+import { processClock } from '../../../../src/host/process-clock.ts';
 
 it('leaves a cluster alone that is too old for it', async () => {
   // As an etcd 3.4 answers its peers.
@@ -34,7 +34,7 @@ it('leaves a cluster alone that is too old for it', async () => {
       joinCluster({
         config: config as JoinOptions['config'],
         log: silentLog,
-        clock: processTimers,
+        clock: processClock,
         clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
       }),
     ).rejects.toThrow(/^the cluster is at version 3\.4, .* upgrade it to 3\.6 first, one minor version at a time$/);

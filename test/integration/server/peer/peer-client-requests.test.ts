@@ -71,7 +71,7 @@ const ask = (
   options: Partial<PeerRequestOptions> = {},
 ): Promise<{ error: string | undefined; answer: PeerHttpResponse | undefined }> =>
   new Promise((resolve) =>
-    client.ask({ ...get, ...options }, (error, got) => {
+    client.request({ ...get, ...options }, (error, got) => {
       answered++;
       resolve({ error: error?.message, answer: got });
     }),
@@ -192,7 +192,7 @@ it('an answer without a limit of time may take long; a cancelled one says nothin
   reply?.();
   expect(String((await got).answer?.body)).toBe('late');
   const told: unknown[] = [];
-  const question = client.ask(get, (...args) => told.push(args));
+  const question = client.request(get, (...args) => told.push(args));
   await until('the second question', () => asked.length === 2);
   question.cancel();
   await until('the connection to end', () => sockets.size === 0);

@@ -51,7 +51,7 @@ const ask = (
   bytesMax = 1000,
 ): Promise<{ error: string | undefined; answer: PeerHttpResponse | undefined }> =>
   new Promise((resolve) =>
-    client.ask({ method: 'GET', path: '/version', timeoutMs: 10_000, bytesMax }, (error, answer) =>
+    client.request({ method: 'GET', path: '/version', timeoutMs: 10_000, bytesMax }, (error, answer) =>
       resolve({ error: error?.message, answer }),
     ),
   );

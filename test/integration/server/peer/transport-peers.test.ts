@@ -59,7 +59,7 @@ beforeEach(async () => {
     reportSnapshot: (id, ok) => events.push(['snapshot', id, ok]),
     isRemoved: (id) => id === gone,
     removed: () => events.push(['removed']),
-    damaged: () => undefined,
+    reportCorruptRow: () => undefined,
   });
   transport.addPeer(other, urls);
 });

@@ -54,7 +54,7 @@ beforeEach(async () => {
     reportSnapshot: (_id, ok) => events.push(ok ? 'arrived' : 'failed'),
     isRemoved: () => false,
     removed: () => undefined,
-    damaged: () => undefined,
+    reportCorruptRow: () => undefined,
   });
   transport.addPeer(other, [`http://127.0.0.1:${(server.address() as AddressInfo).port}`]);
 });

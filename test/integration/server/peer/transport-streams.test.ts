@@ -80,7 +80,7 @@ beforeEach(async () => {
     reportSnapshot: () => undefined,
     isRemoved: () => false,
     removed: () => undefined,
-    damaged: () => undefined,
+    reportCorruptRow: () => undefined,
   });
 });
 afterEach(() => {

@@ -52,7 +52,7 @@ beforeEach(async () => {
     reportSnapshot: (...args) => reported.push(args),
     isRemoved: (id) => id === gone,
     removed: () => undefined,
-    damaged: () => undefined,
+    reportCorruptRow: () => undefined,
   });
   const urls = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`];
   for (const id of [other, gone]) transport.addRemote(id, urls);

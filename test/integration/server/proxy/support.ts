@@ -33,7 +33,7 @@ export async function proxyBefore(
     client: { endpoints: member.endpoints, connect: connectHttp2, failFast: true },
     clock,
     log: silentLog,
-    figures: processMetricReaders,
+    processMetrics: processMetricReaders,
     hostname: 'host',
     namespace: '',
     leasingPrefix: '',

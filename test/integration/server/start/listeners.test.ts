@@ -154,13 +154,13 @@ describe('the ports for peers', () => {
       config,
       clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
       log: silentLog,
-      figures: { maxFds: () => descriptors },
+      processMetrics: { maxFds: () => descriptors },
     };
     const serve = await openPeerServer(options as unknown as ServerOptions, undefined, (_request, response) =>
       response.end('here'),
     );
     const counts = [];
-    const ports = await reservePorts(config, silentLog, undo, options.figures as ProcessMetricsSource);
+    const ports = await reservePorts(config, silentLog, undo, options.processMetrics as ProcessMetricsSource);
     await before?.(ports.client[0]?.number ?? 0);
     for (const port of ports.peer) {
       undo.push(serve(port));

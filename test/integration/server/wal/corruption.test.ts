@@ -133,7 +133,7 @@ describe('a torn tail', () => {
     const error = open(withSegments({ [firstName]: bad }));
     expect(error).toBeInstanceOf(WalError);
     expect((error as WalError).code).toBe('corrupt');
-    expect((error as WalError).place).toEqual({ path: first, offset: start, record: offsets.length - 2 });
+    expect((error as WalError).location).toEqual({ path: first, offset: start, record: offsets.length - 2 });
   });
 
   test('a torn record before the last segment is refused', async () => {

@@ -10,7 +10,7 @@ import { kvBytes, open, settle, tombstoneBytes } from '../../../unit/store/revlo
 const dir = '/data/snap/db';
 const options = {
   verify: false,
-  opensDamaged: true,
+  toleratesCorruption: true,
   segmentBytes: 1 << 20,
   checkpointBytes: 1 << 30,
   batchOps: 10_000,
@@ -110,7 +110,7 @@ describe.each([
       store.disk.unlink(`${dir}/index.ckpt`);
       const backend = store.start();
       expect(backend.visible(keyOf(20), Infinity), `byte ${at}`).toBeUndefined();
-      expect(backend.damagedAtOpen.map((e) => [e.revision?.main, Buffer.from(e.key ?? []).toString()])).toEqual([
+      expect(backend.corruptAtOpen.map((e) => [e.revision?.main, Buffer.from(e.key ?? []).toString()])).toEqual([
         [40, 'key/20'],
       ]);
       await store.compact();
@@ -153,7 +153,7 @@ describe.each([
       expect(store.backend.stats.deadBytes, `byte ${at}`).toBe(0);
       await settle(store.clock, store.backend.close());
       store.disk.unlink(`${dir}/index.ckpt`);
-      expect(store.start().damagedAtOpen).toEqual([]);
+      expect(store.start().corruptAtOpen).toEqual([]);
       expect(store.scan()).toEqual(left);
     }
   });

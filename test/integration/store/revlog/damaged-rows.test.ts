@@ -235,8 +235,8 @@ describe('a log that is read because its index is gone', () => {
     }
     loseIndex(disk);
     expect(() => open(disk, clock, options)).toThrow(StoreCorruptError);
-    const backend = open(disk, clock, { ...options, opensDamaged: true });
-    expect(backend.damagedAtOpen.map((e) => [e.revision?.main, Buffer.from(e.key ?? []).toString()])).toEqual(
+    const backend = open(disk, clock, { ...options, toleratesCorruption: true });
+    expect(backend.corruptAtOpen.map((e) => [e.revision?.main, Buffer.from(e.key ?? []).toString()])).toEqual(
       damaged.map((main) => [main, `key/${main}`]),
     );
     for (const main of all) {
@@ -293,7 +293,7 @@ describe('a log that is read because its index is gone', () => {
           copy[i] = round % 3 === 0 ? 0 : (copy[i] as number) ^ (1 + (random.u32() % 255));
         write(disk, path, copy);
         const what = `${path}: ${from} to ${to}`;
-        const backend = open(disk, clock, { ...options, opensDamaged: true });
+        const backend = open(disk, clock, { ...options, toleratesCorruption: true });
         for (const [main, place] of places) {
           const isHit = place.path === path && place.offset < to && place.offset + place.size > from;
           const key = keyAt(files.get(place.path) as Buffer, place.offset);
@@ -305,7 +305,7 @@ describe('a log that is read because its index is gone', () => {
             expect(() => backend.read(version), what).toThrow(StoreCorruptError);
         }
         const hit = [...places.values()].some((p) => p.path === path && p.offset < to && p.offset + p.size > from);
-        if (hit && !copy.equals(b)) expect(backend.damagedAtOpen.length, what).toBeGreaterThan(0);
+        if (hit && !copy.equals(b)) expect(backend.corruptAtOpen.length, what).toBeGreaterThan(0);
         // It goes on being written and opened.
         const key = Buffer.from('new');
         const main = backend.lastMain + 1;
@@ -313,7 +313,7 @@ describe('a log that is read because its index is gone', () => {
         backend.setConsistentIndex(main, 1);
         await settle(clock, backend.close());
         clock.clear();
-        const again = open(disk, clock, { ...options, opensDamaged: true });
+        const again = open(disk, clock, { ...options, toleratesCorruption: true });
         expect(again.latest(key)?.main).toBe(main);
         again.abandon();
         clock.clear();
@@ -356,10 +356,10 @@ describe('a damaged place that held other things than rows', () => {
       flip(disk, path, find(entry) + 2, 0);
       loseIndex(disk);
       expect(() => open(disk, clock, options)).toThrow(StoreCorruptError);
-      const backend = open(disk, clock, { ...options, opensDamaged: true });
+      const backend = open(disk, clock, { ...options, toleratesCorruption: true });
       expect(backend.entries('lease').length + backend.entries('auth').length).toBe(99);
       expect(backend.get(bucket, Buffer.from(entry))).toBeUndefined();
-      expect(backend.damagedAtOpen).toHaveLength(1);
+      expect(backend.corruptAtOpen).toHaveLength(1);
       expect(backend.incompleteAtOpen).toEqual([bucket]);
       backend.abandon();
     },
@@ -371,7 +371,7 @@ describe('a damaged place that held other things than rows', () => {
     expect(commit).toBeGreaterThan(find('entry99.'));
     flip(disk, path, commit + 30, 1);
     expect(() => open(disk, clock, options)).toThrow(StoreCorruptError);
-    const backend = open(disk, clock, { ...options, opensDamaged: true });
+    const backend = open(disk, clock, { ...options, toleratesCorruption: true });
     expect(backend.consistentIndex).toBeGreaterThanOrEqual(90);
     expect(backend.entries('lease').length).toBe(backend.consistentIndex - 1);
     expect(disk.list(dir).filter((name) => name.endsWith('.broken'))).toHaveLength(1);
@@ -420,7 +420,7 @@ describe('a bad sector', () => {
     const tail = `${dir}/${disk.list(dir).findLast((name) => name.endsWith('.seg')) as string}`;
     const end = disk.stat(tail)?.bytes as number;
     disk.fault = (op, where, _from, to) => (op === 'read' && where === tail && to > end - 10 ? 'EIO' : undefined);
-    expect(() => open(disk, clock, { opensDamaged: true })).toThrow(/EIO/);
+    expect(() => open(disk, clock, { toleratesCorruption: true })).toThrow(/EIO/);
     expect(disk.stat(tail)?.bytes).toBe(end);
   });
 });
@@ -460,8 +460,8 @@ it('a damaged length of a key does not make a new key of what follows the row', 
   // The checksum would tell a single wrong byte.
   flip(disk, path, offset, 0);
   disk.unlink(`${dir}/index.ckpt`);
-  const backend = open(disk, clock, { segmentBytes: 400_000, opensDamaged: true, verify: false });
-  expect(backend.damagedAtOpen.map((error) => error.message)).toEqual([
+  const backend = open(disk, clock, { segmentBytes: 400_000, toleratesCorruption: true, verify: false });
+  expect(backend.corruptAtOpen.map((error) => error.message)).toEqual([
     expect.stringContaining('bytes that cannot be recognised'),
   ]);
   expect(backend.countLatest({ key: Buffer.alloc(0), end: Buffer.alloc(0) })).toBe(places.size - 1);

@@ -133,8 +133,8 @@ export const faults = [
     changes: [
       [
         'src/commands/cluster/member.ts',
-        '!(await confirmWithPreview(inv, look, {',
-        "inv.args[0] !== 'new' && !(await confirmWithPreview(inv, look, {",
+        '!(await confirmWithPreview(inv, preview, {',
+        "inv.args[0] !== 'new' && !(await confirmWithPreview(inv, preview, {",
       ],
     ],
   },
@@ -146,8 +146,8 @@ export const faults = [
     changes: [
       [
         'src/ops/doctor/collect-facts.ts',
-        'await loginToAnyMember(options.client, options.lookMs)',
-        "await loginToAnyMember(typeof password === 'function' ? { ...options.client, password: 'function' } : options.client, options.lookMs)",
+        'await loginToAnyMember(options.client, options.probeTimeoutMs)',
+        "await loginToAnyMember(typeof password === 'function' ? { ...options.client, password: 'function' } : options.client, options.probeTimeoutMs)",
       ],
     ],
   },
@@ -156,7 +156,9 @@ export const faults = [
     about: 'remedies of doctor end in --endpoints, which is refused where ETCDCTL_ENDPOINTS is set',
     commands: 'doctor',
     shows: /cannot be pasted/,
-    changes: [['src/ops/doctor/remedy-command.ts', 'place !== undefined && byVariable', "place === '' && byVariable"]],
+    changes: [
+      ['src/ops/doctor/remedy-command.ts', 'target !== undefined && byVariable', "target === '' && byVariable"],
+    ],
   },
   {
     name: 'rescue-keeps-the-first-copy',

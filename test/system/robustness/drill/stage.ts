@@ -28,7 +28,7 @@ import { LightDisk, lightHasher } from './light.ts';
 import { TooLate, within } from './within.ts';
 import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
 import type { RunningServer, ServerOptions } from '../../../../src/server/server-types.ts';
-import { processTimers } from '../../../../src/host/process-timers.ts';
+import { processClock } from '../../../../src/host/process-clock.ts';
 
 /** Elections and a new member's first steps are over by then. */
 const settleMs = 10_000;
@@ -295,7 +295,7 @@ export class Stage {
     const options = {
       config: joining,
       log: silentLog,
-      clock: processTimers,
+      clock: processClock,
       clientOptions: () => joinClientOptions(joining, { TSETCD_JOIN_PASSWORD: rootPassword }),
     };
     seat.program = 'tsetcd';

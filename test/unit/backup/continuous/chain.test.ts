@@ -78,7 +78,7 @@ it('keeps every moment for as long as the part of --keep that reaches least far 
     { unit: 'w', count: 4 },
   ]);
   expect([...needs.bases]).toEqual(['day 6', 'day 7', 'day 8', 'day 9']);
-  expect(needs.gone.map((piece) => piece.to)).toEqual([10, 20, 30, 40, 50, 60]);
+  expect(needs.expired.map((piece) => piece.to)).toEqual([10, 20, 30, 40, 50, 60]);
 });
 
 it('keeps the newest state of every line, whatever the clocks say', () => {
@@ -97,7 +97,7 @@ it('keeps the newest state of every line, whatever the clocks say', () => {
   const needs = planChainRetention(entries, files, [{ unit: 'h', count: 1 }]);
   expect([...needs.bases]).toEqual(expect.arrayContaining(['lost', 'new']));
   // The first piece of the second line also has what follows the base.
-  expect(needs.gone).toEqual([]);
+  expect(needs.expired).toEqual([]);
 });
 
 it('lets no moment go because a clock was years ahead for a day', () => {
@@ -107,7 +107,7 @@ it('lets no moment go because a clock was years ahead for a day', () => {
     ...days.map((i) => file(i * 10 + 1, i * 10 + 10, now + i * day + day / 2)),
     file(51, 60, now + 1000 * day),
   ];
-  expect(planChainRetention(entries, files, [{ unit: 'd', count: 7 }]).gone).toEqual([]);
+  expect(planChainRetention(entries, files, [{ unit: 'd', count: 7 }]).expired).toEqual([]);
   expect([...planChainRetention(entries, files, [{ unit: 'd', count: 2 }]).bases]).toEqual([
     'day 2',
     'day 3',
@@ -125,7 +125,7 @@ it('lets no moment go because the clock was behind for one backup, or ahead for 
   expect([...planChainRetention(entries, files, keep).bases]).toEqual(kept);
   const behind = [...entries, base('behind', 75, now - 400 * day)];
   expect([...planChainRetention(behind, files, keep).bases]).toEqual([...kept, 'behind']);
-  expect(planChainRetention(behind, files, keep).gone.map(({ to }) => to)).toEqual([10, 20, 30, 40]);
+  expect(planChainRetention(behind, files, keep).expired.map(({ to }) => to)).toEqual([10, 20, 30, 40]);
   const ahead = entries.map((e) =>
     e.revision === 50 || e.revision === 60 ? { ...e, timeMs: e.timeMs + 30 * day } : e,
   );
@@ -147,7 +147,7 @@ it('any moment of three days can be restored on each of 60 days, though one back
     for (let i = from; i <= to; i++) madeMs[i] = timeMs;
     files = [...files, file(from, to, timeMs)];
     from = to + 1;
-    const { bases, gone } = planChainRetention(entries, files, [{ unit: 'd', count: 3 }]);
+    const { bases, expired: gone } = planChainRetention(entries, files, [{ unit: 'd', count: 3 }]);
     entries = entries.filter((e) => bases.has(e.name));
     files = files.filter(({ name }) => !gone.some((piece) => piece.name === name));
     const pieces = groupSegmentsByChain(files).get(line) ?? [];
@@ -173,7 +173,8 @@ it('keeps the changes behind a backup whose entry was not copied', async () => {
   const entries = [base('next', 20, now)];
   const needs = async (): Promise<number> => {
     const incomplete = await findChainsMissingManifest(place, await place.list(), entries);
-    return planChainRetention(entries, [file(6, 20, now - 9 * day)], [{ unit: 'd', count: 1 }], incomplete).gone.length;
+    return planChainRetention(entries, [file(6, 20, now - 9 * day)], [{ unit: 'd', count: 1 }], incomplete).expired
+      .length;
   };
   expect(await needs()).toBe(1);
   place.put(lone, Buffer.from('x'));
@@ -202,7 +203,7 @@ it('tells that old changes made room when every whole backup stays', async () =>
   expect(
     await pruneBackups(backups, place, backups.parseRetentionRules(['1d', '4w']), {
       clusterId: 'c',
-      tell: () => undefined,
+      report: () => undefined,
     }),
   ).toBe(1);
   expect([...place.files.keys()].filter((name) => name.endsWith('.db'))).toHaveLength(3);
@@ -212,7 +213,7 @@ it('keeps the changes before the backup of a corrupt member', () => {
   const entries = [base('sound', 5, now), { ...base('corrupt', 20, now + day), corrupt: true }];
   const files = [file(6, 20, now + day - 1), file(21, 30, now + 9 * day), file(31, 40, now + 10 * day)];
   const needs = planChainRetention(entries, files, [{ unit: 'd', count: 1 }]);
-  expect([[...needs.bases], needs.gone]).toEqual([['sound', 'corrupt'], []]);
+  expect([[...needs.bases], needs.expired]).toEqual([['sound', 'corrupt'], []]);
 });
 
 it('lets the backups of a cluster go in which nothing changes', () => {

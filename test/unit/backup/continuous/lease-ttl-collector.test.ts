@@ -19,7 +19,7 @@ it('asks for the leases of changed keys first, and for the others of a large clu
     return { grantedTTL: ID === 7n ? markerLeaseTtlSeconds : Number(ID) + 1000 };
   };
   const times = new LeaseTtlCollector({ call } as unknown as Client, 1, new RealClock());
-  await times.look();
+  await times.collect();
   for (const id of [1999n, 2000n, 3000n]) times.see(id);
   isAway = true;
   expect(await times.take()).toEqual([]);

@@ -5,7 +5,7 @@ const healthy = {
   hasEnded: false,
   isStopRequested: false,
   isBufferFull: false,
-  hasFault: false,
+  hasProblem: false,
   hasBase: true,
   isWatchOpen: true,
 };
@@ -14,8 +14,8 @@ it.each([
   [{}, 'following'],
   [{ hasBase: false }, 'resuming'],
   [{ isWatchOpen: false }, 'resuming'],
-  [{ hasFault: true, hasBase: false }, 'stalled'],
-  [{ isBufferFull: true, hasFault: true }, 'storage-full'],
+  [{ hasProblem: true, hasBase: false }, 'stalled'],
+  [{ isBufferFull: true, hasProblem: true }, 'storage-full'],
   [{ isStopRequested: true, isBufferFull: true }, 'draining'],
   [{ hasEnded: true, isStopRequested: true }, 'stopped'],
 ] as const)('with %j, the recorder is %s', (facts, state) => {

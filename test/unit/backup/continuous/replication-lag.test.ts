@@ -29,7 +29,7 @@ it('is complete until a recent time, although the cluster is always some changes
 it('tells each failure of an outage once, and ends the outage when all that it held up has arrived', () => {
   const tail = new ChainTailChecksums(10);
   const standing = new ReplicationLag(tail, 0, new RealClock());
-  expect(standing.tryClearFault(true)).toBe(false);
+  expect(standing.tryClearProblem(true)).toBe(false);
   vi.setSystemTime(1000);
   expect([standing.fails('cluster', 'a'), standing.fails('watch', 'b'), standing.fails('watch', 'c')]).toEqual([
     true,
@@ -38,12 +38,12 @@ it('tells each failure of an outage once, and ends the outage when all that it h
   ]);
   expect(standing.fault).toBe('c');
   standing.saw(11, 2000);
-  expect(standing.tryClearFault(true)).toBe(false);
+  expect(standing.tryClearProblem(true)).toBe(false);
   tail.add([row]);
   // Without a watch, the next change would not arrive.
-  expect(standing.tryClearFault(false)).toBe(false);
-  expect(standing.tryClearFault(true)).toBe(true);
-  expect([standing.fault, standing.tryClearFault(true), standing.fails('watch', 'd')]).toEqual([
+  expect(standing.tryClearProblem(false)).toBe(false);
+  expect(standing.tryClearProblem(true)).toBe(true);
+  expect([standing.fault, standing.tryClearProblem(true), standing.fails('watch', 'd')]).toEqual([
     undefined,
     false,
     true,
@@ -60,9 +60,9 @@ it('goes by the present time after the clock was set back', () => {
   vi.setSystemTime(1000);
   standing.saw(10, 1000);
   expect(standing.coveredMs).toBe(1000);
-  expect(standing.tryClearFault(true)).toBe(false);
+  expect(standing.tryClearProblem(true)).toBe(false);
   standing.saw(10, 2000);
-  expect(standing.tryClearFault(true)).toBe(true);
+  expect(standing.tryClearProblem(true)).toBe(true);
 });
 
 it('knows which changes arrive late from a member that hung', () => {

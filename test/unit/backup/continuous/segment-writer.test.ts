@@ -120,7 +120,7 @@ const writerOf = (
   stored?: (revision: number) => void,
 ): SegmentWriter =>
   new SegmentWriter({
-    place,
+    storage: place,
     seal: undefined,
     line,
     clusterId: 'c',

@@ -137,12 +137,12 @@ it(
         return { revision: 0 };
       };
       const run = async (at: BackupStorage, everyMs: number): Promise<Manifest> => {
-        const { entry: made, marksServed = [] } = await backups.makeBackup({
-          place: at,
+        const { entry: made, markersServed: marksServed = [] } = await backups.makeBackup({
+          storage: at,
           key: undefined,
           timeMs: nowMs,
           silenceMs: 600_000,
-          wholeEveryMs: everyMs,
+          fullEveryMs: everyMs,
           take: async (write, _restart, mark, wholeOf) => {
             const since = await wholeOf('c');
             if (since !== undefined) write(encodeDifferentialHeader(since, 0, new RetainedRowSet()));
@@ -169,7 +169,7 @@ it(
         await pruneBackups(backups, at, backups.parseRetentionRules(['1h']), {
           clusterId: 'c',
           made,
-          tell: () => undefined,
+          report: () => undefined,
         });
       })();
       await Promise.all([making, clearing]);

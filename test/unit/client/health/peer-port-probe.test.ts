@@ -13,5 +13,5 @@ it.each<[string, Error, string]>([
   ['it has none for one of two addresses', new AggregateError([error('ENETUNREACH'), error('ECONNREFUSED')]), 'closed'],
   ['it has none for either', new AggregateError([error('ENETUNREACH'), error('ENETUNREACH')]), 'unclear'],
 ])('%s', (_, why, door) => {
-  expect(portStateFromError(why).door).toBe(door);
+  expect(portStateFromError(why).portState).toBe(door);
 });

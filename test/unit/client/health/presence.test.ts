@@ -35,12 +35,12 @@ function answers(id: number, leader = 1, ...lines: readonly string[]): Observati
 }
 const trouble = (id: number, kind: ProbeFailureKind, ...lines: readonly string[]): Observation => ({
   ...at(id),
-  trouble: { kind, text: kind },
+  failure: { kind, text: kind },
   ...(lines.length === 0 ? {} : { metrics: metrics(...lines) }),
 });
-const door = (id: number, is: PeerPortProbe['door']): PeerPortProbe => ({
+const door = (id: number, is: PeerPortProbe['portState']): PeerPortProbe => ({
   url: `http://${host(id)}:2380`,
-  door: is,
+  portState: is,
   why: is === 'open' ? '' : is,
 });
 
@@ -110,7 +110,7 @@ it.each<
   ['a closed client port alone', [trouble(3, 'refused')], [door(3, 'unclear')], 'unknown', undefined],
   [
     'a process that hangs, which peers take for connected',
-    [answers(1, 1, connected(1, 3, 1)), { ...at(3), trouble: { kind: 'silent', text: '', hangs: true } }],
+    [answers(1, 1, connected(1, 3, 1)), { ...at(3), failure: { kind: 'silent', text: '', hangs: true } }],
     [],
     'unknown',
     undefined,
@@ -145,7 +145,7 @@ it('a learner that has lost its leader proves none, though it names that one for
 });
 
 it('nobody relies on a member that is down, cut off or hangs', () => {
-  const hangs: Observation = { ...at(3), trouble: { kind: 'silent', text: '', hangs: true } };
+  const hangs: Observation = { ...at(3), failure: { kind: 'silent', text: '', hangs: true } };
   for (const signs of [[hangs], [answers(3, 0)], [answers(1, 1, connected(1, 3, 0))]])
     expect(canCountOnForQuorum(third(signs))).toBe(false);
   for (const signs of [[], [answers(3)], [trouble(3, 'login')], [trouble(3, 'unknown-name')]])
@@ -154,7 +154,7 @@ it('nobody relies on a member that is down, cut off or hangs', () => {
 
 it('an address of this machine is not that of a member elsewhere', () => {
   const local = { peerURLs: ['http://localhost:2380'], clientURLs: ['http://localhost:2379'] };
-  const closed = [{ url: 'http://localhost:2380', door: 'closed', why: 'refused' }] as const;
+  const closed = [{ url: 'http://localhost:2380', portState: 'closed', why: 'refused' }] as const;
   expect(third([], closed, local)?.presence).toBe('unknown');
   expect(classifyMembers([member(3, local)], [], closed)[0]?.presence).toBe('gone');
 });

@@ -62,7 +62,7 @@ function membersOf(...list: readonly MessageInit<Member>[]): readonly Member[] {
 
 const well: DoctorFacts = {
   nowMs,
-  visits: [visitOf(1), visitOf(2), visitOf(3)],
+  probes: [visitOf(1), visitOf(2), visitOf(3)],
   members: membersOf({}, {}, {}),
   alarms: [],
   authEnabled: true,
@@ -92,7 +92,7 @@ it('two members that reach each other only through the third: it may not fail, a
       { leader: 3n },
     );
   const visits = [visit(1, [2, 0], [3, 1]), visit(2, [1, 0], [3, 1]), visit(3, [1, 1], [2, 1])];
-  const found = report({ visits });
+  const found = report({ probes: visits });
   expect([found.verdict, found.spare, found.findings.map((f) => `${f.id}: ${f.what}`)]).toEqual([
     'warning',
     0,
@@ -102,14 +102,14 @@ it('two members that reach each other only through the third: it may not fail, a
   ]);
   expect(found.findings[0]?.remedy).toContain('curl -k http://10.0.0.2:2380/version');
   // With its vote, a learner would only make the third one more important.
-  const withLearner = report({ visits, members: well.members?.map((m) => ({ ...m, isLearner: m.ID === 1n })) });
+  const withLearner = report({ probes: visits, members: well.members?.map((m) => ({ ...m, isLearner: m.ID === 1n })) });
   expect(withLearner.findings.find((f) => f.id === 'learner')?.remedy).toMatch(/^first let it reach all other members/);
 });
 
 describe('figures of a member', () => {
   const metricsOf = (...lines: string[]): ScrapedMetrics => new ScrapedMetrics(lines.map((l) => `${l}\n`).join(''));
   const withMetrics = (...lines: string[]): Partial<DoctorFacts> => ({
-    visits: [visitOf(1, { metrics: metricsOf(...lines) }), visitOf(2), visitOf(3)],
+    probes: [visitOf(1, { metrics: metricsOf(...lines) }), visitOf(2), visitOf(3)],
   });
   /** Of `total` durations, how many took longer than the border. */
   const durations = (name: string, border: number, slower: number, total: number): string[] => [
@@ -127,7 +127,7 @@ describe('figures of a member', () => {
       // Half of all were slow in former days.
       const before = metricsOf(...durations(name, border, 500, 1000));
       const metrics = metricsOf(...durations(name, border, 500 + slower, 1000 + total));
-      return findings({ paces: [{ member: 1n, before, metrics }] }).map((f) => `${f.severity} ${f.id} ${f.member}`);
+      return findings({ latencies: [{ member: 1n, before, metrics }] }).map((f) => `${f.severity} ${f.id} ${f.member}`);
     };
     expect(found(warning, 0, 0)).toEqual([]);
     expect(found(warning, 0, 50)).toEqual([]);
@@ -141,7 +141,7 @@ describe('figures of a member', () => {
 
   it('the way to the others, which is twice as long for a follower', () => {
     const found = (member: bigint, majorityMs: number): string[] =>
-      findings({ paces: [{ member, majorityMs }] }).map((f) => `${f.severity} ${f.id} ${f.member}`);
+      findings({ latencies: [{ member, majorityMs }] }).map((f) => `${f.severity} ${f.id} ${f.member}`);
     expect([found(1n, 150), found(1n, 151), found(1n, 1001)]).toEqual([
       [],
       ['warning slow-network 1'],
@@ -192,7 +192,7 @@ describe('figures of a member', () => {
   ])('%s: an old night counts only while they rise', (name, what) => {
     const at = (n: number): ScrapedMetrics => metricsOf(`${name} ${n}`, started(48));
     const found = (before: ScrapedMetrics | undefined): string[] =>
-      said({ ...withMetrics(`${name} 50000`, started(48)), paces: [{ member: 1n, metrics: at(50_000), before }] });
+      said({ ...withMetrics(`${name} 50000`, started(48)), latencies: [{ member: 1n, metrics: at(50_000), before }] });
     expect([found(undefined), found(at(49_999)), found(at(49_998))]).toEqual([[], [], [`warning ${what}`]]);
   });
 
@@ -240,7 +240,7 @@ describe('figures of a member', () => {
       `etcd_debugging_mvcc_compact_revision ${compacted}`,
       `etcd_debugging_mvcc_keys_total ${keys}`,
     );
-    const found = findings({ visits: [visitOf(1, { metrics }, { header: { revision } }), visitOf(2), visitOf(3)] });
+    const found = findings({ probes: [visitOf(1, { metrics }, { header: { revision } }), visitOf(2), visitOf(3)] });
     expect(found.map((f) => f.id)).toEqual(told ? ['history'] : []);
     if (told)
       expect(found[0]?.remedy).toBe(
@@ -251,33 +251,37 @@ describe('figures of a member', () => {
 
 describe('members', () => {
   const away = (id: number): EndpointProbe =>
-    visitOf(id, { status: undefined, trouble: { kind: 'refused', text: 'nothing listens there' } });
+    visitOf(id, { status: undefined, failure: { kind: 'refused', text: 'nothing listens there' } });
 
   it('that are away count against the majority', () => {
     const knocks = [2, 3, 5].map((id): PeerPortProbe => ({
       url: `http://${host(id)}:2380`,
-      door: 'closed',
+      portState: 'closed',
       why: 'refused',
     }));
-    const one = report({ visits: [visitOf(1), visitOf(2), away(3)], knocks });
+    const one = report({ probes: [visitOf(1), visitOf(2), away(3)], peerProbes: knocks });
     expect([one.verdict, one.spare]).toEqual(['critical', 0]);
     expect(one.findings.map((f) => f.what)).toEqual([
       '2 of 3 voters are up: if one more fails, writes stop',
       'm3 is down, at 10.0.0.3:2379: nothing listens there',
     ]);
-    const two = findings({ visits: [visitOf(1), away(2), away(3)], knocks }).map((f) => f.what);
+    const two = findings({ probes: [visitOf(1), away(2), away(3)], peerProbes: knocks }).map((f) => f.what);
     expect(two).toContain('1 of 3 voters are up: too few to write');
     const five = {
-      knocks,
+      peerProbes: knocks,
       members: membersOf({}, {}, {}, {}, {}),
-      visits: [visitOf(1), visitOf(2), visitOf(3), visitOf(4), away(5)],
+      probes: [visitOf(1), visitOf(2), visitOf(3), visitOf(4), away(5)],
     };
     expect(report(five).spare).toBe(1);
   });
 
   it('that are away cost nothing when they have no vote', () => {
-    const knocks = [{ url: `http://${host(2)}:2380`, door: 'closed', why: 'refused' } as const];
-    const tried = report({ members: membersOf({}, { isLearner: true }), visits: [visitOf(1), away(2)], knocks });
+    const knocks = [{ url: `http://${host(2)}:2380`, portState: 'closed', why: 'refused' } as const];
+    const tried = report({
+      members: membersOf({}, { isLearner: true }),
+      probes: [visitOf(1), away(2)],
+      peerProbes: knocks,
+    });
     expect([tried.verdict, tried.spare, tried.findings.map((f) => f.remedy)]).toEqual([
       'warning',
       0,
@@ -289,14 +293,14 @@ describe('members', () => {
     const trouble = { kind: 'silent', text: 'no answer', hangs: true } as const;
     const [joining] = findings({
       members: membersOf({}, { isLearner: true }),
-      visits: [visitOf(1), { ...away(2), trouble }],
+      probes: [visitOf(1), { ...away(2), failure: trouble }],
     });
     expect(joining?.remedy).toMatch(/^wait while it receives the data/);
   });
 
   it('that do not answer are not called away: they may only be busy', () => {
     const trouble = { kind: 'silent', text: 'no answer within 3 s', hangs: true } as const;
-    expect(said({ visits: [visitOf(1), visitOf(2), { ...away(3), trouble }] })).toContain(
+    expect(said({ probes: [visitOf(1), visitOf(2), { ...away(3), failure: trouble }] })).toContain(
       'critical silent: m3 accepts connections at 10.0.0.3:2379, but does not answer: no answer within 3 s',
     );
   });
@@ -305,7 +309,7 @@ describe('members', () => {
     const metrics = new ScrapedMetrics(
       'etcd_network_active_peers{Local="1",Remote="2"} 1\netcd_network_active_peers{Local="1",Remote="3"} 1\n',
     );
-    const docker = report({ visits: [visitOf(1, { metrics }), away(2), away(3)] });
+    const docker = report({ probes: [visitOf(1, { metrics }), away(2), away(3)] });
     expect([docker.verdict, docker.spare, docker.findings.map((f) => f.id)]).toEqual([
       'warning',
       1,
@@ -314,7 +318,7 @@ describe('members', () => {
     expect(docker.findings[0]?.what).toContain('m2 cannot be reached from here');
     expect(docker.findings[0]?.remedy).toMatch(/^it runs: give the endpoint.*; if it was just started, wait/);
     // Without metrics there is a leader still, and so a majority.
-    expect(report({ visits: [visitOf(1), away(2), away(3)] })).toMatchObject({ verdict: 'warning', spare: 0 });
+    expect(report({ probes: [visitOf(1), away(2), away(3)] })).toMatchObject({ verdict: 'warning', spare: 0 });
   });
 
   it('that are away are named, though another one answers at the address that all advertise', () => {
@@ -329,7 +333,7 @@ describe('members', () => {
       host: 'localhost',
     });
     const shared = { clientURLs, peerURLs: ['http://127.0.0.1:1'] };
-    const five = report({ visits: [here], members: membersOf(shared, shared, shared, shared, shared) });
+    const five = report({ probes: [here], members: membersOf(shared, shared, shared, shared, shared) });
     expect([five.verdict, five.spare, five.findings.map((f) => f.what)]).toEqual([
       'critical',
       1,
@@ -338,7 +342,7 @@ describe('members', () => {
   });
 
   it('that have lost the others write nothing, and are no spare', () => {
-    const cut = report({ visits: [visitOf(1), visitOf(2), visitOf(3, {}, { leader: 0n })] });
+    const cut = report({ probes: [visitOf(1), visitOf(2), visitOf(3, {}, { leader: 0n })] });
     expect([cut.spare, cut.findings.map((f) => f.id)]).toEqual([0, ['quorum-at-risk', 'cut-off']]);
   });
 
@@ -346,20 +350,20 @@ describe('members', () => {
     const apart = visitOf(3, { knownMembers: [3n] }, { leader: 3n, raftTerm: 9 });
     const others = [1, 2].map((id) => visitOf(id, { knownMembers: [1n, 2n, 3n] }));
     const hashes = [1n, 2n, 3n].map((member) => ({ member, comparable: '', hash: member === 3n ? 1 : 2 }));
-    const cut = report({ visits: [...others, apart], hashes });
+    const cut = report({ probes: [...others, apart], hashes });
     expect([cut.spare, cut.findings.map((f) => f.id)]).toEqual([0, ['quorum-at-risk', 'two-clusters']]);
     // The same, seen from the other side.
-    expect(report({ visits: [apart], members: membersOf({ ID: 3n }) })).toMatchObject({ verdict: 'healthy' });
-    const both = report({ visits: [apart, ...others], members: membersOf({ ID: 3n }), hashes });
+    expect(report({ probes: [apart], members: membersOf({ ID: 3n }) })).toMatchObject({ verdict: 'healthy' });
+    const both = report({ probes: [apart, ...others], members: membersOf({ ID: 3n }), hashes });
     expect(both.findings.map((f) => f.id)).toEqual(['two-clusters']);
     // A former leader knows the same members.
     const former = visitOf(3, { knownMembers: [1n, 2n, 3n] }, { leader: 3n });
-    expect(report({ visits: [...others, former] })).toMatchObject({ spare: 1, findings: [] });
+    expect(report({ probes: [...others, former] })).toMatchObject({ spare: 1, findings: [] });
   });
 
   it('without a leader write nothing', () => {
     const visits = [1, 2, 3].map((id) => visitOf(id, {}, { leader: 0n }));
-    expect(said({ visits })).toContain(
+    expect(said({ probes: visits })).toContain(
       'critical no-leader: no member leads: 3 of 3 voters are up, and nothing can be written',
     );
   });
@@ -367,10 +371,10 @@ describe('members', () => {
   it('without a leader are not given up while the others may have one', () => {
     const cut = visitOf(3, {}, { leader: 0n });
     const trouble: ProbeFailure = { kind: 'silent', text: 'no answer' };
-    const silent = [1, 2].map((id) => visitOf(id, { status: undefined, trouble, given: false }));
+    const silent = [1, 2].map((id) => visitOf(id, { status: undefined, failure: trouble, given: false }));
     const closed = [1, 2].map((id): PeerPortProbe => ({
       url: `http://${host(id)}:2380`,
-      door: 'closed',
+      portState: 'closed',
       why: 'refused',
     }));
     // It has lost them, whether they run or not.
@@ -378,20 +382,20 @@ describe('members', () => {
       'etcd_network_active_peers{Local="3",Remote="1"} 0\netcd_network_active_peers{Local="3",Remote="2"} 0\n',
     );
     for (const facts of [
-      { visits: [cut, ...silent] },
-      { visits: [{ ...cut, metrics }, ...silent] },
-      { visits: [cut], members: undefined },
+      { probes: [cut, ...silent] },
+      { probes: [{ ...cut, metrics }, ...silent] },
+      { probes: [cut], members: undefined },
     ]) {
       const [found] = findings(facts);
       expect(found?.what).toMatch(/^no leader is known at 10\.0\.0\.3:2379\. Either .* or the others lead without it$/);
       expect(findings(facts).filter((f) => /cluster (rescue|replace)|member remove/.test(f.remedy))).toEqual([]);
     }
-    expect(findings({ visits: [cut, ...silent], knocks: closed })[0]?.remedy).toContain('cluster rescue');
+    expect(findings({ probes: [cut, ...silent], peerProbes: closed })[0]?.remedy).toContain('cluster rescue');
   });
 
   it('that wait for their second voter can neither remove it nor take a third one', () => {
     const members = membersOf({}, { name: '', clientURLs: [] });
-    const found = findings({ members, visits: [visitOf(1, {}, { leader: 0n })] });
+    const found = findings({ members, probes: [visitOf(1, {}, { leader: 0n })] });
     expect(found.map((f) => f.id)).toEqual(['no-leader', 'unstarted']);
     expect(found[1]?.remedy).toMatch(/^start it, .*it cannot be removed while no member leads$/);
   });
@@ -403,7 +407,7 @@ describe('members', () => {
     );
     // A large store takes long to arrive: nobody shall remove the member meanwhile.
     const metrics = new ScrapedMetrics('etcd_network_active_peers{Local="1",Remote="4"} 1\n');
-    const joining = findings({ members, visits: [visitOf(1, { metrics }), visitOf(2), visitOf(3)] }).filter(
+    const joining = findings({ members, probes: [visitOf(1, { metrics }), visitOf(2), visitOf(3)] }).filter(
       (f) => f.id === 'unstarted',
     );
     expect(joining.map((f) => [f.what, f.remedy])).toEqual([
@@ -411,7 +415,7 @@ describe('members', () => {
     ]);
     const learner = findings({
       members: membersOf({}, {}, {}, { isLearner: true }),
-      visits: [...well.visits, visitOf(4, {}, { isLearner: true })],
+      probes: [...well.probes, visitOf(4, {}, { isLearner: true })],
     });
     expect(learner.map((f) => [f.what, f.remedy])).toEqual([
       [
@@ -422,7 +426,7 @@ describe('members', () => {
     ]);
     const far = findings({
       members: membersOf({}, {}, {}, { isLearner: true }),
-      visits: [
+      probes: [
         visitOf(1, {}, { raftIndex: 5000 }),
         visitOf(2),
         visitOf(3),
@@ -433,14 +437,14 @@ describe('members', () => {
     // As after the loss of the majority: its vote has to wait, and the others first have to run.
     const leaderless = findings({
       members: membersOf({}, {}, {}, { isLearner: true }),
-      visits: [visitOf(1, {}, { leader: 0n }), visitOf(4, {}, { isLearner: true, leader: 1n })],
+      probes: [visitOf(1, {}, { leader: 0n }), visitOf(4, {}, { isLearner: true, leader: 1n })],
     });
     expect(leaderless.map((f) => f.id)).toContain('no-leader');
     expect(leaderless.find((f) => f.id === 'learner')?.remedy).toMatch(/^first make sure that there is a leader/);
     const fragmented = { isLearner: true, dbSize: 1e8, dbSizeInUse: 1 };
     const full = findings({
       members: membersOf({}, {}, {}, { isLearner: true }),
-      visits: [...well.visits, visitOf(4, {}, fragmented)],
+      probes: [...well.probes, visitOf(4, {}, fragmented)],
       alarms: [{ memberID: 1n, alarm: 1 }],
     });
     expect(
@@ -449,22 +453,23 @@ describe('members', () => {
   });
 
   it('asked through a learner alone, or through one that is cut off, names those that can help', () => {
-    const [one, ...others] = well.visits.map((v) => ({ ...v, given: false }));
+    const [one, ...others] = well.probes.map((v) => ({ ...v, given: false }));
     const called = { flags: [], typed: '10.0.0.4:2379', byVariable: false };
     const members = membersOf({}, {}, {}, { isLearner: true });
     const learner = visitOf(4, {}, { isLearner: true });
-    expect(findings({ members, called, visits: [learner, one as EndpointProbe, ...others] })[0]?.remedy).toBe(
+    expect(findings({ members, called, probes: [learner, one as EndpointProbe, ...others] })[0]?.remedy).toBe(
       'tsetcd member promote 4 --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379',
     );
     const cutOff = visitOf(3, {}, { leader: 0n });
     const alarms = [{ memberID: 99n, alarm: 2 }];
     const visits = [cutOff, one as EndpointProbe, others[0] as EndpointProbe];
     expect(
-      findings({ called: { ...called, typed: '10.0.0.3:2379' }, visits, alarms }).find((f) => f.id === 'corrupt')
-        ?.remedy,
+      findings({ called: { ...called, typed: '10.0.0.3:2379' }, probes: visits, alarms }).find(
+        (f) => f.id === 'corrupt',
+      )?.remedy,
     ).toBe('tsetcd alarm disarm --endpoints=10.0.0.1:2379,10.0.0.2:2379');
     // Nobody else is known.
-    const alone = report({ members: undefined, called, visits: [learner] });
+    const alone = report({ members: undefined, called, probes: [learner] });
     expect(alone).toMatchObject({
       members: 0,
       findings: [{ id: 'learner', remedy: expect.stringContaining('endpoint of a voter') as string }],
@@ -473,7 +478,7 @@ describe('members', () => {
 
   it('of an even number, or of one name', () => {
     const visits = [1, 2, 3, 4].map((id) => visitOf(id));
-    expect(said({ members: membersOf({}, {}, {}, {}), visits })).toEqual([
+    expect(said({ members: membersOf({}, {}, {}, {}), probes: visits })).toEqual([
       'warning even-voters: 4 voters tolerate no more failures than 3 would',
     ]);
     expect(said({ members: membersOf({}, {}, { name: 'm1' }) })).toEqual([
@@ -483,7 +488,7 @@ describe('members', () => {
 
   it('of two clusters', () => {
     const visits = [visitOf(1), visitOf(2), visitOf(3, {}, { header: { clusterId: 8n } })];
-    expect(said({ visits })).toEqual(['critical two-clusters: the endpoints belong to 2 clusters: 7, 8']);
+    expect(said({ probes: visits })).toEqual(['critical two-clusters: the endpoints belong to 2 clusters: 7, 8']);
   });
 
   it('of two that were one, and do not know each other', () => {
@@ -493,14 +498,14 @@ describe('members', () => {
     const refused: Partial<EndpointProbe> = {
       status: undefined,
       metrics,
-      trouble: { kind: 'login', text: 'invalid auth token' },
+      failure: { kind: 'login', text: 'invalid auth token' },
     };
     for (const other of [visitOf(2, {}, { leader: 2n }), visitOf(2, refused)])
-      expect(said({ members: membersOf({}), visits: [visitOf(1), other] })).toEqual([`critical two-clusters: ${what}`]);
+      expect(said({ members: membersOf({}), probes: [visitOf(1), other] })).toEqual([`critical two-clusters: ${what}`]);
     // The first one is cut off, and has not heard of the new leader.
     const stale = [visitOf(1, {}, { leader: 0n }), visitOf(2, {}, { leader: 4n }), visitOf(4, {}, { leader: 4n })];
     expect(
-      said({ members: membersOf({}, {}, {}), visits: stale }).filter((text) => text.includes('two-clusters')),
+      said({ members: membersOf({}, {}, {}), probes: stale }).filter((text) => text.includes('two-clusters')),
     ).toEqual([]);
   });
 
@@ -511,19 +516,19 @@ describe('members', () => {
     });
     const members = membersOf({});
     const visits = [twin(1, 100.5), twin(2, 107), twin(3, 109)];
-    expect(said({ members, visits })).toEqual([
+    expect(said({ members, probes: visits })).toEqual([
       'critical same-id: 10.0.0.1:2379, 10.0.0.2:2379, 10.0.0.3:2379 are 3 processes with the same member id: each takes writes that the others never get',
     ]);
     // One member at several addresses, and one that was started again between two visits.
-    expect(said({ members, visits: [twin(1, 100), twin(2, 100), twin(3, 100)] })).toEqual([]);
-    expect(said({ members, visits: [twin(1, 100), twin(1, 107)] })).toEqual([]);
+    expect(said({ members, probes: [twin(1, 100), twin(2, 100), twin(3, 100)] })).toEqual([]);
+    expect(said({ members, probes: [twin(1, 100), twin(1, 107)] })).toEqual([]);
     // A gRPC proxy in front of it.
-    expect(said({ members, visits: [twin(1, 100), twin(2, 107, '')] })).toEqual([]);
+    expect(said({ members, probes: [twin(1, 100), twin(2, 107, '')] })).toEqual([]);
   });
 
   it('of a member that was removed while it was cut off', () => {
     const visits = [visitOf(1), visitOf(2, {}, { leader: 0n })];
-    expect(said({ members: membersOf({}), visits })).toEqual([
+    expect(said({ members: membersOf({}), probes: visits })).toEqual([
       'warning cut-off: 10.0.0.2:2379 is not a member of the cluster that 10.0.0.1:2379 belongs to, and knows no leader: clients may read stale data there',
     ]);
   });
@@ -536,7 +541,7 @@ describe('members', () => {
     ['3.7.0', []],
   ])('of version %s', (version, ids) => {
     const visits = [1, 2, 3].map((id) => visitOf(id, {}, { version }));
-    expect([...new Set(findings({ visits }).map((f) => `${f.severity} ${f.id}`))]).toEqual(ids);
+    expect([...new Set(findings({ probes: visits }).map((f) => `${f.severity} ${f.id}`))]).toEqual(ids);
   });
 
   it('under a downgrade', () => {
@@ -545,10 +550,10 @@ describe('members', () => {
       visitOf(2, {}, { downgradeInfo: { enabled: true, targetVersion: '3.6.0' } }),
       visitOf(3),
     ];
-    expect(said({ visits })).toEqual(['warning downgrade: a downgrade to 3.6 is under way']);
+    expect(said({ probes: visits })).toEqual(['warning downgrade: a downgrade to 3.6 is under way']);
     // The newest version, which ends an upgrade, may not start any more.
     visits[2] = visitOf(3, {}, { version: '3.6.4' });
-    expect(said({ visits })).toEqual(['warning downgrade: a downgrade to 3.6 is under way']);
+    expect(said({ probes: visits })).toEqual(['warning downgrade: a downgrade to 3.6 is under way']);
   });
 
   it('that hold different data, as far as their hashes can be compared', () => {
@@ -589,7 +594,7 @@ describe('members', () => {
       findings({
         alarms: [{ memberID: alarmed, alarm: 1 }],
         members: membersOf({}, {}, { isLearner: true }),
-        visits: [visitOf(1), visitOf(2), visitOf(3, {}, { isLearner: true, dbSize, dbSizeQuota: 1e9 })],
+        probes: [visitOf(1), visitOf(2), visitOf(3, {}, { isLearner: true, dbSize, dbSizeQuota: 1e9 })],
       }).find((f) => f.id === 'no-space')?.remedy;
     expect(remedy(1e9)).toMatch(/^tsetcd member remove 3 .*; tsetcd compaction .* # this removes m3: a full learner/);
     expect(remedy(1000)).toMatch(/^tsetcd compaction /);
@@ -615,7 +620,7 @@ describe('members', () => {
     const hashes = [{ member: 1n, comparable: '', hash: 1 }];
     for (const memberID of [0n, 1n]) {
       const [found] = findings({
-        visits: [visitOf(1)],
+        probes: [visitOf(1)],
         members: membersOf({}),
         alarms: [{ memberID, alarm: 2 }],
         hashes,
@@ -625,8 +630,8 @@ describe('members', () => {
   });
 
   it('of which one was always alone are told of the damaged row, also when the alarm was cleared', () => {
-    const alone = { visits: [visitOf(1)], members: membersOf({}), alarms: [{ memberID: 1n, alarm: 2 }] };
-    const [found, ...others] = findings({ ...alone, isDamaged: true });
+    const alone = { probes: [visitOf(1)], members: membersOf({}), alarms: [{ memberID: 1n, alarm: 2 }] };
+    const [found, ...others] = findings({ ...alone, isCorrupt: true });
     expect([found?.id, found?.severity, found?.what, others]).toEqual([
       'corrupt',
       'critical',
@@ -634,7 +639,7 @@ describe('members', () => {
       [],
     ]);
     expect(found?.remedy).toMatch(/write it again, or delete it; .*damaged-data.*; then tsetcd alarm disarm/);
-    expect(said({ ...alone, alarms: [], isDamaged: true })).toEqual([
+    expect(said({ ...alone, alarms: [], isCorrupt: true })).toEqual([
       expect.stringMatching(/^warning damaged-row: a record is corrupt/),
     ]);
     // Too much data to read all of it.
@@ -645,7 +650,7 @@ describe('members', () => {
 
   it('whose list a gRPC proxy keeps to itself are not taken for one that is left', () => {
     for (const memberID of [0n, 2n]) {
-      const [found] = findings({ visits: [visitOf(1)], members: undefined, alarms: [{ memberID, alarm: 2 }] });
+      const [found] = findings({ probes: [visitOf(1)], members: undefined, alarms: [{ memberID, alarm: 2 }] });
       expect(found?.remedy).toMatch(/^tsetcd endpoint hashkv /);
     }
   });
@@ -678,14 +683,14 @@ it('without a leader nobody can log in, and the metrics still tell', () => {
   const closed = (id: number, leader: number): EndpointProbe =>
     visitOf(id, {
       status: undefined,
-      trouble: { kind: 'login', text: 'user name is empty' },
+      failure: { kind: 'login', text: 'user name is empty' },
       metrics: new ScrapedMetrics(`etcd_server_has_leader ${leader}\n`),
     });
   const facts = { members: undefined, authEnabled: undefined };
-  expect(said({ ...facts, visits: [closed(1, 0), closed(2, 0)] })).toEqual([
+  expect(said({ ...facts, probes: [closed(1, 0), closed(2, 0)] })).toEqual([
     'critical no-leader: 10.0.0.1:2379, 10.0.0.2:2379: the metrics show no leader there, so nobody can log in. Either no member leads, and nothing can be written, or the others lead without it',
   ]);
-  expect(report({ ...facts, visits: [closed(1, 0), closed(2, 1)] })).toMatchObject({
+  expect(report({ ...facts, probes: [closed(1, 0), closed(2, 1)] })).toMatchObject({
     verdict: 'unknown',
     findings: [],
   });
@@ -693,7 +698,7 @@ it('without a leader nobody can log in, and the metrics still tell', () => {
 
 describe('the way there', () => {
   const strange = (trouble: ProbeFailure, more: Partial<EndpointProbe> = {}): DoctorFinding[] =>
-    findings({ visits: [...well.visits, visitOf(9, { status: undefined, trouble, ...more })] }).slice();
+    findings({ probes: [...well.probes, visitOf(9, { status: undefined, failure: trouble, ...more })] }).slice();
 
   it.each<readonly [ProbeFailure['kind'], string, string]>([
     ['unknown-name', 'x', 'fix the name'],
@@ -731,7 +736,9 @@ describe('the way there', () => {
       /^all members answer at other addresses: .*take this address out of the endpoints\. Otherwise start/,
     );
     const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
-    const lost = findings({ visits: [...well.visits.slice(0, 2), visitOf(9, { status: undefined, trouble })] });
+    const lost = findings({
+      probes: [...well.probes.slice(0, 2), visitOf(9, { status: undefined, failure: trouble })],
+    });
     expect(lost.find((f) => f.endpoint === '10.0.0.9:2379')?.remedy).toMatch(/^start/);
   });
 
@@ -745,8 +752,8 @@ describe('the way there', () => {
       'use --endpoints=http://h:2379',
     );
     expect(strange({ kind: 'login', text: 'x' })).toEqual([]);
-    const nobody = [visitOf(9, { status: undefined, trouble: { kind: 'refused', text: 'x' } })];
-    expect(report({ visits: nobody, members: undefined })).toMatchObject({ verdict: 'critical', members: 0, spare: 0 });
+    const nobody = [visitOf(9, { status: undefined, failure: { kind: 'refused', text: 'x' } })];
+    expect(report({ probes: nobody, members: undefined })).toMatchObject({ verdict: 'critical', members: 0, spare: 0 });
   });
 
   it('a member that serves elsewhere than it says', () => {
@@ -755,9 +762,9 @@ describe('the way there', () => {
       visitOf(1, { address: 'http://other:1' }),
       visitOf(2),
       visitOf(3),
-      visitOf(1, { status: undefined, trouble }),
+      visitOf(1, { status: undefined, failure: trouble }),
     ];
-    expect(said({ visits })).toEqual([
+    expect(said({ probes: visits })).toEqual([
       'warning refused: m1 is running, but not at its advertised URL, 10.0.0.1:2379: x',
     ]);
   });
@@ -767,12 +774,14 @@ describe('the way there', () => {
     const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
     const knocks = [2, 3].map((id): PeerPortProbe => ({
       url: `http://${host(id)}:2380`,
-      door: 'closed',
+      portState: 'closed',
       why: 'refused',
     }));
-    const visits = [visitOf(1), visitOf(9, { status: undefined, trouble, given: false })];
+    const visits = [visitOf(1), visitOf(9, { status: undefined, failure: trouble, given: false })];
     expect(
-      said({ members: membersOf({}, shared, shared), visits, knocks }).filter((text) => text.includes('is down')),
+      said({ members: membersOf({}, shared, shared), probes: visits, peerProbes: knocks }).filter((text) =>
+        text.includes('is down'),
+      ),
     ).toEqual([
       'critical refused: m2 is down, at 10.0.0.9:2379: x',
       'critical refused: m3 is down, at 10.0.0.9:2379: x',
@@ -784,21 +793,25 @@ describe('the way there', () => {
     const trouble: ProbeFailure = { kind: 'failing', text: 'context deadline exceeded', isCallUnanswered: true };
     const shared = { clientURLs: ['http://balancer:2379'] };
     const metrics = new ScrapedMetrics('etcd_server_id{server_id="2"} 1\netcd_server_has_leader 1\n');
-    const visits = [visitOf(9, { ...at, status: undefined, trouble }), visitOf(1, at), visitOf(2, { ...at, metrics })];
-    expect(said({ members: membersOf(shared, shared, shared), visits })).toEqual([
+    const visits = [
+      visitOf(9, { ...at, status: undefined, failure: trouble }),
+      visitOf(1, at),
+      visitOf(2, { ...at, metrics }),
+    ];
+    expect(said({ members: membersOf(shared, shared, shared), probes: visits })).toEqual([
       'critical silent: balancer:2379 leads to several members, and one of them accepts connections, but does not answer: probably m3',
     ]);
     // The balancer did not lead to m2, which its peers are connected with: m3 is the one that they miss.
     const peers = new ScrapedMetrics(
       'etcd_server_id{server_id="1"} 1\netcd_network_active_peers{Remote="2"} 1\netcd_network_active_peers{Remote="3"} 0\n',
     );
-    const two = [visitOf(9, { ...at, status: undefined, trouble }), visitOf(1, { ...at, metrics: peers })];
-    expect(said({ members: membersOf(shared, shared, shared), visits: two }).at(-1)).toMatch(
+    const two = [visitOf(9, { ...at, status: undefined, failure: trouble }), visitOf(1, { ...at, metrics: peers })];
+    expect(said({ members: membersOf(shared, shared, shared), probes: two }).at(-1)).toMatch(
       /^critical silent: .*: probably m3$/,
     );
     // A member that was only slow once.
-    const slow = [visitOf(1, { status: undefined, trouble }), ...well.visits];
-    expect(said({ visits: slow })).toEqual([]);
+    const slow = [visitOf(1, { status: undefined, failure: trouble }), ...well.probes];
+    expect(said({ probes: slow })).toEqual([]);
   });
 
   it('a refused login, and a peer without an address', () => {
@@ -820,7 +833,7 @@ describe('the way there', () => {
     const from = (kind: ProbeFailure['kind']): string[] =>
       said({
         members: membersOf({ clientURLs }, {}, {}),
-        visits: [...well.visits, visitOf(1, { ...at, trouble: { kind, text: 'x' } })],
+        probes: [...well.probes, visitOf(1, { ...at, failure: { kind, text: 'x' } })],
       });
     expect([from('unknown-name'), from('silent')]).toEqual([[], []]);
     expect(from('refused')).toEqual([
@@ -831,8 +844,8 @@ describe('the way there', () => {
   it('behind a load balancer, a remedy for one member goes to that member', () => {
     const full = { dbSize: 90, dbSizeInUse: 90, dbSizeQuota: 100 };
     const balancer = visitOf(2, { endpoint: 'balancer:2379', address: 'http://balancer:2379', host: 'balancer' }, full);
-    const visits = [balancer, ...well.visits.map((v) => ({ ...v, given: false }))];
-    expect(findings({ visits }).map((f) => f.remedy)).toEqual([
+    const visits = [balancer, ...well.probes.map((v) => ({ ...v, given: false }))];
+    expect(findings({ probes: visits }).map((f) => f.remedy)).toEqual([
       expect.stringContaining(`defrag --endpoints=${host(2)}:2379 `),
       expect.stringContaining('--quota-backend-bytes='),
     ]);
@@ -843,26 +856,26 @@ describe('the way there', () => {
     const members = membersOf(...[1, 2, 3].map((id) => ({ clientURLs: [`http://${host(id)}:2379`, shared] })));
     const full = { dbSize: 90, dbSizeInUse: 90, dbSizeQuota: 100 };
     const balancer = visitOf(1, { endpoint: 'balancer:2379', address: shared, host: 'balancer' }, full);
-    const visits = [balancer, ...well.visits.map((v) => ({ ...v, given: false }))];
-    expect(findings({ members, visits }).map((f) => f.remedy)).toEqual([
+    const visits = [balancer, ...well.probes.map((v) => ({ ...v, given: false }))];
+    expect(findings({ members, probes: visits }).map((f) => f.remedy)).toEqual([
       expect.stringContaining(`defrag --endpoints=${host(1)}:2379 `),
       expect.stringContaining('--quota-backend-bytes='),
     ]);
   });
 
   it('a peer URL that leads nowhere, when this machine reaches those of the others', () => {
-    const knocks = (...doors: readonly PeerPortProbe['door'][]): readonly PeerPortProbe[] =>
-      doors.map((door, i) => ({ url: `http://${host(i + 1)}:2380`, door, why: 'no answer' }));
+    const knocks = (...doors: readonly PeerPortProbe['portState'][]): readonly PeerPortProbe[] =>
+      doors.map((door, i) => ({ url: `http://${host(i + 1)}:2380`, portState: door, why: 'no answer' }));
     for (const door of ['closed', 'silent'] as const) {
-      const found = findings({ knocks: knocks('open', door, 'open') });
+      const found = findings({ peerProbes: knocks('open', door, 'open') });
       expect(found).toMatchObject([{ id: 'wrong-peer-url', severity: 'warning', member: '2' }]);
       expect(found[0]?.remedy).toContain('tsetcd member update 2 --peer-urls=URL --endpoints=');
     }
-    expect(findings({ knocks: knocks('open', 'closed', 'closed') }).map((f) => f.member)).toEqual(['2', '3']);
+    expect(findings({ peerProbes: knocks('open', 'closed', 'closed') }).map((f) => f.member)).toEqual(['2', '3']);
     // The port for clients, typed by mistake, accepts connections, too.
     const mistaken = { members: membersOf({}, { peerURLs: [`http://${host(2)}:2379`] }, {}) };
     const doors = knocks('open', 'open', 'open').map((k, i) => (i === 1 ? { ...k, url: `http://${host(2)}:2379` } : k));
-    expect(findings({ ...mistaken, knocks: doors }).map((f) => f.what)).toEqual([
+    expect(findings({ ...mistaken, peerProbes: doors }).map((f) => f.what)).toEqual([
       expect.stringContaining(
         'the others know m2 as http://10.0.0.2:2379, and do not reach it there (clients are served there)',
       ),
@@ -873,13 +886,13 @@ describe('the way there', () => {
       knocks('closed', 'closed', 'closed'),
       [],
     ])
-      expect(findings({ knocks: all })).toEqual([]);
-    const alone = { members: membersOf({}), visits: [visitOf(1)], knocks: knocks('closed') };
+      expect(findings({ peerProbes: all })).toEqual([]);
+    const alone = { members: membersOf({}), probes: [visitOf(1)], peerProbes: knocks('closed') };
     expect(findings(alone)).toEqual([]);
   });
 
   const clocks = (...ms: (number | undefined)[]): string[] =>
-    said({ visits: ms.map((clockAheadMs, i) => visitOf(i + 1, { clockAheadMs })) });
+    said({ probes: ms.map((clockAheadMs, i) => visitOf(i + 1, { clockAheadMs })) });
   it.each<readonly [readonly (number | undefined)[], readonly string[]]>([
     [[1999, -1999, undefined], []],
     [[2000, 0, 0], ["the clock of m1 is 2 s ahead of this machine's"]],
@@ -897,7 +910,7 @@ describe('the way there', () => {
   it('certificates that end', () => {
     const until = (days: number): EndpointProbe =>
       visitOf(1, { certificate: { fromMs: nowMs - 300 * 24 * hourMs, untilMs: nowMs + days * 24 * hourMs } });
-    const about = (days: number): string[] => said({ visits: [until(days), visitOf(2), visitOf(3)] });
+    const about = (days: number): string[] => said({ probes: [until(days), visitOf(2), visitOf(3)] });
     expect(about(30)).toEqual([]);
     expect(about(29.5)).toEqual(['warning certificate-ends: the certificate of m1 ends on 2026-01-30, in 29 days']);
     expect(about(3)).toEqual(['warning certificate-ends: the certificate of m1 ends on 2026-01-04, in 3 days']);

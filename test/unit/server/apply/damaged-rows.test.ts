@@ -36,7 +36,7 @@ it('a member whose own rows are damaged serves the others, under the alarm that 
   const put = decoded({ put: { key } });
   expect(m.applier.apply(put).error).toBe(errors.corrupt);
   let serves = true;
-  const applier = new Applier({ ...m, backend: m.backend, servesDamaged: () => serves });
+  const applier = new Applier({ ...m, backend: m.backend, servesCorruptRows: () => serves });
   expect(applier.apply(put).error).toBeUndefined();
   serves = false;
   expect(applier.apply(put).error).toBe(errors.corrupt);

@@ -13,7 +13,9 @@ it('ten wrong ones are free; then each pause is twice as long, up to a limit, an
     const began = clock.mono();
     let went = -1;
     const attempt = { from, user, password: 'no' };
-    expect(line.enter({ ...attempt, gone: () => false, go: () => (went = clock.mono()), refuse: () => {} })).toBe(true);
+    expect(
+      line.enter({ ...attempt, isAbandoned: () => false, go: () => (went = clock.mono()), refuse: () => {} }),
+    ).toBe(true);
     while (went < 0) clock.advance(1);
     line.left(attempt, 'wrong');
     return went - began;
@@ -38,7 +40,7 @@ it('what has the fewest failures goes first, and equal passwords go together', (
       from,
       user,
       password,
-      gone: () => false,
+      isAbandoned: () => false,
       go: () => went.push(`${user} ${password}`),
       refuse: () => {},
     });
@@ -63,7 +65,14 @@ function makeLine() {
   const refusals: string[] = [];
   const enter = (from: string, user = 'u', password = 'p', gone = () => false): boolean => {
     const text = `${from} ${user} ${password}`;
-    return line.enter({ from, user, password, gone, go: () => went.push(text), refuse: () => refusals.push(text) });
+    return line.enter({
+      from,
+      user,
+      password,
+      isAbandoned: gone,
+      go: () => went.push(text),
+      refuse: () => refusals.push(text),
+    });
   };
   const left = (from: string, outcome: 'right' | 'wrong' | 'unknown', user = 'u', password = 'p'): void =>
     line.left({ from, user, password }, outcome);

@@ -41,7 +41,7 @@ function take(m: Message): void {
     m.index >= member.commit - m.entries.length ? m.index + m.entries.length : member.commit,
   );
   if (raft.match + 1 >= raft.firstIndex) raft.state = 'replicate';
-  clock.defer(() => sender.look());
+  clock.defer(() => sender.check());
 }
 
 beforeEach(() => {

@@ -58,7 +58,7 @@ class World {
       memberId: 1n,
       clusterId: 12n,
       cluster,
-      founders,
+      bootstrapSize: founders,
       isForced,
       raft: { entries, snapshotTerm },
       onStop: () => this.stops++,

@@ -30,7 +30,9 @@ function setUp({
   ...options
 }: { readonly goesOn?: boolean; readonly isFetched?: boolean; readonly hashedKeysMax?: number } = {}): Damage {
   const told: StoreCorruptError[] = [];
-  const h = new Harness(goesOn === false ? options : { ...options, damaged: (error) => (told.push(error), isFetched) });
+  const h = new Harness(
+    goesOn === false ? options : { ...options, reportCorruptRow: (error) => (told.push(error), isFetched) },
+  );
   const damage: Damage = { h, told, value: 'bad' };
   const error = (): StoreCorruptError => new StoreCorruptError({ path: 'x.seg', offset: 7, what: 'a wrong checksum' });
   const read = h.backend.read.bind(h.backend);
@@ -126,10 +128,10 @@ describe('a write', () => {
     h.put('a', 'bad');
     h.txn((t) => {
       expect(() => t.range(query(keyRange('a')))).toThrow(CorruptRowError);
-      expect(t.damaged).toBeUndefined();
+      expect(t.corruptRow).toBeUndefined();
       t.put(bytes('b'), bytes('1'), 0n);
       expect(t.range(query(keyRange('a')))).toEqual({ kvs: [], count: 0, rev: 3 });
-      expect(t.damaged).toBeInstanceOf(CorruptRowError);
+      expect(t.corruptRow).toBeInstanceOf(CorruptRowError);
       // Other errors are its caller's.
       expect(() => t.range(query(keyRange('a'), { rev: 9 }))).toThrow('');
       t.put(bytes('c'), bytes('1'), 0n);

@@ -126,7 +126,7 @@ test('the hash of everything takes a part of a large bucket at a time', () => {
     const work = new BackendHashTask({
       backend,
       clock: clock as unknown as Clock,
-      damaged: () => undefined,
+      reportCorruptRow: () => undefined,
       done: (value) => (hash = value),
     });
     let slices = 0;

@@ -12,7 +12,7 @@ const keys = 400;
 const value = 'v'.repeat(5000);
 
 function filled(damaged?: (error: StoreCorruptError) => undefined): Harness {
-  const h = new Harness(damaged === undefined ? {} : { damaged });
+  const h = new Harness(damaged === undefined ? {} : { reportCorruptRow: damaged });
   for (let i = 0; i < keys; i++) h.put(`k${String(i).padStart(3, '0')}`, value);
   return h;
 }

@@ -87,7 +87,7 @@ function gatheredRows(
       key,
       ...range,
       measured,
-      damaged: (error) => {
+      reportCorruptRow: (error) => {
         throw error;
       },
       isReplaced: () => false,

@@ -302,7 +302,7 @@ describe('more watchers of a key than one turn can tell', () => {
     h.put('k', '2');
     const answers: number[] = [];
     h.store.watchers.requestStreamProgress(other, (rev) => answers.push(rev));
-    expect([answers, other.progressRev, h.store.watchers.toldRev]).toEqual([[3], 3, 1]);
+    expect([answers, other.progressRev, h.store.watchers.notifiedRev]).toEqual([[3], 3, 1]);
     h.put('b', '3');
     h.clock.settle();
     expect([answers, got.get('b0')]).toEqual([[3], ['b=3@4']]);

@@ -293,7 +293,7 @@ describe('with prefixes', () => {
 describe('a stream', () => {
   const asked = (method: object, message: object, refused?: string): Entry | undefined => {
     lines = [];
-    audit('app/').asked(method as MethodDef, peer, 'alice', message, refused);
+    audit('app/').requested(method as MethodDef, peer, 'alice', message, refused);
     return entries()[0];
   };
 
@@ -335,7 +335,7 @@ it('what a service does for a call names that call; its reads and watches have n
     address: '10.0.0.1:5',
   });
   expect(ended(audit(), KV.range, { key: utf8Bytes('a') }, own)).toBeUndefined();
-  audit().asked(
+  audit().requested(
     Watch.watch as unknown as MethodDef,
     own.peer,
     'alice',

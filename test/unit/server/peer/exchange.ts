@@ -103,7 +103,7 @@ export class PeerPort {
       else done(undefined, { status, headers, body: Buffer.from(text, 'latin1') });
       return { cancel: () => undefined };
     };
-    return { ask } as unknown as PeerClient;
+    return { request: ask } as unknown as PeerClient;
   }
 
   close(): void {

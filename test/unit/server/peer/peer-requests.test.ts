@@ -27,7 +27,7 @@ import { RevisionTimesTable } from '../../../../src/store/times/times-table.ts';
 import { own, PeerPort } from './exchange.ts';
 
 const timeoutMs = 1000;
-/** What `ask` is told, as one value. */
+/** What `request` is told, as one value. */
 const told = <T>(ask: (done: (...answer: T[]) => void) => void): T[] => {
   let answer: T[] | undefined;
   ask((...args) => (answer = args));
@@ -41,7 +41,7 @@ const answering = (
   ErrorType = Error as new (text: string) => Error,
 ): PeerClient =>
   ({
-    ask: (_options: unknown, done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void) =>
+    request: (_options: unknown, done: (error: Error | undefined, answer: PeerHttpResponse | undefined) => void) =>
       status === undefined
         ? done(new ErrorType(text), undefined)
         : done(undefined, { status, headers: {}, body: Buffer.from(text) }),
@@ -120,7 +120,7 @@ describe('hashes', () => {
     const timeouts = new Set<number>();
     /** An etcd at revision 9, compacted at 5, which has no ids to tell. */
     const etcd = {
-      ask(
+      request(
         { path, body, timeoutMs: ms = 0 }: PeerRequestOptions,
         done: (error: Error | undefined, answer: PeerHttpResponse) => void,
       ) {
@@ -185,10 +185,14 @@ describe('hashes', () => {
 describe('rows', () => {
   const damaged = new StoreCorruptError({ path: 'x', offset: 1, what: 'x' });
   const reported: unknown[] = [];
-  const port = new PeerPort({ kv: { damaged: (error: unknown) => void reported.push(error) } }, {}, ({ main, sub }) => {
-    if (main === 5) throw damaged;
-    return main === 7 ? Uint8Array.of(main, sub, 0xff) : undefined;
-  });
+  const port = new PeerPort(
+    { kv: { reportCorruptRow: (error: unknown) => void reported.push(error) } },
+    {},
+    ({ main, sub }) => {
+      if (main === 5) throw damaged;
+      return main === 7 ? Uint8Array.of(main, sub, 0xff) : undefined;
+    },
+  );
   const ask = (main: number, client = port.client, from = own): unknown =>
     told<unknown>((done) => fetchPeerRow(client, { own: from, revision: { main, sub: 2 }, timeoutMs }, done))[0];
 
@@ -252,7 +256,7 @@ describe('leases', () => {
   it('may have keys for 100 MiB; a renewal is short', () => {
     const asked: unknown[] = [];
     const client = {
-      ask: (options: PeerRequestOptions) => asked.push([options.path, options.timeoutMs, options.bytesMax]),
+      request: (options: PeerRequestOptions) => asked.push([options.path, options.timeoutMs, options.bytesMax]),
     } as unknown as PeerClient;
     forwardLeaseTimeToLive(client, { id, withKeys: true, timeoutMs }, () => undefined);
     forwardLeaseRenew(client, { id, timeoutMs }, () => undefined);

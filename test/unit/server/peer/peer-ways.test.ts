@@ -51,7 +51,7 @@ beforeEach(() => {
   [posts, probes, dials, closed, unreachable, received] = [[], [], [], 0, [], []];
   const client = {
     url: 'http://b:1',
-    ask: ({ path }: { path: string }, done: (typeof posts)[0]['done']) => {
+    request: ({ path }: { path: string }, done: (typeof posts)[0]['done']) => {
       const post = { path, cancelled: false, done };
       (path === '/raft/probing' ? probes : posts).push(post);
       return { cancel: () => (post.cancelled = true) };

@@ -23,7 +23,7 @@ beforeEach(() => {
   pipeline = new PeerPostPipeline({
     own: { memberId: 1n, clusterId: 9n, serverVersion: '3.7.1', peerUrls: () => [] },
     peer: 2n,
-    client: { ask } as unknown as PeerClient,
+    client: { request: ask } as unknown as PeerClient,
     log: silentLog,
     onUp: () => told.push('up'),
     onDown: (what, error) => told.push(`down: ${what} ${error}`),

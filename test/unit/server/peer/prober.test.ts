@@ -23,7 +23,7 @@ beforeEach(() => {
   };
   prober = new PeerProber({
     peer: 2n,
-    client: { ask } as unknown as PeerClient,
+    client: { request: ask } as unknown as PeerClient,
     clock,
     log: { ...silentLog, warn: (message, fields) => void warnings.push([message, fields]) },
     onRoundTrip: (seconds) => roundTrips.push(seconds),

@@ -119,7 +119,7 @@ describe('a store with a damaged place in it', () => {
     const disk = await damaged(bucket, members);
     if (refusal === undefined) {
       const store = openOn(disk);
-      expect(store.damagedAtOpen).toHaveLength(1);
+      expect(store.corruptAtOpen).toHaveLength(1);
       await store.close();
       return;
     }

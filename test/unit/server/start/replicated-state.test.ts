@@ -115,7 +115,7 @@ it('a member alone goes on without a damaged row; one with others must not go on
           utf8Bytes(formatMemberJson({ id, name: '', peerUrls: [], clientUrls: [], isLearner: false })),
         );
     }).state;
-  const [alone, member] = [withMembers(1n).damagedRows, withMembers(1n, 3n).damagedRows];
+  const [alone, member] = [withMembers(1n).corruptRows, withMembers(1n, 3n).corruptRows];
   expect([alone.met(error), alone.met(error, true)]).toEqual([false, false]);
   const known = new StoreCorruptError({ path: '/db', offset: 1, what: 'x', revision: { main: 5, sub: 0 } });
   for (const met of [error, known]) {

@@ -57,7 +57,7 @@ function fileOf(pages: readonly Buffer[], root = leaf(2, [bucket('auth', 3)])): 
 const patched = (page: Buffer, write: (b: Buffer) => void): Buffer => (write(page), page);
 
 function keysOf(file: Buffer, onDamage?: (error: BoltFormatError) => void): string[] {
-  const cursor = new BoltReader(diskFile(file, '/some.db'), { onDamage }).cursor('auth');
+  const cursor = new BoltReader(diskFile(file, '/some.db'), { onCorruption: onDamage }).cursor('auth');
   const keys: string[] = [];
   while (cursor?.next() === true) keys.push(Buffer.from(cursor.key).toString());
   return keys;
@@ -320,7 +320,7 @@ describe('rows', () => {
   ])('one that %s is told and left out', (_name, entry, what, behind) => {
     const file = fileOf([leaf(3, [...good, entry, ...behind])], leaf(2, [bucket('key', 3)]));
     const read = (onDamage?: (error: BoltFormatError) => void): string[] => {
-      const rows = new BoltStore(new BoltReader(diskFile(file), { onDamage })).rows();
+      const rows = new BoltStore(new BoltReader(diskFile(file), { onCorruption: onDamage })).rows();
       const seen: string[] = [];
       for (let row = rows.next(); row !== undefined; row = rows.next())
         seen.push(`${row.main}.${row.sub}${row.tombstone ? 't' : ''}`);

@@ -13,7 +13,7 @@ import { kvBytes, open, settle, turns } from './harness.ts';
 const dir = '/data/snap/db';
 const options = {
   verify: false,
-  opensDamaged: true,
+  toleratesCorruption: true,
   segmentBytes: 1 << 20,
   checkpointBytes: 1 << 30,
   batchOps: 10_000,
@@ -170,7 +170,7 @@ describe('a new index', { timeout: 60_000 }, () => {
         store.flip(at + 4 + (bit >> 3), 1 << (bit & 7));
         const backend = store.openWithoutIndex();
         const where = `row ${main}, bit ${bit}`;
-        expect([backend.entries('authUsers').length, backend.damagedAtOpen.length], where).toEqual([users.length, 1]);
+        expect([backend.entries('authUsers').length, backend.corruptAtOpen.length], where).toEqual([users.length, 1]);
         expect(scan(backend).rows, where).toEqual(live.filter((other) => other !== main));
       }
   });
@@ -180,7 +180,7 @@ describe('a new index', { timeout: 60_000 }, () => {
       const store = new Store(written);
       store.lose(at);
       const backend = store.openWithoutIndex();
-      expect(backend.damagedAtOpen.at(-1)?.what, `offset ${at}`).toMatch('bytes that cannot be recognised');
+      expect(backend.corruptAtOpen.at(-1)?.what, `offset ${at}`).toMatch('bytes that cannot be recognised');
       expect(backend.incompleteAtOpen, `offset ${at}`).toEqual(
         backend.entries('authUsers').length < users.length ? ['authUsers'] : [],
       );
@@ -274,7 +274,7 @@ describe('a read error that goes away', () => {
     expect(next.stats.deadBytes).toBe(0);
     await settle(store.clock, next.close());
     const rebuilt = store.openWithoutIndex();
-    expect([scan(rebuilt).rows, rebuilt.damagedAtOpen]).toEqual([left, []]);
+    expect([scan(rebuilt).rows, rebuilt.corruptAtOpen]).toEqual([left, []]);
   });
 
   it('leaves that row dead in a stored sample', () => {
@@ -319,7 +319,7 @@ describe('a read error that goes away', () => {
     // A member that refuses this store must do so at the next start, too.
     store.openWithoutIndex().abandon();
     const rebuilt = store.open();
-    expect(rebuilt.damagedAtOpen).toHaveLength(1);
+    expect(rebuilt.corruptAtOpen).toHaveLength(1);
     await store.snapshot(rebuilt);
   });
 });

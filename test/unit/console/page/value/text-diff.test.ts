@@ -5,7 +5,7 @@ import { diffTexts, type DiffRow } from '../../../../../src/console/page/value/t
 
 /** A row with its changed words in brackets. */
 const read = (rows: readonly DiffRow[]): readonly string[] =>
-  rows.map(({ sign, pieces }) => sign + pieces.map((p) => (p.changed ? `[${p.text}]` : p.text)).join(''));
+  rows.map(({ sign, spans: pieces }) => sign + pieces.map((p) => (p.changed ? `[${p.text}]` : p.text)).join(''));
 
 describe('a difference', () => {
   it('marks the words that changed, in lines that stayed otherwise', () => {
@@ -64,7 +64,7 @@ describe('a difference', () => {
         const rows = diffTexts(before, after);
         if (rows.some((r) => r.sign === '⋮')) return;
         const side = (left: '+' | '-'): string =>
-          rows.flatMap((r) => (r.sign === left ? [] : [`${r.pieces.map((p) => p.text).join('')}\n`])).join('');
+          rows.flatMap((r) => (r.sign === left ? [] : [`${r.spans.map((p) => p.text).join('')}\n`])).join('');
         expect([side('+'), side('-')]).toEqual([before, after]);
       }),
       { seed: 35, numRuns: 1_000 },

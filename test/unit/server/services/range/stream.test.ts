@@ -317,7 +317,7 @@ it('a damaged row ends the stream with its name, and nothing else', async () => 
     return read0(version);
   };
   const met: unknown[] = [];
-  Object.assign(kv, { damaged: (error: unknown) => met.push(error) });
+  Object.assign(kv, { reportCorruptRow: (error: unknown) => met.push(error) });
   expect((await read({})).end).toEqual(errors.damagedRow);
   expect([met, services.errors]).toEqual([[damage], []]);
 });

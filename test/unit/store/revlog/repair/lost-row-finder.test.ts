@@ -151,8 +151,8 @@ it('a damaged record that is no row costs nothing', () => {
   backend.abandon();
   // Nor when the index is made anew.
   for (const name of disk.list(dir).filter((n) => n.startsWith('index'))) disk.unlink(`${dir}/${name}`);
-  const anew = open(disk, clock, { ...sizes, verify: false, opensDamaged: true });
-  expect(anew.damagedAtOpen).toEqual([]);
+  const anew = open(disk, clock, { ...sizes, verify: false, toleratesCorruption: true });
+  expect(anew.corruptAtOpen).toEqual([]);
   expect(anew.rowCount).toBe(other.rowCount);
   anew.abandon();
 });
@@ -161,8 +161,8 @@ it('a row that the start could not read is repaired before the next one', () => 
   const row = records().find((r) => r.main === 90) as Place;
   overwrite(row.end - 20, Buffer.of(0xaa));
   for (const name of disk.list(dir).filter((n) => n.startsWith('index'))) disk.unlink(`${dir}/${name}`);
-  const damaged = open(disk, clock, { ...sizes, verify: false, opensDamaged: true });
-  const [error] = damaged.damagedAtOpen as [StoreCorruptError];
+  const damaged = open(disk, clock, { ...sizes, verify: false, toleratesCorruption: true });
+  const [error] = damaged.corruptAtOpen as [StoreCorruptError];
   damaged.abandon();
   expect(repairRowOffline(disk, error, other.rowCopy({ main: 93, sub: 0 }) as Uint8Array)).toBe(false);
   expect(repairRowOffline(disk, error, other.rowCopy({ main: 90, sub: 0 }) as Uint8Array)).toBe(true);

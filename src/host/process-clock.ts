@@ -1,7 +1,7 @@
 import type { OperationClock } from '../base/clock.ts';
 
-/** Timers that keep the process alive, unlike those of `RealClock`: for commands that have nothing else to wait for. */
-export const processTimers: OperationClock = {
+/** A clock whose timers keep the process alive, unlike `RealClock`: for commands with nothing else to wait for. */
+export const processClock: OperationClock = {
   mono: () => performance.now(),
   wall: () => Date.now(),
   after(ms, fn) {
