@@ -1,5 +1,6 @@
-// `npm run docs`: generates docs/api/*.md from the types and doc comments of the package's entry points. Fails if an export has no comment, or is
-// in no group of api-reference/contents.mjs. With --check it writes nothing, and also fails if a page is out of date.
+// `npm run docs`: generates docs/api/*.md from the types and doc comments of the package's entry points. Fails if an
+// export has no comment, or is not listed in api-reference/contents.mjs. With --check it writes nothing, and also fails
+// if a page is out of date.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

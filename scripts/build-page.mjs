@@ -1,4 +1,5 @@
-// The console's page as one text, with its scripts and its style within: nothing is left to load when it is served.
+// Builds the web console's page as one HTML string with inlined scripts and styles, so that it loads no other
+// resources.
 import { build } from 'esbuild';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -46,13 +47,13 @@ async function makePage() {
   return { html, inputs: Object.keys(metafile.inputs) };
 }
 
-/** For bundles that want the page beside them. */
+/** The page's HTML, for bundles that keep it in a separate file. */
 export async function pageText() {
   page ??= makePage();
   return (await page).html;
 }
 
-/** Lets a bundle import `page.html`. `used` is told which files went into it. */
+/** An esbuild plugin that lets a bundle import `page.html`. `used` is called with each source file of the page. */
 export function pagePlugin(used) {
   return {
     name: 'page',

@@ -1,5 +1,6 @@
-// Bundles src/ into dist/: the program, the package entries and the workers. `--types` also writes declarations for the package,
-// `--missing` does what a fresh clone needs, once.
+// Bundles src/ into dist/: the program, the package's entry points and the workers.
+// `--types` also writes the package's type declarations.
+// `--missing` builds only if dist/ is missing or out of date, as in a fresh clone.
 import { build as esbuild, transform } from 'esbuild';
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -23,10 +24,13 @@ const top = join(dirname(fileURLToPath(import.meta.url)), '..');
 const src = join(top, 'src');
 const dist = join(top, 'dist');
 const stamp = '.built';
-/** A build writes here and then replaces the files of `dist/` one by one: a running member or command always finds all of them. */
+/**
+ * Staging directory. A build writes here and then replaces the files in `dist/` one by one, so that a running member or
+ * command never finds a file missing.
+ */
 const next = join(dist, `.next-${process.pid}`);
 
-/** Texts of the workers by name, which the bundles carry in place of `src/host/worker-sources.ts`. */
+/** Source code of each worker by name. Bundles embed this in place of `src/host/worker-sources.ts`. */
 const embeddedWorkerSources = {};
 const workersPlugin = {
   name: 'worker-sources',
@@ -47,17 +51,17 @@ async function build(options) {
   return result;
 }
 
-/** Newest modification below a folder, in ms. */
+/** The latest modification time of any file under a path, in ms. */
 function newest(path) {
   const s = statSync(path);
   if (!s.isDirectory()) return s.mtimeMs;
   return Math.max(s.mtimeMs, ...readdirSync(path).map((n) => newest(join(path, n))));
 }
 
-/** True when dist/ is at least as new as everything it is made from. */
+/** Whether dist/ is at least as new as all of its sources. */
 export function isBuilt() {
   if (!existsSync(join(dist, stamp))) return false;
-  // A published package has no sources: what is in dist/ is all there is.
+  // A published package has no sources, so its dist/ cannot be out of date.
   if (!existsSync(src)) return true;
   const built = statSync(join(dist, stamp)).mtimeMs;
   return (
@@ -68,7 +72,7 @@ export function isBuilt() {
   );
 }
 
-/** `ws` would look for optional native modules, which a bundle cannot load. */
+/** Stops the `ws` package from looking for optional native modules, which a bundle cannot load. */
 const withoutWsAddons = { 'process.env.WS_NO_BUFFER_UTIL': 'true', 'process.env.WS_NO_UTF_8_VALIDATE': 'true' };
 
 const common = {
@@ -77,7 +81,7 @@ const common = {
   platform: 'node',
   target: 'node20',
   legalComments: 'none',
-  // Native code, and what finds its own files at run time, stays outside the bundle.
+  // Packages with native code, or that locate their own files at run time, cannot be bundled.
   external: ['fs-native-extensions'],
   logLevel: 'warning',
 };
@@ -91,7 +95,10 @@ const commonJs = {
 };
 const bundleUrl = "const __bundleUrl=require('node:url').pathToFileURL(__filename).href;";
 
-/** Those of the process, and those that need the server's modules. Every later bundle carries their texts. */
+/**
+ * Builds the worker threads: those in `host/workers`, and those in `workers`, which need server modules. The bundles
+ * built afterwards embed their code.
+ */
 async function buildWorkers() {
   const folders = ['host/workers', 'workers'].map((d) => join(src, d));
   await build({
@@ -106,8 +113,8 @@ async function buildWorkers() {
 }
 
 /**
- * The package entries, as ES modules and as CommonJS. What several entries need lies in files that they share: `instanceof` holds for what one
- * makes and the other exports.
+ * Builds the package's entry points as ES modules and as CommonJS. Code used by several entry points goes into shared
+ * chunks, so that `instanceof` works when one entry point creates an object and another exports its class.
  */
 async function buildLibrary() {
   const library = {
@@ -121,13 +128,14 @@ async function buildLibrary() {
     outdir: next,
     splitting: true,
     chunkNames: 'chunks/[name]-[hash]',
-    // CommonJS dependencies ask for Node's modules by `require`. Not by `createRequire`: webpack takes that for its own, and finds no `process`.
+    // CommonJS dependencies load Node's modules with `require`, so define it. `createRequire` is avoided because
+    // webpack intercepts it and then cannot resolve `process`.
     banner: { js: 'const require=(name)=>process.getBuiltinModule(name);' },
     inject: [join(top, 'scripts/real-timers.mjs')],
     define: { ...withoutWsAddons, 'process.nextTick': '__nextTick' },
   };
   await build(library);
-  // esbuild splits ES modules alone: each file becomes CommonJS by itself.
+  // esbuild supports code splitting only for ES modules, so each output file is converted to CommonJS separately.
   const required = await build({
     ...library,
     define: { ...library.define, 'import.meta.url': '__file' },
@@ -141,7 +149,7 @@ async function buildLibrary() {
       target: common.target,
       minifyWhitespace: true,
       supported: { 'dynamic-import': false },
-      // A bundle of ES modules has no file name.
+      // `__filename` is undefined if this file is later bundled into an ES module.
       banner: "const __file=typeof __filename==='undefined'?undefined:__filename;",
     });
     writeFileSync(path, code);
@@ -157,12 +165,12 @@ export async function buildAll({ types = false } = {}) {
   }
 }
 
-/** How long chunks of earlier builds stay: a program that runs on one of those builds may still load them. */
+/** How long chunks of earlier builds are kept, since a process started from such a build may still load them. */
 const formerChunksMs = 24 * 60 * 60_000;
 
 /**
- * Moves the new files to their places, then removes what this build did not write. Chunks go first, because the entries name them. Declarations stay
- * until a build makes new ones.
+ * Moves the new files into dist/, then removes files that this build did not write. Chunks are moved first, because the
+ * entry points import them. Type declarations are kept until a build generates new ones.
  */
 function publish(types) {
   const made = filesBelow(next).sort((a, b) => b.split('/').length - a.split('/').length);
@@ -178,7 +186,7 @@ function publish(types) {
     (f) => f.startsWith('chunks/') && statSync(join(dist, f)).mtimeMs > Date.now() - formerChunksMs,
   );
   for (const file of former) if (!kept.includes(file)) rmSync(join(dist, file), { force: true });
-  // A package has the current chunks alone.
+  // The npm package must contain only the chunks of the current build.
   writeFileSync(join(dist, '.npmignore'), ['/.next-*', ...kept.map((f) => `/${f}`), ''].join('\n'));
   writeFileSync(join(dist, stamp), '');
 }
@@ -192,9 +200,9 @@ async function write(types) {
   mkdirSync(next, { recursive: true });
   await buildWorkers();
   await buildLibrary();
-  // Start-up is most of the running time of a command, and a good part of a member's: one CommonJS file each, and the code that V8 makes of it
-  // kept beside it. What few commands want lies in files of its own.
-  /** Parts of `src` that few commands want, by the name of their bundle in dist/lib. */
+  // Start-up dominates the running time of a command, and matters for a member too. So each is bundled into one
+  // CommonJS file, with a V8 code cache next to it. Code that few commands need goes into separate bundles.
+  /** Parts of `src` that few commands need, keyed by the name of their bundle in dist/lib. */
   const parts = {
     offline: 'commands/util/offline.ts',
     backups: 'backup/backups.ts',
@@ -206,7 +214,7 @@ async function write(types) {
   };
   const manual = 'commands/man.ts';
   const partOf = new Map(Object.entries({ ...parts, man: manual }).map(([name, file]) => [join(src, file), name]));
-  // Its errors are told apart by their class, which must not exist twice.
+  // Backup errors are recognised with `instanceof`, so their class must be in only one bundle.
   partOf.set(join(src, 'backup/backup-error.ts'), 'backups');
   const apart = {
     name: 'apart',
@@ -227,7 +235,7 @@ async function write(types) {
     entryPoints: ['yaml', 'ora', 'cli-table3', 'selfsigned'],
     outdir: join(next, 'lib'),
     outExtension: { '.js': '.cjs' },
-    // What was an ES module gives its default export when it is required, as the bundle that requires it expects.
+    // For a module converted from ESM, `require` must return the default export, as the requiring bundle expects.
     footer: {
       js: "if(module.exports.__esModule&&typeof module.exports.default==='function')module.exports=module.exports.default;",
     },
@@ -240,7 +248,7 @@ async function write(types) {
     banner: { js: bundleUrl },
   });
   writeFileSync(join(next, 'lib/page.cjs'), `module.exports=${JSON.stringify(await pageText())}`);
-  // It has the tree of commands in it once more, to read and not to run.
+  // This bundle has a second copy of the command tree, which it only inspects and never runs.
   await build({
     ...commonJs,
     plugins: [apart],
@@ -250,7 +258,7 @@ async function write(types) {
     banner: { js: bundleUrl },
   });
   const firstLines = { js: `'use strict';${bundleUrl}` };
-  // `performance` is loaded when it is first used, which takes longer than a command's whole call.
+  // Avoid `performance`: Node loads it on first use, which takes longer than a command's whole RPC.
   const clock = { js: `${firstLines.js}const __now=()=>{const [s,ns]=process.hrtime();return s*1e3+ns/1e6};` };
   for (const [name, entry] of Object.entries({ cli: 'control', frequent: 'frequent' }))
     await bundle(name, {
@@ -264,10 +272,10 @@ async function write(types) {
     ...commonJs,
     plugins: [apart],
     entryPoints: [join(src, 'main.ts')],
-    // The global is a getter, and a put reads the clock ten times.
+    // Cache the `performance` global: it is a getter, and each put reads the clock ten times.
     define: { ...commonJs.define, 'performance.now': '__performance.now' },
     banner: { js: `${firstLines.js}const __performance=performance;` },
-    // As its lines stand, since a member's log names them.
+    // Keep the lines intact, since a member's log refers to them.
     minifyWhitespace: false,
     minifySyntax: false,
   };
@@ -276,23 +284,25 @@ async function write(types) {
   if (types) declarations();
 }
 
-/** One CommonJS file, and the compiled code that its first uses leave. */
+/** Writes one CommonJS bundle, and the V8 code cache produced by a first run of it. */
 async function bundle(name, options) {
   const file = join(next, `${name}.cjs`);
   const { outputFiles } = await build({ ...options, write: false, outfile: file });
-  // Read as Latin-1, which is quicker. esbuild escapes what is beyond ASCII in texts, but neither in regular expressions nor in comments.
+  // Bundles are read as Latin-1, which is faster. esbuild escapes non-ASCII characters in strings, but not in regular
+  // expressions or comments, so escape the rest here.
   const text = withPlainMembers(outputFiles[0].text).replace(
     /[^\0-\x7f]/g,
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
-  // Its first line names its content: V8 itself would take code of another bundle of the same length.
+  // The first line is a hash of the content, since V8 alone would accept the code cache of any bundle of the same
+  // length.
   writeFileSync(file, `//${createHash('sha256').update(text).digest('hex').slice(0, 32)}\n${text}`);
   execFileSync(process.execPath, [join(top, 'scripts/code-cache.cjs'), file], {
     stdio: ['ignore', 'ignore', 'inherit'],
   });
 }
 
-/** The terms of everything that was bundled, as those terms ask. */
+/** The licence texts of all bundled packages, which those licences require us to include. */
 function licences() {
   const folders = new Set(
     [...bundled].map((file) => /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1]).filter(Boolean),
@@ -309,7 +319,7 @@ function licences() {
   );
 }
 
-/** Declarations of the package entries and of what they refer to, and of nothing else. */
+/** Writes type declarations for the package's entry points and only the files that they import. */
 function declarations() {
   const out = join(next, 'types');
   const compiler = join(top, 'node_modules/typescript/bin/tsc');
@@ -320,7 +330,7 @@ function declarations() {
   const visit = (file) => {
     if (reached.has(file)) return;
     reached.add(file);
-    // The compiler leaves the sources' `.ts` in them, which a project without `allowImportingTsExtensions` need not take.
+    // tsc keeps `.ts` extensions in import paths, which a project without `allowImportingTsExtensions` may reject.
     const text = readFileSync(file, 'utf8').replace(
       /(\bfrom |\bimport\()(['"])(\.\.?\/[^'"]+)\.ts\2/g,
       (_all, before, quote, path) => {
@@ -333,14 +343,15 @@ function declarations() {
   for (const entry of ['client/index.d.ts', 'server/embed.d.ts', 'testing/index.d.ts']) visit(join(out, entry));
   for (const name of readdirSync(out, { recursive: true, encoding: 'utf8' }))
     if (name.endsWith('.d.ts') && !reached.has(join(out, name))) rmSync(join(out, name));
-  // The same once more for projects that require the package: a compiler takes the kind of a declaration from the nearest package.json.
+  // A second copy for CommonJS projects, since TypeScript takes a declaration file's module format from the nearest
+  // package.json.
   for (const name of readdirSync(out)) cpSync(join(out, name), join(out, 'cjs', name), { recursive: true });
   writeFileSync(join(out, 'cjs/package.json'), '{ "type": "commonjs" }\n');
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  // npm prepares an install from a git URL, which has nothing built, and also a clone each time that `npx tsetcd` runs in it: that one only gets
-  // what is missing, and keeps the files that a running member may still load.
+  // npm runs `prepare` when installing from a git URL, where nothing is built yet, but also in a clone on every `npx
+  // tsetcd`. So `--missing` builds only if needed, which keeps the files that a running member may still load.
   if (!process.argv.includes('--missing')) await buildAll({ types: process.argv.includes('--types') });
   else if (!isBuilt()) await buildAll({ types: !existsSync(dist) });
 }

@@ -1,5 +1,8 @@
-// Tries the packed library with bundlers, runtimes and test runners from the npm registry, and prints the table of docs/guides/installing.md:
-// `node scripts/check-bundlers.mjs`, or with names of some: `… webpack vite`. Takes some minutes, most of them npm's.
+// Tests the packed library with bundlers, runtimes and test runners from the npm registry, and prints the table for
+// docs/guides/installing.md. Takes several minutes, mostly in npm.
+//
+//     node scripts/check-bundlers.mjs                 all tools
+//     node scripts/check-bundlers.mjs webpack vite    only the named ones
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 const top = join(dirname(fileURLToPath(import.meta.url)), '..');
 const scratch = mkdtempSync(join(tmpdir(), 'tsetcd-bundlers-'));
 
-/** Client over the network, a watch, a member with files and the threads that it needs. */
+/** The test program. It uses a network client, a watch, and a member with a data directory and worker threads. */
 const work = `
 const { mkdtempSync, rmSync } = process.getBuiltinModule('node:fs');
 async function work() {
@@ -35,12 +38,15 @@ const say = 'work().then(console.log);\n';
 const faked = (fake, real) =>
   `test('a member under fake timers', async () => { ${fake}; expect(await work()).toBe('fine'); ${real}; }, 30000);\n`;
 
-/** Longest time for one command, ms: a slow machine takes minutes to install. */
+/** Timeout for one command, ms. Installing takes minutes on a slow machine. */
 const stepMs = 20 * 60_000;
 
 const node = [process.execPath];
 const bin = (name) => join('node_modules/.bin', name);
-/** What is installed, the files of the project, and commands; the last one prints "fine", or passes. */
+/**
+ * For each tool: the packages to install, the project's files, and the commands to run. The last command must print
+ * "fine" or pass its tests.
+ */
 const ways = {
   esbuild: {
     packages: ['esbuild'],
@@ -80,7 +86,7 @@ const ways = {
       'app/layout.js': 'export default function Layout({ children }) { return <html><body>{children}</body></html>; }',
       'app/page.js': `${imports}${work}export default async function Page() { return <p>{await work()}</p>; }`,
     },
-    // The page is made while it is built.
+    // Next.js renders the page during the build.
     run: [
       [bin('next'), 'build'],
       [
@@ -162,7 +168,7 @@ try {
     try {
       version = JSON.parse(readFileSync(join(project, 'node_modules', first, 'package.json'), 'utf8')).version;
     } catch {
-      // It could not be installed: the reason follows.
+      // The tool could not be installed; the reason is printed below.
     }
     rows.push(`| ${name} ${version} | ${fine ? 'yes' : 'no'} |`);
     if (!fine)

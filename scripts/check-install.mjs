@@ -1,6 +1,8 @@
-// Installs the package as its users do, into empty projects and without this project's lock file, and runs a member with files from each: what a
-// newer version of a dependency breaks shows here alone. Needs the package registry. `--matrix` does it under every supported Node, with and without install
-// scripts, also by npx, and then compiles, bundles and tests projects that use the package; prints what docs/guides/installing.md says.
+// Installs the package as users do, into empty projects and without this project's lock file, and runs a member with a
+// data directory from each installation. This is the only check that catches breakage by a newer version of a
+// dependency. Needs the npm registry.
+// `--matrix` repeats this for every supported Node version, with and without install scripts, and with npx. It then
+// compiles, bundles and tests projects that use the package, and prints the results for docs/guides/installing.md.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -9,12 +11,12 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 
 const matrix = process.argv.includes('--matrix');
-/** `--matrix 22 26` for these alone. */
+/** The Node versions to test, as in `--matrix 22 26`. */
 const versions = process.argv.filter((word) => /^\d/.test(word));
 if (versions.length === 0) versions.push('20.19.0', '22', '24', '26');
 const top = join(dirname(fileURLToPath(import.meta.url)), '..');
 const scratch = mkdtempSync(join(tmpdir(), 'tsetcd-install-'));
-// A program that was started by npm tells its children which project they belong to.
+// Drop the variables that npm sets for its scripts, since they would point child processes at this project.
 const env = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !/^npm_(package|lifecycle|config_local_prefix)/.test(name)),
 );
@@ -40,7 +42,9 @@ async function freePort() {
   return port;
 }
 
-/** `npx tsetcd server` with a data directory, a put and a get from the command line, an orderly stop. */
+/**
+ * Runs `npx tsetcd server` with a data directory, then a put and a get from the command line, then a graceful shutdown.
+ */
 async function serve(project) {
   const client = `http://127.0.0.1:${await freePort()}`;
   const peer = `http://127.0.0.1:${await freePort()}`;
@@ -53,7 +57,7 @@ async function serve(project) {
   });
   const ended = new Promise((resolve) => member.once('exit', (code, signal) => resolve(signal ?? `status ${code}`)));
   try {
-    // The first one waits until the member serves.
+    // The long timeouts let the first command wait until the member is serving.
     run(
       program,
       ['--endpoints', client, '--dial-timeout', '60s', '--command-timeout', '60s', 'put', 'k', 'v'],
@@ -98,7 +102,7 @@ async function check(name, source, flags = []) {
   return project;
 }
 
-/** What fails is said and does not end the rest. */
+/** Runs one check. A failure is reported and does not stop the remaining checks. */
 async function attempt(name, work) {
   try {
     await work();
@@ -119,14 +123,14 @@ function fetchNodes() {
   }
 }
 
-/** By npm and npx, with and without install scripts, under each Node. */
+/** Installs with npm and npx, with and without install scripts, under each Node version. */
 async function checkInstalls(kind, source) {
   const path = env.PATH;
   for (const version of versions) {
     env.PATH = `${binaries.get(version)}:${path}`;
     for (const flags of [[], ['--ignore-scripts']]) {
       const name = [`node ${version}`, kind, ...flags].join(' ');
-      // Nothing is built there without scripts, and the program says so.
+      // Without install scripts, an install from git is never built, and the program must report that.
       if (kind === 'git' && flags.length > 0)
         await attempt(`${name}: refuses`, () => {
           const project = emptyProject(name);
@@ -145,7 +149,7 @@ async function checkInstalls(kind, source) {
   env.PATH = path;
 }
 
-/** Projects that compile, bundle and test what uses the package. */
+/** Checks that projects which use the package can be compiled, bundled and tested. */
 async function checkProjects(tarball) {
   const project = emptyProject('users');
   run(
@@ -209,13 +213,13 @@ try {
     scratch,
     readdirSync(scratch).find((file) => file.endsWith('.tgz')),
   );
-  // What is committed, as everybody else gets it.
+  // Install the committed state, which is what users get from git.
   const git = `git+${pathToFileURL(top).href}`;
   if (matrix) {
     fetchNodes();
     await checkInstalls('tarball', tarball);
     await checkProjects(tarball);
-    // Takes minutes, since npm builds it each time.
+    // Takes minutes, since npm builds the package for each install.
     await checkInstalls('git', git);
   } else {
     await check('a tarball', tarball);

@@ -1,7 +1,11 @@
-// `npm run check`: everything that needs nothing but Node. Runs every step even if one fails, and ends with the sum of their results.
+// `npm run check`: runs all checks that need only Node. Runs every step even if one fails, and prints the total at the
+// end.
 import { spawn } from 'node:child_process';
 
-/** Runs an npm script. Its output is shown as it comes, or with `buffered` at its end. A failure without a closing line counts as one. */
+/**
+ * Runs an npm script. Its output is streamed, or with `buffered` printed when it exits. A script that fails without a
+ * summary line counts as one failure.
+ */
 function runScript(words, { buffered = false } = {}) {
   const started = Date.now();
   const child = spawn(`npm run --silent ${words}`, { shell: true, stdio: ['ignore', 'pipe', 'pipe'] });

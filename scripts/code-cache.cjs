@@ -1,7 +1,8 @@
 'use strict';
-// Has a bundle do what it typically does, then keeps the code that V8 compiled for it: `node code-cache.cjs dist/cli.cjs`. Of member.cjs, it compiles
-// everything: a member that returns to its cluster, or is far behind, runs much that a first start does not, and compiling that would take it a sixth of
-// the CPU time until it has caught up. Under `node --hash-seed=1` the same bundle gives the same bytes.
+// `node code-cache.cjs dist/cli.cjs`: runs a bundle through typical commands, then saves the code that V8 compiled as
+// its code cache. member.cjs is compiled completely instead. A member that rejoins its cluster or lags far behind runs
+// much code that a first start does not, and compiling it would take a sixth of the CPU time until it has caught up.
+// With `node --hash-seed=1`, the cache is reproducible.
 const fs = require('node:fs');
 const http2 = require('node:http2');
 const { basename, join, resolve } = require('node:path');
@@ -10,23 +11,25 @@ const { Script } = require('node:vm');
 const { cacheFile, cacheOf, compileText, frequent, nameBytes, run } = require(join(__dirname, '..', 'bin', 'load.cjs'));
 
 /**
- * V8 takes compiled code only under the flags that it was made under, which its head names by a hash, behind a magic number, V8's version and the length of
- * the source. The flags of this process, and those that a member sets as it runs, are not the next one's.
+ * Offset of the flag hash in a code cache's header, after a magic number, V8's version and the source length. V8
+ * accepts a cache only under the flags that it was made with. The flags of this process, and those that a member sets
+ * at run time, differ from those of a newly started process, so the hash has to be replaced.
  */
 const flagHashAt = 12;
 setFlagsFromString('--hash-seed=0');
 const plainFlags = new Script('0').createCachedData().subarray(flagHashAt, flagHashAt + 4);
-// What depends on the time leaves its marks in the code: compilers that come later, and collections that drop what has not been used for a while.
+// Turn off timing-dependent V8 features that would make the cache irreproducible: the higher compiler tiers, and the
+// flushing of unused bytecode.
 for (const flag of ['--no-sparkplug', '--no-maglev', '--no-opt', '--no-flush-bytecode']) setFlagsFromString(flag);
 
 const file = resolve(process.argv[2]);
 const isWhole = basename(file) === 'member.cjs';
 if (isWhole) setFlagsFromString('--no-lazy');
-// Where the bundle lies would stand in its code.
+// Use only the base name, since the path would be embedded in the cache.
 const script = compileText(fs.readFileSync(file, 'latin1'), basename(file));
 const bundle = isWhole ? undefined : run(script, file);
 
-/** Commands against a stand-in server that answers every call with an empty message. */
+/** Runs typical commands against a stub server that answers every call with an empty message. */
 async function useCli() {
   const server = http2.createServer();
   server.on('stream', (stream) => {
@@ -54,7 +57,7 @@ async function useCli() {
     ['__complete', 'g'],
     ['nope'],
   ];
-  // Nothing of this is to be seen, and how fast this machine is not either: no time-out comes to its end.
+  // Discard all output, and disable timers so that the cache does not depend on this machine's speed.
   const { writeSync } = fs;
   for (const timer of ['setTimeout', 'setInterval'])
     global[timer] = () => ({ ref() {}, unref() {}, refresh() {}, hasRef: () => false });

@@ -1,10 +1,11 @@
-// Runs etcd's own end-to-end tests (go.etcd.io/etcd/tests/v3) with tsetcd in the place of etcd, etcdctl and etcdutl.
+// Runs etcd's own end-to-end tests (go.etcd.io/etcd/tests/v3) with tsetcd in place of etcd, etcdctl and etcdutl.
 //
 //     node scripts/etcd-tests.mjs [--suite e2e|common] [--run RE] [--last-release PATH] [--bin DIR] [--timeout SECONDS] [--list]
 //
-// Fetches the module with the go command, compiles both suites into .cache/reference and runs each test in a process of its own, one after the
-// other: they use the ports from 20000 on. --last-release names an etcd of the minor version before, for the tests that change versions; they are
-// skipped without. --bin takes other programs, such as the real ones, to compare.
+// Fetches the module with the go command and compiles both suites into .cache/reference. Each test runs in its own
+// process, one at a time, since they all use the ports from 20000 up.
+// --last-release is an etcd binary of the previous minor version; without it, tests that change versions are skipped.
+// --bin is a directory with other binaries, such as the real etcd's, for comparison.
 import { execFileSync, spawn } from 'node:child_process';
 import {
   cpSync,
@@ -25,16 +26,16 @@ import { flagsOf } from './flags.mjs';
 
 /** The newest version of etcd's tests that module proxies serve. */
 const version = 'v3.7.4';
-/** The version that these tests are told to expect of the programs. */
+/** The version that the tests expect the binaries to report. */
 const expectedVersion = '3.7.5';
-/** The newest version of etcd's root module that module proxies serve; only an example of a configuration is taken from it. */
+/** The newest version of etcd's root module that module proxies serve. Only its sample configuration file is used. */
 const exampleVersion = 'v3.7.1';
 const top = join(dirname(fileURLToPath(import.meta.url)), '..');
 const cache = join(top, '.cache/reference');
 const module = join(cache, `etcd-tests-${version}`);
 export const suites = ['e2e', 'common'];
 
-/** What does not have to pass, and why; of a pair, only what the pattern names. */
+/** Tests that may fail, with the reason. If an entry also has a pattern, only the subtests that match it may fail. */
 const exceptions = new Map([
   [
     'TestEtcdHealthyWithTinySnapshotCatchupEntries',
@@ -57,8 +58,8 @@ const exceptions = new Map([
 ]);
 
 /**
- * Ask the system for this machine's address, which is that of its default route, and there may be none: they run in a network of their own, which
- * has one and leads nowhere. 192.0.2.0/24 is for documentation.
+ * These tests look up the address of the machine's default route, which may not exist. So they run in their own network
+ * namespace, with a default route that leads nowhere. 192.0.2.0/24 is reserved for documentation.
  */
 const ownNetwork = new Set(['TestEtcdPeerLocalAddr']);
 const ownNetworkCommand = [
@@ -70,7 +71,7 @@ const ownNetworkCommand = [
   'ip link set lo up && ip address add 192.0.2.1/32 dev lo && ip route add default dev lo src 192.0.2.1 && exec "$0" "$@"',
 ];
 
-/** Why a test did not have to pass, if what failed of it is no more than expected. */
+/** The reason why a test is allowed to fail; undefined if it has any unexpected failure. */
 function excuse(name, output) {
   const exception = exceptions.get(name);
   if (!Array.isArray(exception)) return exception;
@@ -84,7 +85,7 @@ const binaryOf = (suite) => join(cache, `etcd-tests-${version}-for-${expectedVer
 /** Whether a suite is compiled. */
 export const isPrepared = (suite) => existsSync(binaryOf(suite));
 
-/** Fetches and compiles what is missing. */
+/** Fetches and compiles the test suites that are not compiled yet. */
 export function prepare(wanted = suites) {
   mkdirSync(cache, { recursive: true });
   const go = (args, options = {}) =>
@@ -108,12 +109,13 @@ export function prepare(wanted = suites) {
   cpSync(directoryOf('go.etcd.io/etcd/tests/v3', version), module, { recursive: true });
   // The module cache is read-only.
   execFileSync('chmod', ['-R', 'u+w', module]);
-  // An example that one test starts from.
+  // One test needs etcd's sample configuration file.
   copyFileSync(
     join(directoryOf('go.etcd.io/etcd/v3', exampleVersion), 'etcd.conf.yml.sample'),
     join(cache, 'etcd.conf.yml.sample'),
   );
-  // Its siblings come as modules of the same version, not from the folders beside it.
+  // Drop the `replace` directives, so that etcd's other modules are fetched at the same version instead of being read
+  // from sibling directories.
   const mod = readFileSync(join(module, 'go.mod'), 'utf8');
   writeFileSync(join(module, 'go.mod'), mod.replace(/^replace \([^)]*\)\n/ms, ''));
   const ldflags = `-ldflags=-X go.etcd.io/etcd/api/v3/version.Version=${expectedVersion}`;
@@ -121,7 +123,7 @@ export function prepare(wanted = suites) {
     go(['test', '-c', '-tags', 'e2e', ldflags, '-o', binaryOf(suite), `./${suite}`], { cwd: module });
 }
 
-/** A folder of programs for the tests: links to this checkout's. The caller removes it. */
+/** Creates a directory of binaries for the tests, as symlinks to this checkout's program. The caller removes it. */
 export function programs(lastRelease) {
   const dir = mkdtempSync(join(tmpdir(), 'etcd-tests-bin-'));
   for (const name of ['etcd', 'etcdctl', 'etcdutl']) symlinkSync(join(top, 'bin/tsetcd'), join(dir, name));
@@ -139,14 +141,14 @@ export function listTests(suite) {
 /** Runs one test. @returns its outcome (`pass`, `fail` or `skip`), what it printed, and the seconds it took. */
 export async function runTest({ suite, name, bin, timeoutSeconds = 300 }) {
   const cwd = join(module, suite);
-  // Some tests leave their data where they run.
+  // Some tests leave data directories in their working directory.
   for (const left of readdirSync(cwd))
     if (left.endsWith('.etcd')) rmSync(join(cwd, left), { recursive: true, force: true });
   const scratch = mkdtempSync(join(tmpdir(), 'etcd-tests-run-'));
   const start = performance.now();
   const args = ['-bin-dir', bin, '-test.run', `^${name}$`, '-test.v', '-test.timeout', `${timeoutSeconds}s`];
   const [program, ...words] = [...(ownNetwork.has(name) ? ownNetworkCommand : []), binaryOf(suite), ...args];
-  // A group of its own, so that nothing is left of it when it fails.
+  // Use a separate process group, so that all processes of a failed test can be killed.
   const child = spawn(program, words, {
     cwd,
     env: { ...process.env, TMPDIR: scratch },
@@ -161,9 +163,9 @@ export async function runTest({ suite, name, bin, timeoutSeconds = 300 }) {
   try {
     process.kill(-child.pid, 'SIGKILL');
   } catch {
-    // Nothing was left.
+    // No process was left to kill.
   }
-  // Members may still write when they are killed.
+  // Retry, since members that are being killed may still be writing files.
   rmSync(scratch, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 });
   const outcome = /^--- (PASS|SKIP): /m.exec(output)?.[1]?.toLowerCase() ?? 'fail';
   return { outcome, output, seconds: (performance.now() - start) / 1000 };

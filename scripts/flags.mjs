@@ -1,15 +1,15 @@
-// Flags of the scripts. `--help` prints the comment at the head of the script, so each head says how it is called.
+// Flag parsing for the scripts. `--help` prints a script's opening comment, so that comment must describe its usage.
 import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 
-/** The comment at the beginning of a file, without its marks. */
+/** The opening comment of a file, without comment markers. */
 export function headOf(file) {
   const text = readFileSync(file, 'utf8');
   const [head] = /^(?:\/\/.*\n)+|^\/\*\*[^]*?\*\/\n/.exec(text) ?? [''];
   return head.replace(/^ ?(?:\/\/|\/\*\*|\*\/|\*) ?/gm, '').trim();
 }
 
-/** The values of the flags. Prints help or what is wrong, and ends the process, when there are none. */
+/** Parses the flags and returns their values. On `--help` or a usage error, prints a message and exits. */
 export function flagsOf(file, options, args = process.argv.slice(2)) {
   try {
     const { values } = parseArgs({ args, options: { ...options, help: { type: 'boolean', short: 'h' } } });
@@ -21,7 +21,7 @@ export function flagsOf(file, options, args = process.argv.slice(2)) {
   }
 }
 
-/** Prints what is wrong and how the script is called, and ends the process. */
+/** Prints a usage error and the script's help, then exits with status 2. */
 export function misuse(file, text) {
   console.error(`${text}\n\n${headOf(file)}`);
   process.exit(2);

@@ -25,7 +25,7 @@ export function loadRoot() {
   return root;
 }
 
-/** On the wire a map is a repeated message of key and value. */
+/** Rewrites map fields into their wire format: a repeated message with a key and a value. */
 function mapsAsEntries(type) {
   for (const field of type.fieldsArray) {
     if (!(field instanceof protobuf.MapField)) continue;
@@ -52,7 +52,10 @@ const packages = [
   'walpb',
   'raftpb',
 ];
-/** Packages that are not etcd's: codecs and methods in a file each; no JSON, and not in the method table. By package, the file's name. */
+/**
+ * Output file names of the non-etcd protobuf packages. Each file has the package's codecs and methods. These packages
+ * get no JSON support and are not in the method table.
+ */
 const sideFiles = new Map([
   ['opentelemetry.proto.common.v1', 'otlp-common'],
   ['opentelemetry.proto.resource.v1', 'otlp-resource'],
@@ -91,7 +94,7 @@ const raftIdNames = new Set([
   'learners_next',
 ]);
 const isId = (f) => (f.parent.fullName.startsWith('.raftpb') ? raftIdNames.has(f.name) : idNames.has(f.name));
-/** proto2 fields that are written even when zero, as etcd's own members and files have them. */
+/** proto2 fields that are encoded even when zero, as etcd does in its messages and files. */
 const always = new Set([
   'raftpb.Entry.Term',
   'raftpb.Entry.Index',
@@ -259,7 +262,7 @@ function emitPackage(root, pkg) {
             `${camel(f.name)}: ${f.repeated ? '[]' : f.partOf || kindOf(f) === 'message' ? 'undefined' : zero[kindOf(f)]}`,
         )
         .join(', ');
-      // Bundles leave out a call that is marked pure when nothing uses its result.
+      // The pure annotation lets bundlers drop unused codecs.
       body += `export const ${name}: ProtoCodec<${name}> = /* @__PURE__ */ createProtoCodec<${name}>({\n  typeName: '${full(t)}',\n`;
       body += `  create() { return { ${defaults} }; },\n`;
       body += `  write(m, w) {\n`;
@@ -301,7 +304,8 @@ function emitPackage(root, pkg) {
         body += `        case ${tag}: `;
         if (k === 'message') {
           const call = `${vref(f.resolvedType)}.read(r, r.messageEnd())`;
-          // A singular message met twice is merged by other decoders; taking the last one is enough here, as no etcd client splits a field.
+          // Other decoders merge a non-repeated message field that occurs twice. Keeping the last occurrence is enough
+          // here, since no etcd client splits a field.
           body += f.repeated ? `${v}.push(${call}); break;\n` : `${oneofClear} ${v} = ${call}; break;\n`;
         } else if (f.repeated) {
           body += `${v}.push(${readCall[k]}); break;\n`;
@@ -327,11 +331,12 @@ function emitPackage(root, pkg) {
       .map((n) => `${n} as ${n}`)
       .join(', ')
       .replace(/(\w+) as \1/g, '$1')} } from '../../raft/types.ts';\n`;
-    // A codec and its type share a name; the raft module's types are re-exported under the codec's.
+    // A codec normally has the name of its type. The raft module's types are re-exported under those names, so their
+    // codecs get the suffix `Codec`.
     body = body.replace(/export const (\w+): ProtoCodec<\1>/g, 'export const $1Codec: ProtoCodec<$1>');
     body = body.replace(/\b(\w+)\.(write|read|create)\(/g, (m0, n, op) => (raftTypes.has(n) ? `${n}Codec.${op}(` : m0));
   }
-  // Other packages that use raft types name the codec likewise.
+  // Other packages that use raft types need the same `Codec` suffix.
   if (!raftTypes.size && head.includes("'./raftpb.ts'")) {
     head = head.replace(/import \{ (.*) \} from '.\/raftpb.ts';/, (_, l) => {
       const names = l.split(', ').map((n) => n.replace('type ', ''));
@@ -346,7 +351,7 @@ function emitPackage(root, pkg) {
   return `${head}\n${body}`;
 }
 
-/** `use` gives the name of a message's codec. */
+/** Generates the methods of a service. `use` returns the name of a message's codec. */
 function emitService(service, use) {
   let out = `export const ${service.name} = {\n`;
   for (const m of service.methodsArray) {
@@ -429,7 +434,7 @@ export type FieldKind = 'enum' | 'message' | 'bigInt64' | 'bigUint64' | 'int64' 
   return out;
 }
 
-/** Files that reflection shows: those of the services that a member has, and what they import. */
+/** The .proto files that gRPC reflection exposes: those of a member's services, and their imports. */
 const shownFiles = [
   'authpb/auth.proto',
   'etcdserverpb/rpc.proto',
@@ -471,14 +476,14 @@ function emitDescriptors() {
   for (const name of shownFiles) {
     const text = readFileSync(join(top, 'proto', name), 'utf8');
     add(name, text);
-    // The older name of the same service.
+    // Also register the reflection service under its older name, v1alpha.
     if (name.startsWith('grpc/reflection/'))
       add(name.replace('/v1/', '/v1alpha/'), text.replaceAll('grpc.reflection.v1', 'grpc.reflection.v1alpha'));
   }
   root.resolveAll();
   const rows = files.map((f) => {
     const is = (kind) => f.added.filter((t) => t instanceof kind);
-    // Names are made full; an entry of a map gets the name that protoc gives it.
+    // Makes type names fully qualified, and names map entries as protoc does.
     const fullNames = (message, type) => {
       delete message.options;
       for (const field of message.field) {

@@ -1,5 +1,6 @@
-// Assembles the WebAssembly text under src/ into modules that TypeScript imports: NAME.wat → NAME-wasm.ts beside it.
-// `node scripts/generate-wasm.mjs --check` writes nothing and fails when the files on disk differ.
+// Assembles the WebAssembly text files under src/ into TypeScript modules: NAME.wat → NAME-wasm.ts in the same
+// directory.
+// `node scripts/generate-wasm.mjs --check` writes nothing and fails if the files on disk differ.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,7 +11,7 @@ const top = join(fileURLToPath(import.meta.url), '../..');
 const src = join(top, 'src');
 const wabt = await wabtOf();
 
-/** The TypeScript file of one text. */
+/** Returns the TypeScript module for one .wat file. */
 async function moduleOf(file) {
   const text = wabt.parseWat(basename(file), readFileSync(file, 'utf8'));
   const { buffer } = text.toBinary({});
@@ -32,7 +33,7 @@ for (const path of readdirSync(src, { recursive: true }).sort()) {
     try {
       there = readFileSync(target, 'utf8');
     } catch {
-      // It was never made.
+      // The file has not been generated yet.
     }
     if (there !== made) {
       differs = true;

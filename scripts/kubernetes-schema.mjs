@@ -1,5 +1,6 @@
-// Writes src/decode/kubernetes-schema.json: fields by number for every object that Kubernetes stores as protobuf. The facts come from the modules
-// that Kubernetes publishes (Apache-2.0); Go fetches them. Run it for a new version of Kubernetes.
+// Writes src/decode/kubernetes-schema.json, which maps field numbers to fields for every object that Kubernetes stores
+// as protobuf. The data comes from Kubernetes' Go modules (Apache-2.0), fetched with the go command. Run this for each
+// new Kubernetes version.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -62,7 +63,7 @@ for (const [module, dir] of folders) {
 }
 root.resolveAll();
 
-/** What is written otherwise in JSON than as its fields. */
+/** Types with a custom JSON encoding, rather than an object of their fields. */
 const special = {
   'k8s.io.apimachinery.pkg.apis.meta.v1.Time': 'time',
   'k8s.io.apimachinery.pkg.apis.meta.v1.MicroTime': 'micro-time',
@@ -123,7 +124,7 @@ for (const name of packages) {
   }
 }
 
-// Versions of one object are mostly alike: equal messages become one.
+// The API versions of an object are mostly alike, so merge identical messages.
 for (let merged = true; merged;) {
   merged = false;
   const first = new Map();

@@ -1,5 +1,5 @@
-// Writes man/*.1 from the tree of commands, the one that the help is drawn from, and their list in package.json, without which npm installs none of
-// them: `node scripts/man-pages.mjs`.
+// `node scripts/man-pages.mjs`: generates man/*.1 from the command tree, which is also the source of `--help`. Also
+// lists the pages in package.json, since npm installs only listed pages.
 import { build } from 'esbuild';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -28,7 +28,7 @@ export async function manPages() {
       external: ['yaml', 'ora', 'cli-table3', 'fs-native-extensions'],
       plugins: [
         {
-          // What runs is of no interest here.
+          // Only the command definitions are needed here, so leave out their implementations.
           name: 'no-work',
           setup: (b) =>
             b.onResolve({ filter: /\/(offline|certificates|serve|test-restore)\.ts$/ }, () => ({

@@ -1,5 +1,7 @@
-// `npm run package [-- --arch x64] [--only-file] [--out DIR]`: the program as one executable file for Linux, which needs no Node, and that file in a tarball and
-// a Debian package; and one executable file for Windows (`--arch windows-x64`). Runs on Linux. Two runs on one commit give the same bytes.
+// `npm run package [-- --arch x64] [--only-file] [--out DIR]`
+// Builds the program as a single Linux executable that needs no Node, plus a tarball and a Debian package that contain
+// it. `--arch windows-x64` builds a single executable for Windows. Runs on Linux. Builds are reproducible: two runs on
+// one commit give the same bytes.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
@@ -78,7 +80,7 @@ function allLicences(node) {
   return `${read('LICENSE')}\n${read('dist/LICENSES.txt')}\n${'-'.repeat(80)}\n\nNode.js\n\n${node.licence}`;
 }
 
-/** Without compiled code, which only Windows could make. */
+/** Builds the Windows executable. It has no V8 code cache, which could only be generated on Windows. */
 function windowsProgram(host, assets) {
   console.error(`making the program for ${windowsTarget}`);
   const node = join(place, 'node.exe');
@@ -89,7 +91,7 @@ function windowsProgram(host, assets) {
   if (flags['only-file'] !== true) writeFileSync(join(out, `tsetcd-${windowsTarget}-LICENSES.txt`), allLicences(host));
 }
 
-/** The Node of an architecture, ready to be run or built upon. */
+/** The Node binary for an architecture, prepared for running and as the base of the executable. */
 function prepared(arch) {
   const { binary, licence } = nodeFor(arch, join(top, '.cache/node'));
   const bytes = strip(binary);
@@ -99,7 +101,7 @@ function prepared(arch) {
   return { file, licence };
 }
 
-/** What the file carries, by path: the bundles of `dist/`. */
+/** The assets embedded in the executable, by path: the bundles in `dist/`. */
 async function bundles() {
   const assets = {};
   for (const folder of ['.', 'lib', 'workers'])
@@ -117,7 +119,7 @@ async function bundles() {
   return assets;
 }
 
-/** The code that V8 makes of the bundles that a start loads. It fits one architecture alone. */
+/** The V8 code caches of the bundles loaded at start-up. They are specific to one architecture. */
 function compiled(arch, node) {
   const run = runnerOf(arch, node);
   if (run === undefined) {
@@ -142,7 +144,7 @@ function compiled(arch, node) {
   return assets;
 }
 
-/** Words before a program of that architecture; undefined where it does not run. */
+/** The command prefix needed to run a binary of that architecture; undefined if this machine cannot run one. */
 function runnerOf(arch, node) {
   if (arch === process.arch) return [];
   const cpu = { x64: 'x86_64', arm64: 'aarch64' }[arch];
@@ -153,14 +155,15 @@ function runnerOf(arch, node) {
 
 function singleFile(node, executable, output, assets) {
   const config = {
-    // As it is written here it stands in the file.
+    // This path is embedded in the executable exactly as written.
     main: 'entry.cjs',
     executable,
     output,
     assets,
     disableExperimentalSEAWarning: true,
-    // The lock of the data directory is a call of Node's interface to C functions, which is an experiment to Node.
-    // MiB of new objects between two small collections: with V8's 16 a busy member holds 50 MB more, buffers that wait for one, and is no quicker.
+    // The data directory lock uses Node's foreign function interface, which would print an experimental warning.
+    // The semi-space size is the MiB allocated between two minor GCs. With V8's default of 16, a busy member is no
+    // faster and holds 50 MB more in buffers that await collection.
     execArgv: ['--disable-warning=ExperimentalWarning', '--max-semi-space-size=4'],
   };
   const file = join(place, 'config.json');
@@ -201,7 +204,7 @@ function archives(arch, program, licences) {
   writeFileSync(join(out, debian.name), debian.content);
 }
 
-/** The pages and what they link to, in the places that their links expect. */
+/** The documentation pages and the files they link to, laid out so that relative links work. */
 function documentation() {
   const pages = ['ARCHITECTURE.md', 'BENCHMARKS.md', 'CHANGELOG.md', 'LICENSE', 'SECURITY.md'];
   const below = ['docs', 'examples', 'deploy'].flatMap((folder) =>
@@ -216,7 +219,7 @@ function documentation() {
   }));
 }
 
-/** Scripts for the shells, as the program prints them under each of its names. */
+/** Shell completion scripts for each of the program's names, as the program itself prints them. */
 function completions() {
   const shells = {
     bash: (name) => `bash-completion/completions/${name}`,

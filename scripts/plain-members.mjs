@@ -1,9 +1,11 @@
-// Private members of a bundle as ordinary properties. Until V8 has optimised a function it finds `this.#name` by a key that it has to look up itself, and each
-// object of a class with private methods takes a call into the runtime: a member's first requests took a good part of their time for that.
+// Rewrites a bundle's private class members as ordinary properties, for speed. Until V8 has optimised a function, each
+// `this.#name` needs a keyed lookup, and creating an object with private methods needs a call into the runtime. These
+// costs were a large part of the latency of a member's first requests.
 import { createRequire } from 'node:module';
 
 /**
- * The same program with `#name` as a property that no other class has. What the compiler has checked does not need the check at run time.
+ * Returns the script with each `#name` replaced by a property name unique to its class. TypeScript has already checked
+ * privacy, so no run-time check is needed.
  * @param {string} text a bundled script
  */
 export function withPlainMembers(text) {
@@ -12,11 +14,11 @@ export function withPlainMembers(text) {
   const parts = [];
   let copied = 0;
   let classes = 0;
-  /** Of the classes around a place, innermost last: their private names and what these become. */
+  /** For each enclosing class, innermost last: its private names and their replacements. */
   const scopes = [];
   const replace = (node, by) => {
     const start = node.getStart(file);
-    // `async#name` needs no space between them.
+    // Minified code may have `async#name`, where the new name needs a space before it.
     parts.push(text.slice(copied, start), /[\w$]/.test(text[start - 1]) ? ` ${by}` : by);
     copied = node.end;
   };

@@ -1,6 +1,7 @@
-// Timers and clocks as they are when the library is loaded. The build puts them in place of the globals, those of @grpc/grpc-js included: a test that
-// fakes timers stops the program under test, not its connections or an embedded member.
-// Each by an assignment of its own: Next.js takes variables that esbuild assigns by destructuring for constants, and hands on what they are before.
+// Captures the real timers and clocks when the library is loaded. The build substitutes them for the globals, also in
+// @grpc/grpc-js. So a test with fake timers pauses only the code under test, not its connections or an embedded member.
+// Each is assigned separately: Next.js mistakes variables that esbuild assigns by destructuring for constants, and uses
+// the value that they had before the assignment.
 const setTimeout = globalThis.setTimeout;
 const clearTimeout = globalThis.clearTimeout;
 const setInterval = globalThis.setInterval;
@@ -10,7 +11,7 @@ const clearImmediate = globalThis.clearImmediate;
 const queueMicrotask = globalThis.queueMicrotask;
 const performance = globalThis.performance;
 const Date = globalThis.Date;
-// By another name, because the build replaces `process.nextTick`.
+// Use an alias for `process`, because the build replaces the expression `process.nextTick`.
 const node = process;
 const __nextTick = node.nextTick;
 

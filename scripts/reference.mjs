@@ -1,8 +1,11 @@
-// Installs the real things that tests run beside tsetcd into .cache/reference: etcd, etcdctl, etcdutl and benchmark 3.7.5, our own Go programs on
-// clientv3, h2spec, age and versitygw, which speaks S3 (where Go is), etcdctl 3.5.1, python-etcd3 and etcd3gw (where Python is), jetcd (where Java and
-// Maven are), the npm package etcd3. Also etcd 3.5 and 3.6 (where Go is) and Debian 12's 3.4, for the tests of the
-// client library. Does only what is missing. With the argument "rust" also the program on the crate etcd-client, which
-// takes minutes to build, and with "zookeeper" the server that `npm run bench -- peers` measures.
+// Installs the third-party programs that tests run against tsetcd into .cache/reference. Skips those already installed.
+// - With Go: etcd, etcdctl, etcdutl and benchmark 3.7.5, our own clientv3 programs, h2spec, age, and versitygw (an S3
+//   server).
+// - With Python: python-etcd3 and etcd3gw. With Java and Maven: jetcd.
+// - etcdctl 3.5.1, and the npm package etcd3.
+// - For the client library's tests: etcd 3.5 and 3.6 (with Go), and Debian 12's etcd 3.4.
+// The argument "rust" adds a program that uses the etcd-client crate, which takes minutes to build.
+// The argument "zookeeper" adds the ZooKeeper server that `npm run bench -- peers` measures.
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   existsSync,
@@ -28,7 +31,7 @@ const run = (program, args, options = {}) => execFileSync(program, args, { stdio
 
 const goEnv = { ...process.env, GOBIN: bin, GOFLAGS: '-buildvcs=false' };
 
-/** Installs the programs that a Go module names as its tools, unless those of this very `go.mod` are there. */
+/** Installs the tools that a Go module declares, unless they were already installed from an identical `go.mod`. */
 function installTools(module) {
   const stamp = join(bin, `.${basename(module)}.mod`);
   const wanted = readFileSync(join(module, 'go.mod'), 'utf8');
@@ -52,7 +55,9 @@ function go() {
   return undefined;
 }
 
-/** Builds `etcd-VERSION` for each module below test/etcd-releases, unless that of this very `go.mod` is there. */
+/**
+ * Builds `etcd-VERSION` for each module in test/etcd-releases, unless it was already built from an identical `go.mod`.
+ */
 function etcdReleases() {
   if (!has('go', ['version'])) return undefined;
   for (const version of readdirSync(join(top, 'test/etcd-releases'))) {
@@ -87,7 +92,7 @@ function debianEtcd() {
 async function etcdTests() {
   if (!has('go', ['version'])) return undefined;
   const { prepare } = await import('./etcd-tests.mjs');
-  // Other suites take long: they are run by hand.
+  // The other suites are slow, so they are only run manually.
   prepare(['e2e']);
   return undefined;
 }
@@ -97,14 +102,14 @@ function h2spec() {
   return undefined;
 }
 
-/** A server that speaks S3, on a folder; and age, which encrypts files. */
+/** Installs the tools for backup tests: a directory-backed S3 server, and the file encryption tool age. */
 function forBackups() {
   if (!has('go', ['version'])) return 'go is missing: backups to a bucket, and age beside them, are not tested';
   for (const folder of ['s3', 'age']) installTools(join(top, 'test', folder));
   return undefined;
 }
 
-/** A folder with the Python packages that a file names. */
+/** Installs the Python packages from a requirements file into a directory. */
 function pythonPackages(name, requirements) {
   const venv = join(cache, name);
   const stamp = join(venv, '.ready');
@@ -126,7 +131,7 @@ function python() {
   return undefined;
 }
 
-/** A folder with the jars that a `pom.xml` names. */
+/** Downloads the jars listed in a `pom.xml` into a directory. */
 function jars(name, pom) {
   const dir = join(cache, name);
   const stamp = join(dir, '.ready');

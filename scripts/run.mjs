@@ -1,4 +1,5 @@
-// `npm start`, `npm test`, `npm run check` and `npm run cluster`: set up what is missing (dependencies, build), then run in this very process.
+// Entry point of `npm start`, `npm test`, `npm run check` and `npm run cluster`. Installs dependencies and builds if
+// needed, then runs the command in this process.
 import { execSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -7,7 +8,9 @@ import { fileURLToPath } from 'node:url';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '..');
 
-/** The lock that node_modules was installed from matches the project's: npm keeps a copy inside. */
+/**
+ * Whether node_modules matches the project's lock file. npm keeps a copy of the installed lock file in node_modules.
+ */
 function isInstalled() {
   const inner = join(top, 'node_modules/.package-lock.json');
   if (!existsSync(inner)) return false;
@@ -25,11 +28,11 @@ const { buildAll, isBuilt } = await import('./build.mjs');
 if (!isBuilt()) {
   console.error('Building; this takes half a minute or so.');
   await buildAll();
-  // Its process holds 100 MB and would stay for as long as this one.
+  // esbuild's child process holds 100 MB and would otherwise live as long as this process.
   await (await import('esbuild')).stop();
 }
 
-// A signal to npm ends the shell between npm and this process, and nobody would end this one.
+// A signal sent to npm kills only the shell between npm and this process. So watch for the parent to exit.
 if (process.env.npm_lifecycle_event !== undefined) {
   const parent = process.ppid;
   setInterval(() => {
@@ -45,7 +48,7 @@ if (face === 'test') {
   const { runCheck } = await import('./check.mjs');
   await runCheck();
 } else {
-  // npm runs scripts in the package's folder; the data directory belongs where the user stands.
+  // npm runs scripts in the package's directory, but the data directory belongs in the user's working directory.
   if (process.env.INIT_CWD) process.chdir(process.env.INIT_CWD);
   // `npm run cluster` keeps its data, and also takes the first port as --base. Later flags override these.
   const cluster = [

@@ -70,7 +70,7 @@ function timed(name, work) {
   console.log(`${name}: ${Math.round((performance.now() - started) / 1000)} s`);
 }
 
-/** Does the work unless it was completed with the same `inputs`. */
+/** Runs `work` unless it has already completed with the same `inputs`. */
 function once(name, inputs, work) {
   const stamp = join(cache, `${name}.done`);
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === inputs.join()) return;
@@ -166,7 +166,7 @@ if (flags['no-tests']) process.exit(0);
 buildah('rm', '--all');
 for (const image of ['etcd', 'tsetcd'])
   buildah('from', '--pull-never', '--dns=none', `--name=${image}`, `localhost/${image}`);
-// buildah would mount its own volume over that of a test.
+// Remove the image's volume, which buildah would mount over the test's own volume.
 buildah('config', '--volume=/var/lib/tsetcd-', 'tsetcd');
 
 process.env.TSETCD_CONTAINERS = flags.long ? 'long' : 'short';

@@ -1,5 +1,5 @@
-// Runs a tier of the tests, or the files that the arguments select. Prints failures in full, then the ten slowest files, then the line
-// "N passed, N failed". See docs/internals/testing.md.
+// Runs one tier of tests (unit, integration or system), or the files that the arguments select. Prints failures in
+// full, then the ten slowest files, then the line "N passed, N failed". See docs/internals/testing.md.
 import { relative } from 'node:path';
 import { startVitest } from 'vitest/node';
 
@@ -9,13 +9,13 @@ const tiers = {
   system: ['test/system/'],
 };
 const slowestShown = 10;
-/** More failed files than this are no accident, and are not run again. */
+/** If more files than this fail, the failures are not flaky, and the files are not rerun. */
 const rerunFilesMax = 12;
 
 /** @param args  `--all`, `--unit`, `--integration`, `--system`, or parts of paths. Without any, the unit tier. */
 export async function runTests(args) {
   const filters = (args.length === 0 ? ['--unit'] : args).flatMap(selectFiles);
-  // System tests spend much of their time waiting for other processes.
+  // Run system tests in parallel, since they spend much of their time waiting for other processes.
   const files = await run(filters, args.join() === '--system' ? { maxWorkers: 3 } : {});
   const reruns = await rerunFailedSystemTests(files);
 
@@ -42,8 +42,8 @@ function selectFiles(arg) {
 }
 
 /**
- * System tests hold other programs to real deadlines, so on CI a file that failed runs once more, alone. Tests of the other tiers never do.
- * Updates `files`, and returns the names of the tests that passed only now.
+ * System tests depend on other programs meeting real deadlines, so on CI a failed file is rerun once, alone. Unit and
+ * integration tests are never rerun. Updates `files`, and returns the names of the tests that passed only on the rerun.
  */
 async function rerunFailedSystemTests(files) {
   const failed = [...files]
@@ -73,7 +73,10 @@ async function run(filters, options) {
   return reporter.files;
 }
 
-/** Prints each failure at once, with what its file has logged, and on a terminal the number of files that are done. */
+/**
+ * Prints each failure immediately, with the log output of its test file. On a terminal, also shows how many files are
+ * done.
+ */
 class QuietReporter {
   /** Path → `{ passed, skipped, failures, ms }`; `failures` are names. */
   files = new Map();
@@ -102,7 +105,7 @@ class QuietReporter {
   }
 
   onTestModuleEnd(module) {
-    // A file that does not load, or a hook that throws, fails no test.
+    // Report suite errors too, since a file that fails to load or a hook that throws does not mark any test as failed.
     for (const suite of [module, ...module.children.allSuites()])
       if (suite.errors().length > 0)
         this.#fail(module.moduleId, suite.fullName ?? 'outside of its tests', suite.errors());

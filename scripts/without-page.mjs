@@ -1,4 +1,4 @@
-/** For bundles whose members serve no console: the page is not made. */
+/** An esbuild plugin that skips building the web console's page, for bundles that do not serve it. */
 export const withoutPage = {
   name: 'without-page',
   setup(b) {

@@ -29,7 +29,7 @@ export class Reference {
     this.#checker = this.#program.getTypeChecker();
   }
 
-  /** Missing comments and mistakes in the table of contents; complete after `pages`. */
+  /** Missing comments and mistakes in the table of contents. The list is complete once `pages()` has run. */
   get problems() {
     return [...this.#problems];
   }
@@ -104,7 +104,7 @@ export class Reference {
     return `[\`${name}\`](${page === this.#page ? '' : page}#${anchor(heading)})`;
   }
 
-  /** The declarations behind a name, and the comment at its export, used if they have none. */
+  /** A symbol's declarations, plus the comment on its export statement as a fallback if they have no comment. */
   #declared(symbol) {
     const target = this.#target(symbol);
     const at = symbol === target ? undefined : symbol.declarations?.[0];
@@ -177,7 +177,10 @@ export class Reference {
     return [...this.#aliasDefinition(called, node), ...about, ...this.#see(node, called)];
   }
 
-  /** Omitted if it is computed from internal types, which would tell a reader nothing: the comment describes it. */
+  /**
+   * The definition of a type alias. Omitted if it is computed from internal types, since it would tell a reader
+   * nothing; the alias's comment then has to describe it.
+   */
   #aliasDefinition(called, node) {
     let isInternalType = ts.isConditionalTypeNode(node.type);
     this.#eachType(node.type, ({ name }) => (isInternalType ||= !this.#targets.has(name)));
@@ -242,7 +245,7 @@ export class Reference {
     return text;
   }
 
-  /** An object of functions, numbers or statuses. */
+  /** Documents an exported object whose properties are functions, numbers or statuses. */
   #object(called, node) {
     let value = node.initializer;
     while (value && (ts.isAsExpression(value) || ts.isSatisfiesExpression(value))) value = value.expression;

@@ -1,4 +1,4 @@
-/** Comments and declarations as Markdown. */
+/** Helpers that render comments and declarations as Markdown. */
 import ts from 'typescript';
 
 export const code = (text) => `\`\`\`ts\n${text}\n\`\`\``;
@@ -8,10 +8,10 @@ export const anchor = (heading) =>
     .toLowerCase()
     .replace(/[^\w -]/g, '')
     .replaceAll(' ', '-');
-/** Text in one cell of a table. */
+/** Escapes text for one cell of a Markdown table. */
 export const cell = (text) => text.replace(/\s+/g, ' ').replaceAll('|', '\\|');
 
-/** The last comment before a node, without its stars. */
+/** The text of the last comment before a node, without comment markers. */
 export function commentOf(node) {
   if (node === undefined || ts.isSourceFile(node)) return undefined;
   const { text } = node.getSourceFile();
@@ -25,7 +25,7 @@ export function commentOf(node) {
     .trim();
 }
 
-/** The comment of one part of a union, which stands before its bar. */
+/** The comment of one member of a union type, which precedes the member's `|`. */
 export function partComment(union, part) {
   const before = union.types[union.types.indexOf(part) - 1]?.end ?? union.getFullStart();
   const text = union.getSourceFile().text.slice(before, part.getStart());
@@ -37,7 +37,7 @@ export function partComment(union, part) {
 
 export const isInternal = (node) => /@internal\b/.test(commentOf(node) ?? '');
 
-/** What a user of a class does not see. */
+/** Whether a class member is hidden from users of the class. */
 export function isHidden(node) {
   const hidden = ts.ModifierFlags.Private | ts.ModifierFlags.Protected;
   return (
@@ -47,7 +47,7 @@ export function isHidden(node) {
   );
 }
 
-/** A type as it is written, without the `undefined` that each optional field may have. */
+/** The source text of a type, without the `| undefined` of optional fields. */
 export function typeText(type) {
   const text = type.getText().replace(/\/\*[\s\S]*?\*\/\s*|\s\/\/.*/g, '');
   return text

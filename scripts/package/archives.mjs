@@ -1,9 +1,9 @@
-// tar and ar archives whose bytes depend on nothing but their content and one time.
+// Writes reproducible tar and ar archives: their bytes depend only on their content and a given timestamp.
 import { gzipSync } from 'node:zlib';
 
 /**
  * @typedef {{ path: string, content?: Buffer | string, mode?: number, link?: string }} Entry
- *   a file, a link (`link`), or a folder (neither content nor link)
+ *   a file, a link (`link`), or a directory (neither content nor link)
  */
 
 const blockBytes = 512;
@@ -11,7 +11,7 @@ const blockBytes = 512;
 function header({ path, content, mode, link }, seconds) {
   const folder = content === undefined && link === undefined;
   const name = folder ? `${path}/` : path;
-  // A name that is too long for its field goes on in another.
+  // A path that exceeds the 100-byte name field is split, and its start goes into the prefix field.
   const cut = Buffer.byteLength(name) <= 100 ? -1 : name.indexOf('/', name.length - 101);
   const block = Buffer.alloc(blockBytes);
   const octal = (value, at, digits) => block.write(`${value.toString(8).padStart(digits, '0')}\0`, at, 'latin1');
@@ -38,7 +38,7 @@ function header({ path, content, mode, link }, seconds) {
 
 const padded = (bytes, size) => Buffer.concat([bytes, Buffer.alloc(-bytes.length & (size - 1))]);
 
-/** @param {readonly Entry[]} entries folders are made for all of them */
+/** @param {readonly Entry[]} entries their parent directories are added automatically */
 export function tarGz(entries, seconds) {
   const folders = new Set();
   const parts = [];

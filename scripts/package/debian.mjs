@@ -1,10 +1,10 @@
-// The .deb: the program under all its names, a service with a user and directories of its own.
+// Builds the Debian package: the program under all its names, and a systemd service with its own user and directories.
 import { gzipSync } from 'node:zlib';
 import { ar, tarGz } from './archives.mjs';
 
 /**
- * Like Debian's etcd-server, the package starts a single member on localhost. Where an etcd has data, that member would
- * replace it by an empty cluster on the same port, so the service is then neither started nor enabled.
+ * Like Debian's etcd-server, the package starts a single member on localhost. If the machine already has etcd data, the
+ * service is neither started nor enabled, since it would replace that etcd with an empty cluster on the same port.
  */
 export const maintainerScripts = {
   postinst: `#!/bin/sh
@@ -49,7 +49,7 @@ fi
 set -e
 if [ "$1" = remove ] && [ -d /run/systemd/system ]; then deb-systemd-invoke stop tsetcd.service >/dev/null || true; fi
 `,
-  // The keys of a cluster are nobody's to throw away: they stay, and with them the user that they belong to.
+  // Removing the package never deletes the cluster's data, nor the system user that owns it.
   postrm: `#!/bin/sh
 set -e
 if [ "$1" = remove ] && [ -d /run/systemd/system ]; then systemctl --system daemon-reload >/dev/null || true; fi
@@ -71,7 +71,7 @@ export function debianPackage({ version, arch, files, configuration, licences, s
   const etcd = ['etcd-server', 'etcd-client'].join(', ');
   const data = [
     ...files
-      // Debian has places of its own for these two.
+      // Debian has its own standard paths for these two files.
       .filter((f) => !/^share\/doc\/tsetcd\/(etcd\.conf\.yml|LICENSES\.txt)$/.test(f.path))
       .map((f) =>
         /\.1$/.test(f.path)

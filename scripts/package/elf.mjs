@@ -1,9 +1,9 @@
-// Makes an official Node binary fit for a machine that has no more than glibc and the C++ run-time library: takes its debugging parts off, and gives it
-// the one function of libatomic that it calls, since few installations have that library.
+// Patches an official Node binary to run on a machine with only glibc and the C++ run-time library. Strips its
+// debugging information, and embeds the one libatomic function that it calls, since few systems have that library.
 
 /**
- * `bool __atomic_compare_exchange(size_t size, void *at, void *expected, void *wanted, int, int)` for a size of 8, the only one that V8 asks for; any
- * other ends the program.
+ * Machine code for `bool __atomic_compare_exchange(size_t size, void *at, void *expected, void *wanted, int, int)`.
+ * Supports only size 8, the only one that V8 uses; any other size crashes the program.
  */
 const compareExchange = {
   // cmp $8,%rdi; jne 2f; mov (%rdx),%rax; mov (%rcx),%rcx; lock cmpxchg %rcx,(%rsi); jne 1f; mov $1,%eax; ret
@@ -31,7 +31,7 @@ const tag = {
   wanted: 0x6ffffffen,
   wantedCount: 0x6fffffffn,
 };
-/** Version of a symbol that has none. */
+/** The ELF version index of an unversioned symbol. */
 const unversioned = 1;
 const hidden = 2;
 
@@ -56,7 +56,7 @@ class Elf {
     });
   }
 
-  /** Where the file has what lies at an address. */
+  /** Converts a virtual address to a file offset. */
   offsetOf(address) {
     const segment = this.segments.find(
       (s) => s.type === loadable && address >= s.address && address < s.address + s.size,
@@ -69,7 +69,7 @@ class Elf {
     return this.bytes.toString('latin1', at, this.bytes.indexOf(0, at));
   }
 
-  /** Entries of the dynamic section: where each lies, its tag and value. */
+  /** The entries of the dynamic section, each with its offset, tag and value. */
   dynamic() {
     const { offset, size } = this.segments.find((s) => s.type === dynamicSegment);
     const all = Array.from({ length: size / 16 }, (_, i) => {
@@ -80,7 +80,10 @@ class Elf {
   }
 }
 
-/** What the loader does not read lies behind the last segment: symbols and debugging information, the section table among them. */
+/**
+ * Removes everything after the last segment, which the loader never reads: symbols, debugging information and the
+ * section table.
+ */
 export function strip(bytes) {
   const { segments } = new Elf(bytes);
   const end = Math.max(...segments.map((s) => s.offset + s.size));
@@ -104,7 +107,9 @@ export function architecture(bytes) {
   return { 62: 'x64', 183: 'arm64' }[bytes.readUInt16LE(18)];
 }
 
-/** Puts the function into the file and takes the library off the list of those that it needs. Changes `bytes`. */
+/**
+ * Embeds `__atomic_compare_exchange` in the binary and removes libatomic from its required libraries. Modifies `bytes`.
+ */
 export function withoutLibatomic(bytes) {
   if (!neededLibraries(bytes).includes(library)) return;
   const elf = new Elf(bytes);
@@ -112,7 +117,7 @@ export function withoutLibatomic(bytes) {
   const value = (wanted) => entries.find((e) => e.tag === wanted).value;
   const strings = elf.offsetOf(value(tag.strings));
 
-  // The code goes to where the last page of the executable segment is empty.
+  // Place the code in the unused end of the executable segment's last page.
   const code = Buffer.from(compareExchange[architecture(bytes)], 'hex');
   const segment = elf.segments.find((s) => s.type === loadable && (s.flags & executable) !== 0);
   const end = (segment.size + 15) & ~15;
@@ -122,7 +127,7 @@ export function withoutLibatomic(bytes) {
   code.copy(bytes, segment.offset + end);
   for (const field of [32, 40]) bytes.writeBigUInt64LE(BigInt(end + code.length), segment.at + field);
 
-  // A symbol that is hidden and has a value is taken as it stands, without a search through the libraries.
+  // The loader uses the value of a hidden symbol directly, without searching the libraries.
   const versions = elf.offsetOf(value(tag.versions));
   const symbols = elf.offsetOf(value(tag.symbols));
   let found = 0;
@@ -137,13 +142,13 @@ export function withoutLibatomic(bytes) {
     bytes.writeUInt16LE(unversioned, versions + i * 2);
     found++;
   }
-  // Another function of the library is not here.
+  // Fail if the binary uses any other libatomic function, since only this one is embedded.
   for (let i = 1; symbols + i * 24 < strings; i++)
     if (version !== unversioned && bytes.readUInt16LE(versions + i * 2) === version)
       throw new Error(`more of ${library} is used`);
   if (found !== 1) throw new Error(`${symbol} is not to be found`);
 
-  // The list of versions that are wanted of each library.
+  // The list of symbol versions required from each library.
   const firstWanted = entries.find((e) => e.tag === tag.wanted);
   let before;
   for (let at = elf.offsetOf(firstWanted.value); ; at += bytes.readUInt32LE(at + 12)) {

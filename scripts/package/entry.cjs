@@ -1,11 +1,11 @@
 'use strict';
-// The first lines of the single executable: bin/tsetcd with the bundles that the file carries instead of those of dist/.
+// Entry point of the single executable. Like bin/tsetcd, but loads the embedded bundles instead of those in dist/.
 const { getAssetKeys, getRawAsset } = require('node:sea');
 const { compileText, run, start } = require('../../bin/load.cjs');
 
 const bytes = (name) => Buffer.from(getRawAsset(name));
 
-/** Exports of a bundle; those that few commands want are asked for by a path as in `dist/`. */
+/** Loads an embedded bundle and returns its exports. Rarely needed bundles are required by their path in `dist/`. */
 function bundle(name) {
   const cached = getAssetKeys().includes(`${name}.cache`) ? bytes(`${name}.cache`) : undefined;
   const script = compileText(bytes(name).latin1Slice(), `tsetcd/${name}`, cached);

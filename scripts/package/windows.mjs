@@ -1,9 +1,12 @@
-// What the executable for Windows needs beyond those for Linux.
+// Extra build steps for the Windows executable.
 import { writeFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { hasWine, runUnderWine, windowsPath, withoutVirtualAlloc2 } from '../wine.mjs';
 
-/** Removes the Authenticode signature of a 64-bit PE file: it would not hold for the changed file, and a broken one is worse than none. */
+/**
+ * Removes the Authenticode signature of a 64-bit PE file. It would be invalid for the modified file, and an invalid
+ * signature is worse than none.
+ */
 export function withoutSignature(binary) {
   const optionalHeader = binary.readUInt32LE(0x3c) + 24;
   // The fifth data directory: the offset and length of the certificate table, which ends the file.

@@ -54,8 +54,8 @@ export interface Manifest extends ContainmentProofFields {
   /** Public keys for which the backup is encrypted; absent with a passphrase. */
   readonly recipients?: readonly string[];
   /**
-   * History id: the same for backups that continue one another. Absent in manifests from early releases, and in backups
-   * that continue those.
+   * Id shared by all backups of one cluster history, in which each backup continues the previous one. Absent in
+   * manifests from early releases, and in backups that continue those.
    */
   readonly history?: string;
   /** For the base of a continuous backup: the id of its backup chain (`continuous/`). */
@@ -139,8 +139,8 @@ export function parseManifest(file: string, bytes: Uint8Array): Manifest {
   if (!sound) throw new BackupError(`${file} is not a valid backup manifest`);
   const isAltered = sum !== undefined && sum !== manifestChecksum(o);
   const { trace, ...rest } = o as unknown as Manifest;
-  // Ignore a fingerprint that another release wrote in a different format. If one is needed, it is recomputed from the
-  // backup.
+  // Ignore a store fingerprint that another release wrote in a different format. It is recomputed from the backup when
+  // needed.
   return { ...rest, ...(isFingerprint(trace) ? { trace } : {}), ...(isAltered ? { isAltered } : {}), timeMs };
 }
 
@@ -299,8 +299,8 @@ export async function removeBackup(
   isNeeded = async (): Promise<boolean> => false,
 ): Promise<boolean> {
   const backupId = parseBackupFileName(manifest.name)?.backupId ?? '';
-  // If the process is killed between the two steps, this file tells a later run to finish the removal. If the disk is
-  // full, remove the backup without it.
+  // Write a removal marker first. If the process is killed between removing the manifest and the backup file, the
+  // marker tells a later run to finish. If the disk is too full for the marker, continue without it.
   await storage.write(heartbeatFileName(backupId), Buffer.from('removing\n', 'latin1')).catch(() => undefined);
   try {
     if (await isNeeded()) {

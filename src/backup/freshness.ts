@@ -18,7 +18,7 @@ export function assessBackupFreshness(
   spans: readonly Pick<RecoveryWindow, 'until' | 'to'>[],
   latestMs: number,
 ): BackupFreshness | undefined {
-  // The sort is stable, so a chain without changes takes precedence over its own base.
+  // Chains are listed first and the sort is stable, so a chain without changes wins a tie with its own base backup.
   const states: BackupFreshness[] = [
     ...spans.map(({ until, to }) => ({ untilMs: Date.parse(until), revision: to })),
     ...manifests.map(({ timeMs, revision }) => ({ untilMs: timeMs, revision })),

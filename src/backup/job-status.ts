@@ -23,7 +23,7 @@ export class BackupJobStatus {
   #failureCount = 0;
   #storedBytes = 0;
   #revision = 0;
-  /** Wall times, 0 for never. */
+  /** Wall-clock timestamps; 0 means never. */
   #storedUntilMs = 0;
   #changeMs = 0;
   #backupMs = 0;

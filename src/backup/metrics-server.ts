@@ -4,7 +4,10 @@ import { createServer, type Server } from 'node:http';
 import type { BackupJobStatus } from './job-status.ts';
 import { OperationError } from '../base/operation-error.ts';
 
-/** Scrapers and probes need only a few. More would use up file descriptors that the backups need. */
+/**
+ * Limit on open connections. Metrics scrapers and health probes need only a few, and more would use up file descriptors
+ * that the backups need.
+ */
 const connectionsMax = 64;
 const idleMsMax = 60_000;
 

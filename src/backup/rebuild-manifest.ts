@@ -23,7 +23,7 @@ const unknown = 'unknown';
 
 export interface RebuildManifestOptions {
   readonly keys: DecryptionKeyRing;
-  /** Used if no listed backup continues this one; may be empty. */
+  /** Fallback cluster id, used if no listed backup continues this one; may be empty. */
   readonly clusterId: string;
   /**
    * Reads a snapshot completely and passes its content to the fingerprinter.

@@ -28,8 +28,8 @@ export class BackupRunHeartbeat {
   #timer: NodeJS.Timeout | undefined;
   #writing: Promise<void> | undefined;
   /**
-   * Measured with both clocks, since the monotonic clock may stop while the machine sleeps, and the wall clock can be
-   * changed.
+   * Time of the last heartbeat by both clocks, since the monotonic clock may stop while the machine sleeps and the wall
+   * clock can be changed.
    */
   #last = { mono: performance.now(), wall: Date.now() };
   /** The longest time without a successful update, ms. */
@@ -79,8 +79,9 @@ export class BackupRunHeartbeat {
   }
 
   /**
-   * Throws if other runs may have considered this one dead, and may be removing its files. They do
-   * so only after twice this time without an update. @throws BackupError
+   * Throws if the heartbeat was interrupted for so long that other backup jobs may consider this one dead and remove
+   * its files. They start removing only after twice this time without a heartbeat.
+   * @throws BackupError
    */
   check(): void {
     this.#trackHeartbeatGap();

@@ -151,7 +151,8 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
     await stage.keep();
     const text = encodeManifest({
       name: backupDataFileName(backupId),
-      // Not the time when the run began: `restore --at` must not choose a backup with later writes.
+      // Use the time when the snapshot's first bytes arrived, not when the command started. Otherwise `restore --at`
+      // could choose a backup with writes made after the target time.
       time: new Date(timeMs + Math.ceil(taken.firstAt - began)).toISOString(),
       clusterId: taken.clusterId,
       memberId: taken.memberId,

@@ -7,7 +7,8 @@ import { processClock } from '../host/process-clock.ts';
 export class FileNotListedError extends BackupError {}
 
 /**
- * Some services list a new file only after seconds. Check this many times, with this pause in ms.
+ * Some S3 services list a new file only after a few seconds. So the listing is checked this many times, `pauseMs`
+ * apart.
  */
 const listAttemptsMax = 10;
 const pauseMs = 1000;

@@ -43,7 +43,7 @@ export class GuardedChangeWriter {
   readonly lost: PlannedChange[] = [];
   /** Changes that were skipped, because their lease also has keys that the user may not write. */
   readonly foreign: PlannedChange[] = [];
-  /** The server's error for the last one of these. */
+  /** The server's error for the last change in `foreign`. */
   refusal: Error | undefined;
   /** The number of changes in the last transaction if it got no response. Their outcome is unknown. */
   unanswered = 0;
@@ -127,8 +127,8 @@ export class GuardedChangeWriter {
         if (succeeded && header !== undefined) this.#revisions?.add(header.revision);
         return succeeded;
       } catch (error) {
-        // The copy needs the lease of its original. That lease has expired or was revoked, which deleted the original
-        // too.
+        // A copied key uses the lease of its source key. If that lease has expired or was revoked, the source key was
+        // deleted too.
         if (findEtcdErrorName(error) === 'leaseNotFound') return false;
         const code = findRpcErrorCause(error)?.code;
         const passing = code === Code.Unavailable || findEtcdErrorName(error) === 'requestTooManyRequests';

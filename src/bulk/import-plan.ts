@@ -17,7 +17,8 @@ export type ImportAction = 'create' | 'change' | 'unchanged' | 'conflict';
 
 export function chooseImportAction(entry: FileKeyValue, now: KeyValue | undefined, overwrite: boolean): ImportAction {
   if (now === undefined) return 'create';
-  // A key with a lease would eventually be deleted, although it has no lease in the file.
+  // If the existing key has a lease but the file's does not, rewrite it even with an equal value, or it would
+  // eventually expire.
   const expires = overwrite && now.lease !== 0n && entry.lease === 0n;
   if (equalBytes(now.value, entry.value) && !expires) return 'unchanged';
   return overwrite ? 'change' : 'conflict';

@@ -140,7 +140,8 @@ async function hasCaughtUp(watches: WatchClient, watcher: Watcher, to: number): 
       probe.onEnd = () => resolve({ next: watcher.nextRevision, origin: watcher.origin });
     });
     if (position === undefined || (probe.canceledBy?.compactRevision ?? 0) === 0) return false;
-    // After a reconnect, the watch has another origin.
+    // The watch has caught up if its position is unchanged. A reconnect changes `origin`, and then the comparison
+    // starts over.
     if (position.next === before?.next && position.origin === before.origin) return true;
     before = memberRevision >= to ? position : undefined;
   }
@@ -152,7 +153,7 @@ interface Position {
 }
 
 /**
- * Whether reading the whole history up to `revision` would block the writes of an etcd for long.
+ * Whether the server is etcd, and reading its whole history up to `revision` would block its writes for a long time.
  * @param key  any key that the user may read
  */
 export async function isHistoryCostly(
@@ -205,13 +206,14 @@ export async function readKeyHistory(client: Client, key: Uint8Array, options: K
   const { timeoutMs, signal } = options;
   const now = await client.call(KV.range, { key }, { timeoutMs, signal });
   const newest = responseRevision(now);
-  // A future revision would make the watch wait for it.
+  // Clamp to the current revision, since the watch would otherwise wait for a future one.
   const to = Math.min(options.toRevision || newest, newest);
   // An existing key has not changed since its last write. So the watch can end with that event,
   // even if a proxy does not answer progress requests.
   const last = Math.min(to, now.kvs[0]?.modRevision ?? to);
   let from = Math.max(1, options.fromRevision ?? 0);
-  // The newest changes may be enough, and are much cheaper to read from an etcd (`etcdHistoryRevisionsMax`).
+  // Read the newest changes first. They may be enough, and are much cheaper to read from etcd (see
+  // `etcdHistoryRevisionsMax`).
   const { limit = Infinity } = options;
   for (let window = Math.max(windowRevisionsMin, 2 * limit); last - window > from; window *= windowGrowth) {
     const found = await readKeyChanges(client, key, { ...options, from: last - window, to: last });

@@ -9,7 +9,7 @@ export interface SortedKeyValues {
 }
 
 export interface KeyValueDiff {
-  /** `same` occurs only if requested. */
+  /** The kind of difference. `same` is reported only if the caller requests it. */
   readonly change: 'added' | 'removed' | 'changed' | 'same';
   /** The key without its side's prefix. */
   readonly key: Uint8Array;

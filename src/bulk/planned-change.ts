@@ -30,7 +30,7 @@ export interface KeyConflict {
   readonly leased?: boolean;
 }
 
-/** The condition that a key is unchanged; 0 for one that did not exist. */
+/** A txn comparison that holds if the key is unchanged. Pass mod revision 0 for a key that did not exist. */
 export const modRevisionGuard = (key: Uint8Array, modRevision: number): MessageInit<Compare> =>
   compare.modRevision(key, '=', modRevision);
 

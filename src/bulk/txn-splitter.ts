@@ -9,7 +9,7 @@ import type { MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError } from '../api/status.ts';
 import { etcdErrorName } from '../client/errors.ts';
 
-/** Sends calls with its user's settings. */
+/** Sends RPCs with the settings of the command or console session that provides it. */
 export interface RpcCaller {
   /** May throw an error of its own, with the `RpcError` as cause. */
   call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>): Promise<Res>;

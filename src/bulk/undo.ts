@@ -66,7 +66,8 @@ async function restoreKey(
   if (then === undefined) return { change: planWrite(key, now), note: now?.lease === 0n ? undefined : 'leased' };
   const { value, lease } = then;
   const blocker = lease === now?.lease ? undefined : await leases.findBlocker(lease);
-  // Without its lease, the key of a program that has exited would stay forever.
+  // Do not re-create a deleted key if its lease is unusable: without the lease, the key of a program that has exited
+  // would never expire.
   if (now === undefined && blocker !== undefined) return { note: blocker };
   if (isLockKey(then)) return { note: 'lock' };
   if (blocker === undefined && lease !== now?.lease) return { change: planWrite(key, now, { value, lease }) };
@@ -119,7 +120,7 @@ export async function* invertPlan(
   const leases = new LeaseReuseChecker(caller);
   const isOwnWrite = ({ now, then }: KeyVersions): boolean =>
     now === undefined ||
-    // A key that somebody has deleted and created again has version 1, too.
+    // Check the revision too, since a key that someone else deleted and re-created also has version 1.
     (isNextVersion(now, then) && now.modRevision <= lastRevision) ||
     isUndoRevision(now.modRevision);
   for await (const { batch } of batchChanges(plan)) {

@@ -172,7 +172,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
       writeStdout(
         `Member ${hex(moved.memberId)} of cluster ${hex(moved.clusterId)} moved to ${flags.string('to')} at revision ${moved.revision}\n`,
       );
-      // This happens easily: with DIR=/data/, as a shell completes it, "$DIR.new" is inside the directory.
+      // A common mistake: with DIR=/data/, as shell completion writes it, "$DIR.new" is inside the data directory.
       if (resolve(flags.string('to')).startsWith(`${resolve(flags.string('data-dir'))}${sep}`))
         writeStderr(
           `${flags.string('to')} is inside the old data directory: move it elsewhere before you start the member, or it is removed with the old one\n`,

@@ -29,7 +29,7 @@ const rangesMax = 10_000;
 
 export interface PlanContext extends Pick<ConsoleRequest, 'access' | 'clock' | 'signal'> {
   readonly revision: number;
-  /** The plan is only counted, so deletions need no values. */
+  /** Set if the planned changes are only counted, so that deletions need not read values. */
   readonly keysOnly?: boolean | undefined;
   readonly onNote?: (note: PlanNote) => void;
 }
@@ -37,7 +37,7 @@ export interface PlanContext extends Pick<ConsoleRequest, 'access' | 'clock' | '
 export interface BatchPlanner {
   /** Equal for requests that have the same plan at the same revision. */
   readonly identity: unknown;
-  /** Empty if the keys are known only after planning. */
+  /** The ranges that the batch reads; empty if its keys are known only after planning. */
   readonly reads: readonly WireRange[];
   readonly writes: readonly WireRange[];
   plan(context: PlanContext): AsyncIterable<ReversibleChange | KeyConflict>;
@@ -70,7 +70,7 @@ export function summarizeBatch(batch: KeyBatchOperation): KeyBatchOperation {
   return batch.what === 'import' ? { ...batch, content: { sha256: digestContent(batch) } } : batch;
 }
 
-/** Lists the changes that a job may have made: from memory, or else from the history. */
+/** Lists the changes that a job may have made, from its in-memory record or else from the store's history. */
 export async function* listSentChanges(
   job: Job,
   context: Omit<PlanContext, 'revision'>,
@@ -159,7 +159,7 @@ function parseImport(batch: ImportBatch): BatchPlanner {
           const action = chooseImportAction(entry, now, overwrite);
           if (action === 'unchanged') continue;
           if (action === 'conflict') context.onNote?.('exists');
-          // Without its lease, a lock would be held forever.
+          // Skip lock keys: overwritten without its lease, a lock would be held forever.
           else if (now !== undefined && isLockKey(now)) context.onNote?.('lock');
           else if (entry.lease !== 0n) context.onNote?.('hasLease');
           else yield planWrite(entry.key, now, { value: entry.value });
@@ -173,7 +173,7 @@ function parseImport(batch: ImportBatch): BatchPlanner {
   return { identity, reads: to.length === 0 ? [] : [keyRange(to)], writes: [keyRange(to)], plan };
 }
 
-/** The console does not store saved values; it reads them from the key's history. */
+/** Plans a single save of a key. The console does not keep saved values, so it reads them from the key's history. */
 function parsePut(key: Uint8Array): BatchPlanner {
   async function* plan(context: PlanContext): AsyncGenerator<ReversibleChange, void> {
     const [before] = await new BatchedKeyReader(createCaller(context), context.revision).find([key]);

@@ -2,8 +2,8 @@
  * Schedules running batches (changes of many keys). Batches that touch the same keys run sequentially, in request
  * order: a deletion running concurrently with its undo would leave only some keys deleted.
  *
- * A connection can drop silently, leaving a batch running without its page. Therefore every page of the same user is
- * notified of the batch and can stop it.
+ * A browser connection can drop silently, leaving a batch running with no page to control it. So all of the user's open
+ * pages are notified of the batch and can stop it.
  */
 import { once } from 'node:events';
 import { compareBytes, isUnboundedRangeEnd } from '../base/bytes.ts';
@@ -17,7 +17,7 @@ const pageStallTimeoutMs = 30_000;
 /** How long planning waits for running batches on the same keys to finish, ms. */
 const planMs = 2_000;
 
-/** After a lost connection, the page retries with the same `id`. */
+/** Describes one run of a batch. After a lost connection, the page retries with the same `id`. */
 export interface BatchRunOptions extends Pick<JobSpec, 'id' | 'user' | 'plan' | 'ranges'> {
   readonly what: RunningBatch['what'];
   /** Aborted when the page has disconnected. */

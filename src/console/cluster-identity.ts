@@ -2,9 +2,9 @@
  * Detects which cluster the console is connected to. The same endpoints may later lead to a different cluster, for
  * example after a port forward or DNS record changes, or a member is recreated.
  *
- * A cluster ID is derived from the cluster token and the initial members' URLs, so identically configured clusters
- * share it. They differ in their history: a proof consists of some keys, a revision, and a hash of these keys at that
- * revision. History is immutable until it is compacted.
+ * The cluster ID is not enough: it is derived from the cluster token and the initial members' URLs, so identically
+ * configured clusters share it. But their histories differ, and history is immutable until it is compacted. So a "store
+ * proof" identifies the cluster by a key range, a revision, and a hash of those keys at that revision.
  */
 import { createHash } from 'node:crypto';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
@@ -18,7 +18,7 @@ import type { AccessRange } from './protocol.ts';
 
 /** Timeout of the status call while a page loads, ms. Members answer it immediately, even without a leader. */
 const statusMs = 2_000;
-/** Number of keys in a proof. */
+/** Number of keys hashed in a store proof, the fingerprint that identifies a cluster's history. */
 const provingKeys = 50;
 /**
  * A proof also hashes the values if they total at most this many bytes: two clusters filled by the same script may
@@ -62,12 +62,13 @@ export async function createStoreIdentityProof(
   signal: AbortSignal,
 ): Promise<StoreIdentityProof> {
   if (before !== '') {
-    // The user may have lost permission to read these keys, and their values may have grown.
+    // Try the previous proof's keys again. This may fail if the user has lost permission to read them, or if their
+    // values have grown.
     const same = await prove(access, parseProof(before.split('/')[1] ?? ''), signal).catch(() => undefined);
-    // Most of these keys may have been deleted.
+    // Reuse the previous proof's keys unless more than half of them were deleted.
     if (same !== undefined && same.keys >= provingKeys / 2) return same;
   }
-  // On a slow connection, large values do not arrive in time.
+  // Sample a few values first. Ignore a failure, since large values may time out on a slow connection.
   const sample = await access.client
     .call(KV.range, { ...range, limit: sampledKeys }, { timeoutMs: clusterCallTimeoutMs, signal })
     .catch(() => undefined);
@@ -80,7 +81,7 @@ export async function createStoreIdentityProof(
   }
 }
 
-/** Also returns the number of keys that it found. */
+/** Computes a store proof for a range. Also returns the number of keys in it. */
 async function prove(
   { client }: ClusterAccess,
   { range, keysOnly }: Pick<Proof, 'range' | 'keysOnly'>,
@@ -138,7 +139,7 @@ export async function isConnectedToOtherCluster(
     const { header } = await access.client.status({ timeoutMs: clusterCallTimeoutMs, signal });
     return header !== undefined && idToHex(header.clusterId) !== id;
   } catch (error) {
-    // Nothing was changed yet.
+    // Mark the error as unsent, since only this check failed and the write itself was never attempted.
     throw error instanceof RpcError ? new RpcError(error.status, { cause: error.cause, unsent: true }) : error;
   }
 }
@@ -156,7 +157,7 @@ function parseProof(text: string): Proof {
     const proof = JSON.parse(Buffer.from(text, 'base64url').toString()) as Proof;
     if (Number.isSafeInteger(proof.revision) && proof.revision > 0) return proof;
   } catch {
-    // The proof was not created by the console.
+    // The proof cannot be parsed, so the console did not create it.
   }
   throw new BadRequest('the store proof is not valid');
 }
@@ -186,7 +187,7 @@ async function compareHistory(
       { ...request, serializable },
       { timeoutMs: clusterCallTimeoutMs, signal },
     );
-    // A gRPC proxy may send 0.
+    // A gRPC proxy may report cluster ID 0, which means unknown.
     const id = header?.clusterId || undefined;
     return { id: id === undefined ? undefined : idToHex(id), isSame: hashKeyValues(kvs, keysOnly) === hash };
   };
@@ -195,7 +196,8 @@ async function compareHistory(
       return await read(true);
     } catch (error) {
       if (findEtcdErrorName(error) !== 'futureRev') throw error;
-      // This member may be lagging. A linearizable read never returns a revision older than one already seen.
+      // This member may just be lagging. Retry with a linearizable read, which never returns a revision older than one
+      // already seen.
       return await read(false);
     }
   } catch (error) {

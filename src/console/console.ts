@@ -70,7 +70,7 @@ import { ConsoleSessionStore } from './sessions.ts';
 const loginsMax = 4;
 /** Maximum number of keys and prefixes logged for one change. */
 const namedMax = 10;
-/** An invitation is valid for this long, ms. */
+/** Lifetime of a single-use login link (an invitation), ms. */
 const invitationTtlMs = 60_000;
 
 export interface ConsoleOptions {
@@ -174,8 +174,8 @@ export class WebConsole {
   }
 
   /**
-   * Creates a short-lived, single-use invitation: other users of the machine can see the command line that opens the
-   * browser.
+   * Creates an invitation: a secret that the page exchanges for a session token. It is short-lived and single-use,
+   * because other users of the machine can see the command line that opens the browser.
    */
   inviteOnce(access: ClusterAccess): string {
     const secret = randomBytes(24).toString('base64url');
@@ -233,7 +233,8 @@ export class WebConsole {
   #findRefusalReason(request: HttpRequest): string | undefined {
     const name = parseHostHeader(request.host);
     const proxied = `Behind a proxy, start it with ${this.#options.publicFlag} and the address that browsers use.`;
-    // With TLS, the certificate has already verified the host name.
+    // The host name needs checking only without TLS, since with TLS the browser has verified it against the
+    // certificate.
     if (!request.secure && isIP(name) === 0 && name !== 'localhost' && !this.#hosts.has(name))
       return `This console is not known as ${JSON.stringify(name)}. Call it by its address. ${proxied}`;
     const origin = request.headers.get('origin')?.toLowerCase();
@@ -259,7 +260,7 @@ export class WebConsole {
     }
     const signal = createAbortSignal(request);
     writer(response, signal).catch((error: unknown) => {
-      // An incomplete file must not look complete.
+      // Abort a download that has started, so that the browser does not treat the partial file as complete.
       if (response.headSent) response.abort();
       else this.#handleError(response, error);
     });
@@ -352,12 +353,18 @@ export class WebConsole {
     return undefined;
   }
 
-  /** Behind a proxy, address and certificate are the proxy's, not the visitor's. */
+  /**
+   * Returns the cluster access for an anonymous visitor. There is none behind a proxy, since the request's address and
+   * certificate are then the proxy's.
+   */
   #guest(request: HttpRequest): ClusterAccess | undefined {
     return isForwardedByProxy(request) || this.#publicOrigins.size > 0 ? undefined : this.#options.guest?.(request);
   }
 
-  /** Queries the cluster again, since the page keeps this response until it is reloaded. */
+  /**
+   * Rejects a request without a valid session. Queries the auth status afresh, since the page keeps this response until
+   * it is reloaded.
+   */
   async #refuseUnauthenticated(response: HttpResponse): Promise<void> {
     if (await this.#logins.hasUsers(true)) fail(response, 401, { error: 'log in first', reason: 'login' });
     else fail(response, 401, { error: this.#options.withoutUsers, reason: 'closed' });

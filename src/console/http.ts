@@ -22,7 +22,8 @@ export function parseHostHeader(host: string): string {
 }
 
 /**
- * Headers that proxies add. No page can make a browser send them, and a client that forges them only loses permissions.
+ * Headers that show that a proxy forwarded the request. No web page can make a browser send them, and a client that
+ * forges them only loses permissions.
  */
 const proxyHeaders = [
   'forwarded',

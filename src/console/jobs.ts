@@ -18,7 +18,10 @@ const jobsMax = 1_000;
 const userJobsMax = 200;
 /** Memory for the requests of all jobs, which may contain files, bytes. */
 const requestBytesMax = 32 * 1024 * 1024;
-/** Memory for the changes of all jobs, bytes. Larger jobs can be undone until a compaction. */
+/**
+ * Memory limit for the recorded changes of all jobs, bytes. A job that does not fit can be undone only until its
+ * history is compacted.
+ */
 const recordedBytesMax = 64 * 1024 * 1024;
 /** Memory that a recorded change takes besides its keys and values, bytes. */
 const changeOverheadBytes = 500;
@@ -27,7 +30,7 @@ export interface JobSpec extends Pick<KeyBatchJobSummary, 'id' | 'batch' | 'revi
   readonly user: string;
   /** Identifies the plan. */
   readonly plan: string;
-  /** The cluster that the page showed: its ID or a store proof. */
+  /** Identifies the cluster that the page showed: its ID, or a hash of its history (see `cluster-identity.ts`). */
   readonly cluster: string;
   /** Start time, ms since the epoch. */
   readonly time: number;
@@ -42,7 +45,7 @@ export class Job {
   /** Number of planned changes sent so far. An undo does not touch the keys of later changes. */
   cursor = 0;
   done = 0;
-  /** It wrote nothing after this revision. Unknown until all its changes were answered. */
+  /** The job wrote nothing after this revision. Infinity until all its writes have been acknowledged. */
   lastRevision = Infinity;
   /** Whether the next page that this user opens offers to finish or undo the job. */
   isOffered = false;
@@ -84,7 +87,7 @@ export function stateAfterRun(before: JobState, isUndo: boolean, written: 'all' 
 }
 
 export class JobStore {
-  /** The oldest first. */
+  /** All jobs, oldest first. */
   all: readonly Job[] = [];
 
   of(user: string): readonly Job[] {

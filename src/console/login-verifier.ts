@@ -25,7 +25,7 @@ export class LoginVerifier {
   #known: { readonly users: boolean; readonly untilMs: number } | undefined;
   #pendingCheck: Promise<boolean> | undefined;
 
-  /** The client needs no credentials. */
+  /** @param client  needs no credentials */
   constructor(client: Client, clock: Clock) {
     this.#client = client;
     this.#clock = clock;
@@ -70,16 +70,19 @@ export class LoginVerifier {
     return answer ?? this.#cacheAuthEnabled(known.users);
   }
 
-  /** Adds these endpoints: the configured ones may be down, while a session has discovered other members. */
+  /**
+   * Adds endpoints to the verifier's client. The configured endpoints may be down, while a session has discovered other
+   * members.
+   */
   follow(endpoints: readonly string[]): void {
     const wanted = [...new Set([...this.#given, ...endpoints])];
     if (wanted.join() !== this.#client.endpoints.join()) this.#client.endpoints = wanted;
   }
 
   /**
-   * Reads a key anonymously. With authentication enabled, a member rejects this immediately, even without a leader. A
-   * successful read is inconclusive, since a certificate may identify a user, so a token is then requested with an
-   * empty name. That request needs a quorum, and is logged as a failed login.
+   * Detects whether authentication is enabled by reading a key anonymously. If it is, a member rejects the read
+   * immediately, even without a leader. A successful read is inconclusive, since a client certificate may identify a
+   * user, so a login with an empty name is tried next. That request needs a quorum, and is logged as a failed login.
    */
   async #probeAuthEnabled(): Promise<boolean> {
     try {

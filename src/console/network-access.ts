@@ -5,7 +5,10 @@ import { httpGetText } from '../wire/fetch-text.ts';
 import { type ClusterAccess, loginClientOptions, type LoginCredentials } from './access.ts';
 import { userFromTokenOrCert } from './certified-user.ts';
 
-/** How long to retry a member that refuses connections, ms. The views poll it every few seconds. */
+/**
+ * How long to retry a member that refuses connections, ms. It is short because the page polls each member every few
+ * seconds anyway.
+ */
 const reachMs = 300;
 
 export class NetworkClusterAccess implements ClusterAccess {
@@ -21,7 +24,9 @@ export class NetworkClusterAccess implements ClusterAccess {
     this.client = new Client(options);
   }
 
-  /** Opens the same cluster as another user, without inheriting this user's permissions. */
+  /**
+   * Connects to the same cluster as a different user. The new access does not inherit the current user's permissions.
+   */
   as(login: LoginCredentials, token: string): NetworkClusterAccess {
     return new NetworkClusterAccess({ ...this.#options, token: undefined, ...loginClientOptions(login, token) });
   }

@@ -14,8 +14,8 @@ export const mutatingMethods: ReadonlySet<string> = new Set(['save', 'carryOut',
 /** Methods that are rejected when the console is connected to a different cluster than the page shows. */
 export const clusterBoundMethods: ReadonlySet<string> = new Set([...mutatingMethods, 'ticket']);
 /**
- * The header in which the page identifies the cluster that it shows: the latest store proof from its feed, or the
- * cluster ID.
+ * The header in which the page identifies the cluster that it shows: the cluster ID, or the latest hash of its history
+ * from the change feed (see `cluster-identity.ts`).
  */
 export const clusterIdentityHeader = 'x-cluster';
 
@@ -88,11 +88,11 @@ export interface ConsoleContext {
 /** A row of a prefix's table. */
 export interface KeyRow extends Pick<JsonKeyValue, 'key' | 'modRevision' | 'lease' | 'size'> {
   readonly kind: ValueKind;
-  /** The beginning of a text; empty for other kinds. */
+  /** The beginning of the value if it is text; otherwise empty. */
   readonly preview: string;
 }
 
-/** Seconds left, by lease. */
+/** Remaining TTL in seconds, by lease ID. */
 type LeaseTtls = Readonly<Record<string, number>>;
 
 export interface PrefixListEntry {
@@ -143,7 +143,7 @@ export interface FeedChangeBatch {
 export interface FeedMessage extends FeedChangeBatch {
   /** The revision of the store when this line was sent. */
   readonly revision: number;
-  /** Set on the first line. */
+  /** Set on the first message of a feed. */
   readonly opened?: boolean | undefined;
   /** Set with `opened`: the feed sends every change after this revision. */
   readonly from?: number | undefined;
@@ -230,7 +230,9 @@ export interface LeaseSummary {
 
 export interface LockSummary {
   readonly name: JsonBytes;
-  /** The first one holds the lock or is the leader. The others wait in this order. */
+  /**
+   * The keys queued for the lock or election. The first holds the lock or is the leader; the others wait in this order.
+   */
   readonly holders: readonly {
     readonly key: JsonBytes;
     readonly lease: string;
@@ -250,7 +252,7 @@ export interface MemberMetricsSample {
   readonly name: string;
   /** Milliseconds since 1970. */
   readonly at: number;
-  /** Absent if the member did not answer. */
+  /** The metric values; absent if the member did not respond. */
   readonly values?: Readonly<Record<PlotMetricName, number>> | undefined;
 }
 
@@ -339,7 +341,7 @@ export type PlanNote = 'ended' | 'foreign' | 'lock' | 'keepsLease' | 'leased' | 
 export interface KeyDiff {
   readonly key: JsonBytes;
   readonly change: 'added' | 'changed' | 'removed';
-  /** Absent if they are too large. */
+  /** The old and new values; absent if they are too large. */
   readonly values?: { readonly before: JsonBytes; readonly after: JsonBytes } | undefined;
 }
 
@@ -361,7 +363,7 @@ export interface BatchPlan {
   readonly inTheWay: readonly JsonBytes[];
   /** The number of keys for each note. */
   readonly notes: Readonly<Partial<Record<PlanNote, number>>>;
-  /** Set if it was requested. */
+  /** The differences that the batch would make; set only if requested with `withDiff`. */
   readonly diff?: KeyDiffList | undefined;
 }
 
@@ -379,7 +381,7 @@ export interface BatchProgressMessage {
 /** A running batch (a change of many keys) started by a page of this user. */
 export interface RunningBatch {
   readonly id: string;
-  /** `back`: an undo. */
+  /** The kind of batch; `back` means an undo. */
   readonly what: KeyBatchOperation['what'] | 'back';
   /** The first key or prefix, and the total number of ranges. */
   readonly key: JsonBytes;
@@ -387,7 +389,7 @@ export interface RunningBatch {
   readonly done: number;
 }
 
-/** `jobs.ts` shows the transitions. */
+/** The state of a change made from the console. `jobs.ts` shows the transitions. */
 export type JobState = 'planned' | 'running' | 'interrupted' | 'done' | 'undoing' | 'undo-interrupted' | 'undone';
 
 /** A change that was made from the console. */
@@ -454,7 +456,10 @@ export interface ConsoleMethods {
       readonly ttls: LeaseTtls;
     };
   };
-  /** `written` has the time and user by revision, as far as the member knows them. */
+  /**
+   * Details of the visible table rows. `written` has the time and user of each revision, as far as the member knows
+   * them.
+   */
   details: {
     params: { readonly rows: readonly Pick<KeyRow, 'key' | 'modRevision' | 'lease'>[] };
     answer: {
@@ -543,7 +548,7 @@ export interface ConsoleMethods {
       readonly since?: number | undefined;
       /** The newest revision that the page has seen. */
       readonly seen?: number | undefined;
-      /** The newest proof of the store that the page has. */
+      /** The newest hash of the cluster's history that the page has received (see `cluster-identity.ts`). */
       readonly proof?: string | undefined;
     };
     answer: FeedMessage;
@@ -580,7 +585,9 @@ export type ConsoleMethodName = keyof ConsoleMethods;
 export type ConsoleParams<M extends ConsoleMethodName> = ConsoleMethods[M]['params'];
 export type ConsoleResponse<M extends ConsoleMethodName> = ConsoleMethods[M]['answer'];
 
-/** The kind of a value, by its first bytes. The page distinguishes the kinds of text. */
+/**
+ * The kind of a value, detected from its first bytes. The page itself further classifies text as JSON, YAML or plain.
+ */
 export type ValueKind = 'text' | 'kubernetes' | 'binary';
 export type ServerDecodedFormat = 'kubernetes' | 'proto';
 

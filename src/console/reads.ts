@@ -11,7 +11,10 @@ import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { type WireRange } from './bytes.ts';
 import { hasAlternativeEndpoints, isClusterLeaderless, useEndpointsWithLeader } from './methods/cluster-health.ts';
 
-/** After a read found no quorum, the user's reads do not wait for one for this long, ms. */
+/**
+ * After a read has failed for lack of a quorum, the user's reads check for a leader first and do not wait for a quorum,
+ * for this long, ms.
+ */
 const leaderlessMs = 5_000;
 /**
  * The first page of a long read has few keys, since each value may be a megabyte. Later pages grow up to `pageKeysMax`.
@@ -19,8 +22,8 @@ const leaderlessMs = 5_000;
 const pageKeysMin = 8;
 const pageKeysMax = 4_096;
 /**
- * Pages grow while they are smaller than this, bytes, and shrink above four times as much. A member
- * searches such a page in one turn of its event loop.
+ * Target page size, bytes. Pages grow while they are smaller than this, and shrink above four times this size. A member
+ * can search such a page in one turn of its event loop.
  */
 const pageBytes = 128 * 1024;
 
@@ -41,7 +44,8 @@ export async function readRangeWithStaleFallback(
 ): Promise<RangeResponse> {
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
   const serializable = { ...request, serializable: true };
-  // When there is a leader again, a member may still be behind what the page has shown.
+  // Read serializably only while there is still no leader. Once there is one, a member may be behind what the page has
+  // shown.
   if ((leaderlessUntil.get(access) ?? 0) > performance.now() && (await isClusterLeaderless(access, options)))
     return access.client.call(KV.range, serializable, options);
   try {

@@ -8,18 +8,23 @@ export const secretMask = '••••••••';
 
 const word =
   '(?:pass(?:word|wd|phrase)|(?<![a-z])(?:pass|pwd)|secret|token|credentials?|(?:api|access|private|secret|signing)[-_.]?key)';
-/** `db/password`, `token.txt`, `tls.key`, and all keys below `secrets/`. */
+/**
+ * Matches keys whose names suggest a secret, such as `db/password`, `token.txt`, `tls.key`, and all keys under
+ * `secrets/`.
+ */
 const secretKey = new RegExp(`${word}s?(?:\\.\\w+)?$|(?:${word}s|secret|credentials)[/:]|\\.key$`, 'i');
-/** A block scalar of YAML: the lines that are indented further than the second group of `secretLine`. */
+/**
+ * Matches a YAML block scalar: the lines indented further than the indentation that `secretLine` captures in group 2.
+ */
 const blockScalar = '[|>][-+\\d]*[ \\t]*(?:[\\r\\n]+\\2[ \\t].*)+';
-/** A line of YAML, INI or an environment file. Its value runs to the end of the line or block. */
+/** Matches a secret in a line of a YAML, INI or environment file. The value runs to the end of the line or block. */
 const secretLine = new RegExp(
   `^(([ \\t]*)(?:- |export )?[\\w.-]*${word}[ \\t]*[:=][ \\t]*)(?:${blockScalar}|\\S.*)`,
   'gim',
 );
-/** A JSON field. Objects, booleans and null are not secrets. */
+/** Matches a secret in a JSON field. Objects, booleans and null are not treated as secrets. */
 const secretField = new RegExp(`(${word}"\\s*:\\s*)(?:"(?:[^"\\\\]|\\\\.)+(?:"|$)|\\d[\\d.e+-]*)`, 'gi');
-/** A parameter of a URL or connection string, and the password before a URL's host. */
+/** Matches a secret parameter in a URL or connection string, or the password before a URL's host. */
 const secretParameter = new RegExp(`(${word}=)[^\\s&;"\\\\]+|(://[^\\s:/@"]*:)[^\\s/@"\\\\]+(?=@|…$)`, 'gi');
 
 /** Whether the name of a key suggests that its whole value is a secret. */

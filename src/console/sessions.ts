@@ -60,7 +60,8 @@ export class ConsoleSessionStore {
   #end(key: string): void {
     const session = this.#byToken.get(key);
     this.#byToken.delete(key);
-    // Several invitations share the access of the program, which closes it itself.
+    // Close only a logged-in user's client. Lasting sessions share the program's client, which the program closes
+    // itself.
     if (session?.lasting === false) session.access.close();
   }
 

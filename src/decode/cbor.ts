@@ -10,9 +10,9 @@ import { asBuffer } from '../base/bytes.ts';
 const depthMax = 500;
 const Major = { Unsigned: 0, Negative: 1, Bytes: 2, Text: 3, List: 4, Map: 5, Tag: 6, Simple: 7 } as const;
 const Tag = { Bignum: 2, NegativeBignum: 3, Base64Url: 21, Base64: 22, Hex: 23 } as const;
-/** The additional information of an item whose length is not given, and the byte that ends it. */
+/** CBOR's "additional information" value for an indefinite-length item, and the break byte that ends such an item. */
 const [indefinite, stop] = [31, 0xff];
-/** Longest integer, in bytes; writing its decimal digits takes more than linear time. */
+/** Longest bignum that is accepted, in bytes, since converting it to decimal takes more than linear time. */
 const bignumBytesMax = 1024;
 
 /** How byte strings are shown. `text`: as text if they are UTF-8, otherwise as base64. */
@@ -144,7 +144,7 @@ class CborReader {
   }
 }
 
-/** A `bigint` only when a number would lose digits. */
+/** Converts to a number, unless that would lose digits. */
 function narrowBigint(value: bigint): number | bigint {
   return Number.isSafeInteger(Number(value)) ? Number(value) : value;
 }

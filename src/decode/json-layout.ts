@@ -95,7 +95,7 @@ export function* indentedJsonChunks(text: string, length: number): Generator<str
   if (out !== '') yield out;
 }
 
-/** The punctuation character at a position; the same number for all other tokens. */
+/** The code of the punctuation character at a position. All other tokens map to the code of `"`. */
 function punctuationAt(text: string, at: number): number {
   const c = text.charCodeAt(at);
   return isPunctuation(c) ? c : quote;
@@ -132,7 +132,7 @@ class WhitespaceStyle {
       isJsonOpenBracket(before)
     )
       return exact ?? '';
-    // A text with one item has no comma, so take the whitespace after its colons.
+    // If the original has only one item, it has no comma to take the whitespace from, so use that after its colons.
     return this.#most(before * 128) ?? this.#most((before === comma ? colon : comma) * 128) ?? '';
   }
 
@@ -174,7 +174,8 @@ export function restoreJsonWhitespace(original: string, laidOut: string, changed
   let out = original.slice(0, end);
   let from = skipJsonWhitespace(changed, thereEnd);
   const kept = { before, sign: punctuationAt(original, at), blank: original.slice(end, at) };
-  // Include the first character of the unchanged suffix: it may be the rest of a number that got new leading digits.
+  // Also reformat the first token of the unchanged suffix, since it may be the end of a number whose leading digits
+  // were edited.
   while (there < laidOut.length && there <= laidOut.length - tail) pass();
 
   const blanks = new WhitespaceStyle(original);

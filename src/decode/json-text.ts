@@ -31,7 +31,7 @@ export function validateJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    // V8's message may quote control characters from the text.
+    // Strip control characters, which V8's error message may quote from the text.
     throw new ProtoDecodeError(`not valid JSON: ${(error as Error).message.replace(/\p{Cc}/gu, ' ')}`, {
       cause: error,
     });
@@ -47,7 +47,7 @@ const inexact = /\d{16}|"(?:\d+|__proto__)"\s*:|\\u/;
 /** @throws ProtoDecodeError */
 export function parseJsonTree(text: string): JsonTree {
   const content = validateJson(text);
-  // V8's parser is many times faster, and suits nearly all texts.
+  // Use the result of `JSON.parse` if it is exact. It is many times faster, and that holds for nearly all texts.
   if (!inexact.test(text)) return toJsonTree(content, 0);
   return new JsonReader(text, exactTreeBuilder).all()[0]?.tree ?? null;
 }

@@ -74,7 +74,7 @@ export function* jsonToYamlChunks(json: string, length: number): Generator<strin
       if (inner.isMap) {
         const name = nameText(json.slice(at, end));
         out += name.endsWith('\n') ? `${name}${inner.indent}:` : `${name}:`;
-        // After the colon.
+        // Skip the colon and move to the value.
         at = skipJsonWhitespace(json, skipJsonWhitespace(json, end) + 1);
         end = jsonTokenEnd(json, at);
       } else out += '-';

@@ -129,7 +129,7 @@ function mapEntry(kind: string | number, reader: ProtoReader): readonly [string,
   return [key, value];
 }
 
-/** A `bigint` when a number would lose digits. */
+/** Reads an int64 as a number, or as a `bigint` if a number would lose digits. */
 function integer(reader: ProtoReader): number | bigint {
   const value = reader.bigInt64();
   const number = Number(value);

@@ -118,7 +118,7 @@ class MsgpackReader {
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** A `bigint` when a number would lose digits. */
+/** Converts to a number, unless that would lose digits. */
 function narrowBigint(value: bigint): number | bigint {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;

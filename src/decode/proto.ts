@@ -337,7 +337,7 @@ class Decoder {
   }
 }
 
-/** A `bigint` when a number would lose digits. */
+/** Converts to a number, unless that would lose digits. */
 function narrowBigint(value: bigint): number | bigint {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;

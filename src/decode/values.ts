@@ -72,7 +72,10 @@ export function createValueDecoder(form: ValueFormat, proto?: ProtoSchemaSource)
   }
 }
 
-/** Deepest nesting of a decoded value. The output formats recurse, and add levels of their own. */
+/**
+ * Maximum nesting depth of a decoded value. It is limited because the output formats recurse, and add levels of their
+ * own.
+ */
 const depthMax = 400;
 
 /** Returns a JSON text unchanged. @throws ProtoDecodeError if it nests too deep to be printed */

@@ -10,7 +10,7 @@ const ambiguousChars = /[\u0085\u00a0\u2028\u2029\ufeff]/g;
  */
 const alwaysQuotedPattern = /[\u0085\u00a0\u2028\u2029\ufeff]|^\s+$/;
 
-/** Writes a document as text. The strings above get double quotes, with escapes. */
+/** Writes a YAML document as text. Strings that match `alwaysQuotedPattern` get double quotes and escapes. */
 export function stringifyYamlDocument(doc: Document): string {
   visit(doc, {
     Scalar: (_, node) => {
@@ -46,7 +46,7 @@ export function jsonToYaml(json: string): string {
 
 /** Parses YAML: maps become `Map`, integers `bigint`, several documents a list. @throws ProtoDecodeError */
 export function parseYaml(text: string): unknown {
-  // The library's own check of keys, and its conversion of aliases, take quadratic time.
+  // Skip the YAML library's duplicate key check and its alias expansion, which both take quadratic time.
   const docs = parseAllDocuments(text, { intAsBigInt: true, merge: true, uniqueKeys: false, prettyErrors: false });
   const converter = new YamlConverter(text);
   const contents = docs.map((doc) => converter.convert(doc));

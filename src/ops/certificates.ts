@@ -29,8 +29,8 @@ const rsaBitsMin = 2048;
 export const caFileNames = { cert: 'ca.crt', key: 'ca.key' } as const;
 
 /**
- * `member`: server and client, since members are both to each other; `client`: for a user;
- * `server`: only a server.
+ * What a certificate is for. `member`: both server and client authentication, since members connect to each other.
+ * `client`: a user. `server`: server authentication only.
  */
 export type CertificatePurpose = 'member' | 'client' | 'server';
 
@@ -154,8 +154,8 @@ export async function issueCertificate(
 }
 
 /**
- * Signs the certificate again with the CA's name copied byte for byte. Go compares these bytes, and text has several
- * encodings: openssl writes UTF-8 where this library writes printable strings.
+ * Signs the certificate again with the CA's name copied byte for byte as the issuer. Go compares the raw bytes, and a
+ * name has several encodings: openssl writes UTF8String where this library writes PrintableString.
  */
 async function resignWithExactCaName(pem: string, ca: X509Certificate, key: KeyObject): Promise<string> {
   const draft = new x509.X509Certificate(pem);
@@ -541,7 +541,7 @@ function examineChain(
   );
 }
 
-/** The chain is complete; now check it by the rules of members and their clients. */
+/** Checks a complete certificate chain by the rules that members and their clients apply. */
 function examineAsMember(
   chain: readonly X509Certificate[],
   cas: readonly X509Certificate[],
@@ -652,7 +652,7 @@ function examineStrength(leaf: X509Certificate, add: AddFinding): void {
 /** Parses a certificate completely. @throws Error */
 function parseCertificate(block: string): X509Certificate {
   const c = new X509Certificate(block);
-  // OpenSSL parses these parts only when they are read.
+  // Read these properties to surface errors now, since OpenSSL parses them lazily.
   void c.publicKey.asymmetricKeyDetails;
   void c.subjectAltName;
   void c.keyUsage;

@@ -84,7 +84,8 @@ export function computeFaultToleranceChange(
   const [now, after] = [Math.max(0, seen), faultTolerance(changed) + left];
   const [voters, votersThen] = [votersOf(members).length, votersOf(changed).length];
   const may = `${now} of ${voters} voters may fail now`;
-  // With a single voter, the state of others does not matter; with two, both are needed.
+  // Growing from one voter to two is a special case: a single voter depends on no other member, but two voters both
+  // have to be up.
   const losesFreedom = voters === 1 && votersThen === 2;
   const isApart = hasMajority(votersOf(changed).filter((m) => m.takesPart === true).length, votersThen);
   const thenText =

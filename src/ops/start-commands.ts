@@ -14,11 +14,11 @@ const clientCaFlag = ' --trusted-ca-file ca.crt';
 const peerFiles = ' --peer-cert-file peer.crt --peer-key-file peer.key --peer-trusted-ca-file ca.crt';
 const isSecure = (urls: readonly string[]): boolean => urls.some((url) => url.startsWith('https:'));
 
-/** No member reports these, so a printed command line cannot contain them. */
+/** A reminder to add the settings that members do not report, and that the printed command line therefore lacks. */
 export const otherSettingsHint =
   'Add the other settings of your members, such as --quota-backend-bytes and --auto-compaction-retention.';
 
-/** Empty for the default, and if the quota is unknown (0). */
+/** The `--quota-backend-bytes` flag; empty if the quota is the default or unknown (0). */
 const quotaFlag = (bytes: number): string =>
   bytes === 0 || bytes === defaultQuotaBytes ? '' : ` --quota-backend-bytes=${bytes}`;
 
@@ -59,8 +59,8 @@ export function formatJoinCommand({ name, dataDir, peerUrls, clientUrl, join, ho
 }
 
 /**
- * The client URLs of a member as other machines reach them. Many members advertise `localhost`,
- * which is etcd's default; then the host of their peer URL is right.
+ * The client URLs of a member as other machines reach them. Many members advertise `localhost`, etcd's default; the
+ * host of their peer URL is then used instead.
  */
 export function reachableClientUrls(clientUrls: readonly string[], peerUrls: readonly string[]): readonly string[] {
   const peer = peerUrls.find((url) => url.startsWith('http') && !isLoopback(urlHostname(url)));

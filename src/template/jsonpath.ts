@@ -180,7 +180,7 @@ class Evaluation {
     let values: readonly JsonTree[] = [absolute ? this.#root : current];
     for (const step of steps) {
       const before = values;
-      // With several names, the first one is selected from all items before the second.
+      // With several field names, results are ordered by name first, then by item.
       if (step.kind === 'fields') values = step.names.flatMap((name) => before.flatMap((v) => findField(v, name)));
       else values = before.flatMap((v) => this.#step(step, v));
     }

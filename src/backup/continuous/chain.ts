@@ -6,7 +6,7 @@ import { chainStateFileName, chainStateFilePattern, type BackupChainState, parse
 import { parseSegmentFile, parseSegmentName, type ParsedSegmentName } from './segment.ts';
 import { readWholeStorageFile } from '../restore/replayed-store.ts';
 
-/** A listing may have a million names, so each is parsed once. */
+/** Cache of parsed segment names, since a directory listing may have a million files. */
 const parsedListings = new WeakMap<readonly StorageFileInfo[], ReadonlyMap<string, readonly ParsedSegmentName[]>>();
 
 /** All change segments in a backup location, grouped by chain and sorted by revision. */
@@ -65,7 +65,10 @@ export function contiguousSegmentsAfter(
   return found;
 }
 
-/** If the clocks of two machines differ, prefer restoring too few changes to restoring too many. */
+/**
+ * Whether segment `a` ends after `b`. On a tie the later timestamp wins: if two machines' clocks differ, restoring too
+ * few changes is safer than restoring too many.
+ */
 const isFurther = (a: ParsedSegmentName, b: ParsedSegmentName | undefined): boolean =>
   b === undefined || a.to > b.to || (a.to === b.to && a.timeMs > b.timeMs);
 
@@ -113,7 +116,7 @@ async function ignoreUnreadable<T>(read: () => Promise<T>): Promise<T | undefine
   try {
     return await read();
   } catch (error) {
-    // This call rethrows programming errors.
+    // Called only because it rethrows anything that is not a storage error, such as a bug.
     describeStorageError(error);
     return undefined;
   }

@@ -10,7 +10,7 @@ import type { ChainTailChecksums } from './tail-checksums.ts';
 /** The backup chain cannot be continued: a new base backup is needed. */
 export class BackupChainEnded extends Error {
   readonly code = 'line-ended';
-  /** The cluster has no changes before this revision. 0 if that is not the reason. */
+  /** The cluster's compaction revision, if a compaction ended the chain; otherwise 0. */
   readonly compacted: number;
 
   constructor(message: string, compacted = 0) {
@@ -41,9 +41,9 @@ export class ChangeStream {
   #loss: EtcdError | undefined;
   /** See `AllKeysRowWatchOptions.isDivided`. */
   #isFragmented = true;
-  /** The next watch must use `#isFragmented` as set, because the last watch delivered nothing. */
+  /** The last watch delivered nothing, so `#isFragmented` was set explicitly and the next watch must use that value. */
   #hasChosen = false;
-  /** Unfragmented messages were tried and have delivered no changes since. */
+  /** The watch was already retried without fragmentation, and no changes have arrived since. */
   #hasTried = false;
 
   constructor(options: ChangeStreamOptions) {
@@ -71,8 +71,8 @@ export class ChangeStream {
             `the cluster was compacted to revision ${compacted} before the changes from ${tail.last + 1} on were read`,
             compacted,
           );
-        // Start at the compacted revision itself, not after it. If it is compacted again in the
-        // meantime, the member then refuses the watch. Otherwise it would silently omit deletions.
+        // Start the watch at the compaction revision, not after it. If another compaction happens in the meantime, the
+        // member then rejects the watch instead of silently omitting deletions.
         this.#compacted = from = compacted;
       }
     }

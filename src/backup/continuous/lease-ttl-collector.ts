@@ -17,8 +17,8 @@ const concurrentRequestsMax = 64;
  */
 const waitMsMax = 1000;
 /**
- * How many leases without changed keys are requested per batch. Limits the load on the cluster when a run resumes a
- * chain and has to fetch every lease.
+ * Maximum number of TTL requests per batch for leases that no changed key uses. Limits the load on the cluster when a
+ * backup job resumes a chain and has to fetch every lease.
  */
 const keylessLeasesMax = 500;
 
@@ -30,13 +30,13 @@ export class LeaseTtlCollector {
   readonly #known = new Set<bigint>();
   /** Leases that were missing in the last list. */
   #missing: ReadonlySet<bigint> = new Set();
-  /** Leases of changed keys, still to be requested. */
+  /** Leases attached to changed keys, whose TTLs have not been requested yet. */
   #wanted: bigint[] = [];
-  /** Leases without changed keys, still to be requested. */
+  /** Leases that no changed key uses, whose TTLs have not been requested yet. */
   readonly #keyless = new Set<bigint>();
   /** Leases without changed keys whose TTLs are being requested. */
   readonly #keylessRequested = new Set<bigint>();
-  /** The next leases without changed keys to request. Each call of `take` chooses some. */
+  /** The next batch of `#keyless` leases whose TTLs will be requested. Each call of `take` refills it. */
   #keylessNext: bigint[] = [];
   /** A request has failed since the last call of `prefetchTtls`. */
   #hasFailed = false;
@@ -118,8 +118,8 @@ export class LeaseTtlCollector {
           { ID: id },
           { timeoutMs: this.#timeoutMs },
         );
-        // Omit the marker leases of backups. A marker lease proves that the cluster has everything written before it,
-        // and a store restored from this chain may have less.
+        // Omit marker leases, which backups grant to prove later that the cluster still has all data written before
+        // them. A store restored from this chain may have less data, so it must not carry that proof.
         const isMarker = this.#keylessRequested.delete(id) && grantedTTL === markerLeaseTtlSeconds;
         // The TTL of an expired lease stays unknown, so that a restore warns that it guessed the TTL.
         if (!isMarker && grantedTTL > 0)

@@ -1,4 +1,4 @@
-/** The recorder's decisions, as pure functions. */
+/** The state transitions of the continuous backup recorder, as pure functions. */
 
 /**
  * - `resuming`: changes cannot be restored yet. The watch is not open, or the chain has no base backup.
@@ -30,8 +30,8 @@ export function nextRecorderState(state: RecorderState, facts: RecorderFacts): R
 /** If the watch delivers nothing for this long although the revision has increased, it moves to another member, ms. */
 const stuckMs = 20_000;
 /**
- * Like `stuckMs`, but for switching to unfragmented messages, ms. Longer than a probe interval, since a change made
- * just before a probe may be in flight.
+ * If the watch delivers nothing for this long although the revision has increased, it switches to unfragmented
+ * messages, ms. Longer than the probe interval, since a change made just before a probe may still be in flight.
  */
 const slowMs = 7500;
 

@@ -66,7 +66,7 @@ export type RecorderEvent =
   | { readonly type: 'state'; readonly state: RecorderState }
   /** The storage has all changes up to this revision and time. Also reported without changes, with 0 `bytes`. */
   | { readonly type: 'stored'; readonly revision: number; readonly untilMs: number; readonly bytes: number }
-  /** The chain has a new base, or is resumed after this one. */
+  /** The chain has a new base backup, or was resumed from this base backup. */
   | { readonly type: 'base'; readonly entry: Manifest };
 
 export interface RecorderOptions {
@@ -87,7 +87,7 @@ export interface RecorderOptions {
 export interface RecorderSession {
   readonly storage: BackupStorage;
   readonly disk: Disk;
-  /** For reads that delay the recording of changes. */
+  /** The client for reads that the recording of changes has to wait for. */
   readonly client: Client;
   readonly leaseClient: Client;
   readonly watch: Pick<ChangeStreamOptions, 'connection' | 'dialMs'>;
@@ -179,7 +179,7 @@ class ChainRecorder {
   #baseRetryMs: number;
   #progress: WatchProgress;
   #watchRefusals = 0;
-  /** Compactions that wait for the next segment. */
+  /** Observed compactions, to be written with the next change segment. */
   readonly #compactions: ObservedCompaction[];
   /** The last revision, and the time, at which compactions were checked. */
   #compactionCheck = { revision: 0, atMs: 0 };
@@ -200,7 +200,7 @@ class ChainRecorder {
     const { joined, lost } = await findResumableChain({ ...earlier, ...session, clusterId, revision });
     if (lost !== undefined) earlier.lost.add(lost);
     const leases = new LeaseTtlCollector(session.leaseClient, timeoutMs, clock);
-    // On a busy machine each of these takes seconds, and changes wait until the watch begins.
+    // Run these concurrently: on a busy machine each takes seconds, and no changes are recorded until the watch starts.
     const [idle, seal] = await Promise.all([
       countNonRevisionEntries(client, timeoutMs, joined?.state.idle),
       key?.begin(),
@@ -260,7 +260,8 @@ class ChainRecorder {
         ),
       failed: (error) => {
         this.#reportError(error);
-        // Old backups are removed only after a new one was made. So make one now, since `--keep` may free space.
+        // The storage is full. Old backups are pruned (`--keep`) only after a new backup, so start one now to free
+        // space.
         if (isOutOfSpaceError(error)) this.#baseWanted.abort();
       },
       recovered: (revision) =>
@@ -421,7 +422,8 @@ class ChainRecorder {
     try {
       ({ revision } = await this.#fetchHeader());
     } catch (error) {
-      // If the cluster does not answer, `#watch` reports it. But a watch stays open when authentication is enabled.
+      // `#watch` reports an unresponsive cluster. Auth errors must be reported here, since an existing watch stays open
+      // when authentication is turned on.
       if (!isAuthError(error)) return probeMs;
       this.#lag.refused();
       this.#report('cluster', error);
@@ -477,14 +479,16 @@ class ChainRecorder {
     return probeMs;
   }
 
-  /** Makes a base, and waits until the next one is due: regularly, and after a change of users or roles. */
+  /**
+   * Takes a base backup, then waits until the next one is due: after the interval, or after a change of users or roles.
+   */
   async #makeBase(): Promise<number> {
     const { clock, everyMs, stop } = this.#options;
     const { joined } = this.#start;
     const beganMs = clock.mono();
     try {
-      // Otherwise the backup could be written while the disk is unmounted, and that disk would lack the new users until
-      // the next base.
+      // Check the storage first. If its disk is unmounted, the backup would be written elsewhere, and the disk would
+      // lack the new users until the next base backup.
       await this.#writer.checkStorage();
       const access = await fetchAuthRevision(this.#session.client, this.#session.timeoutMs);
       const base = await this.#options.makeBase({
@@ -507,7 +511,8 @@ class ChainRecorder {
       // After the stop signal, `makeBase` aborts while the last changes are still arriving.
       if (this.#ended.signal.aborted || stop.aborted) return stopMsMax;
       this.#reportError(error);
-      // An attempt that fails late has cost the cluster as much as a backup.
+      // Pause at least as long as the attempt took, since a late failure loads the cluster as much as a complete
+      // backup.
       const pauseMs = Math.min(everyMs, Math.max(this.#baseRetryMs, clock.mono() - beganMs));
       this.#baseRetryMs = Math.min(baseRetryMsMax, this.#baseRetryMs * 2);
       return pauseMs;
@@ -552,7 +557,7 @@ class ChainRecorder {
     if (this.#decide() !== 'draining') return undefined;
     const latestMs = clock.mono() + drainMsMax;
     let revision = Infinity;
-    // The members may be electing a leader.
+    // Retry, since the members may be electing a leader.
     await this.#waitUntil(
       changeWaitMs,
       async () => (revision = (await this.#fetchHeader().catch(() => undefined))?.revision ?? Infinity) < Infinity,
@@ -592,7 +597,7 @@ class ChainRecorder {
     const requestedMs = this.#options.clock.wall();
     const { last } = this.#tail;
     const header = await readHeader(this.#session);
-    // A lower revision than before means that this is no longer the same cluster.
+    // A revision below the last recorded one means that the cluster was replaced, so ignore it.
     if (header.revision >= last) this.#lag.saw(header.revision, requestedMs);
     return header;
   }

@@ -18,8 +18,8 @@ import { parseSegmentFile, type ParsedSegmentName } from './segment.ts';
 import { SegmentScratchFile } from '../restore/scratch-file.ts';
 
 /**
- * A member reads its revision and its raft index at slightly different moments, so the difference
- * may vary by this much.
+ * Tolerance for comparing counts of non-revision entries. A member reads its revision and its raft index at slightly
+ * different moments, so their difference may vary by this much.
  */
 const skewMax = 100;
 
@@ -114,7 +114,7 @@ export interface ResumeChainOptions {
   readonly clusterId: string;
   /** The cluster's current revision. */
   readonly revision: number;
-  /** Chains that turned out to belong to another history. */
+  /** Chains that cannot be resumed, because the cluster's history has diverged from theirs. */
   readonly ended: ReadonlySet<string>;
   /**
    * The cluster has no changes before this revision. A chain that ends earlier cannot be resumed, and trying one would
@@ -159,7 +159,7 @@ export async function findResumableChain({
     const chainBases = entries.filter((e) => e.line === chainId);
     if (goesFurther(state)) for (const one of chainBases) lostHistories.add(backupHistoryId(one));
     if (ended.has(chainId) || goesFurther(state) || state.revision < compacted) continue;
-    // Resuming this chain would give one revision two different states in the same history.
+    // Resuming this chain would record two different contents for the same revision in one history.
     if (chainBases.some((e) => lostHistories.has(backupHistoryId(e)))) continue;
     const base = chainBases.find((e) => e.corrupt !== true) ?? chainBases[0];
     // Nothing proves that the chain belongs to this cluster: another cluster with the same id may not have completed

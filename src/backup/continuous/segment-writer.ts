@@ -26,10 +26,11 @@ import { sleep } from '../../base/sleep.ts';
  */
 const segmentMs = 4000;
 /**
- * Time span of a segment that starts with changes made while no run was watching. Shorter, since those are already old.
+ * Time span of a segment that starts with changes made while no backup job was running, ms. It is shorter because those
+ * changes are already overdue.
  */
 const lateSegmentMs = 1000;
-/** Uncompressed. */
+/** Size limit of a change segment, before compression. */
 const segmentBytesMax = 8 * 1024 * 1024;
 /** A new segment's buffer is this multiple of the previous segment's size. */
 const bufferGrowthFactor = 1.25;
@@ -58,8 +59,8 @@ const retryMsMax = 5000;
 const replacedMsMax = 300_000;
 
 /**
- * The storage no longer has the newest changes written to it. Further changes would leave a gap here, and would be
- * missing from the storage that holds the earlier ones.
+ * The files written last have disappeared from the storage, so it was probably unmounted or replaced. Writing more
+ * would leave a gap in this storage, and the original storage would lack the new changes.
  */
 class StorageReplaced extends BackupError {}
 
@@ -70,8 +71,8 @@ export interface SegmentWriterOptions {
   readonly clock: Clock;
   readonly storage: BackupStorage;
   /**
-   * Shared by all segments of a run, each with its own nonce, since deriving a key from a passphrase takes a second.
-   * Undefined = no encryption.
+   * Encrypts the segments; undefined for no encryption. All segments of a run share it, each with its own nonce, since
+   * deriving a key from a passphrase takes a second.
    */
   readonly seal: BackupEncryptor | undefined;
   readonly line: string;
@@ -131,7 +132,7 @@ export class SegmentWriter {
   #lastSegmentBytes = 0;
   #writing: Promise<void> = Promise.resolve();
   #hasFailed = false;
-  /** Aborted to limit each segment to one more write attempt. */
+  /** Aborting this stops the retries: each segment gets only one more write attempt. */
   readonly #hurry = new AbortController();
   /** The storage has all changes up to this revision. */
   #written: number;
@@ -270,7 +271,7 @@ export class SegmentWriter {
         (e) => e.line === line && backupRevision(e) >= this.#written,
       );
     if (covering !== undefined) {
-      // Otherwise, on an idle cluster, the next check would read the whole catalog again.
+      // Remember this file. Otherwise, on an idle cluster, the next check would read the whole catalog again.
       this.#newest = covering.name;
       return;
     }
@@ -361,7 +362,7 @@ export class SegmentWriter {
         await Promise.all(segments.slice(i, i + concurrentRemovalsMax).map(({ name }) => storage.remove(name)));
       this.#canRemove = true;
     } catch (error) {
-      // This call rethrows programming errors.
+      // `describeStorageError` rethrows anything that is not a storage error, such as a bug.
       const why = describeStorageError(error);
       if (!isWritten) return;
       if (this.#canRemove) this.#options.onRemoveFailed?.(why);

@@ -37,7 +37,10 @@ const digestBytes = 32;
  * CPU time of DEFLATE, and even less for values that cannot be compressed.
  */
 const compressionQuality = 0;
-/** Uncompressed. A revision is never split, and one that deletes millions of keys is large. */
+/**
+ * Limit on the uncompressed records of one segment. It is high because a revision is never split, and may delete
+ * millions of keys.
+ */
 const recordsBytesMax = 2 ** 30;
 /** Size of the output chunks from Node's compression threads. The default of 16 KiB is a third slower. */
 const compressedChunkBytesMax = 1024 * 1024;
@@ -93,7 +96,7 @@ export async function compressSegmentRecords(records: Uint8Array): Promise<Buffe
   });
   const header = Buffer.alloc(partHeaderBytes, partMark);
   header.writeUInt32LE(packed.length, 1);
-  // The compressed bytes are a view of a larger buffer, and the copy is kept for minutes.
+  // Copy the compressed bytes: they are a view of a larger buffer, which would otherwise stay in memory for minutes.
   return Buffer.concat([header, packed]);
 }
 

@@ -7,8 +7,8 @@ import { crc32c } from '../../base/crc32c.ts';
 import type { ChangedRow } from './segment-records.ts';
 
 /**
- * Must not be too small: if a client regularly writes the same value to the same key, many
- * revisions differ only in the key's version.
+ * Number of recent revisions whose checksums are kept. It must not be too small: if a client keeps writing the same
+ * value to the same key, many revisions differ only in the key's version.
  */
 export const tailChecksumsMax = 64;
 const plainChecksumDigits = 8;

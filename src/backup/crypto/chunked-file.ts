@@ -75,7 +75,7 @@ export class EncryptingChunkWriter {
 export interface EncryptedChunkLayout {
   /** Offset of the first chunk. */
   readonly from: number;
-  /** Without the tag. */
+  /** Size of a chunk, without its authentication tag. */
   readonly chunkBytes: number;
   readonly cipher: ChunkCipher;
 }

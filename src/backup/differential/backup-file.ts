@@ -182,8 +182,8 @@ export async function verifyAgainstManifest({ stored }: OpenedBackup, { sha256, 
 }
 
 /**
- * Using a different snapshot as the full backup would mix two stores. `openFullBackup` has already checked encrypted
- * ones.
+ * Checks that the full backup is the one that the differential backup was based on, since any other would mix two
+ * stores. `openFullBackup` has already checked encrypted files.
  * @throws BackupError
  */
 async function verifyFullBackupChecksum(whole: DiskFile, { since }: DifferentialBackup): Promise<void> {

@@ -12,10 +12,10 @@ import { BackupError } from '../backup-error.ts';
 
 const subBits = 20;
 const subFactor = 2 ** subBits;
-/** The low half of a number contains 12 bits of the main revision. */
+/** The low 32 bits of a packed row hold the sub revision and 12 bits of the main revision. */
 const lowFactor = 2 ** 12;
 const mainMax = 2 ** 44 - 1;
-/** 512 MiB of memory. A store with more keys gets only full backups. */
+/** This many rows take 512 MiB of memory. A store with more keys gets only full backups. */
 export const retainedRowsMax = 2 ** 26;
 const initialCapacity = 1024;
 /** A low compression level, since members may be serving requests at the same time. */

@@ -18,14 +18,12 @@
 import { createHash } from 'node:crypto';
 
 /**
- * A backup may contain more backups than its manifest can list. The rest are found through the manifests of those
- * listed.
+ * Maximum number of contained backups that one manifest lists. Any others are found through the manifests of the listed
+ * backups.
  */
 const containedMax = 1000;
 const idDigits = 16;
-/**
- * Longer than a month, for users who make one backup a month. The next backup revokes the lease.
- */
+/** The TTL exceeds a month, to support monthly backups. The next backup revokes the lease. */
 export const markerLeaseTtlSeconds = 40 * 24 * 3600;
 
 export interface ContainmentProofFields {
@@ -62,7 +60,7 @@ export function deriveMarkerId(name: string): string {
 
 export const markerToLeaseId = (marker: string): bigint => BigInt(`0x${marker}`);
 
-/** The set of backups that given backups contain. */
+/** The set of earlier backups whose data is fully contained in the added backups. */
 export class ContainedBackupSet {
   readonly #ids = new Set<string>();
   readonly #listed: ReadonlyMap<string, ContainmentProofFields>;

@@ -19,7 +19,7 @@ const authBuckets: ReadonlySet<BucketName> = new Set(['auth', 'authUsers', 'auth
 const checksumInputBytes = 20;
 
 export class BackupContainmentChecker<T extends Backup> {
-  /** Backups that are still to be compared, sorted by revision. */
+  /** Earlier backups that have not been compared with the snapshot yet, sorted by revision. */
   readonly #earlier: T[];
   readonly #found = new Set<T>();
   readonly #summed = Buffer.alloc(checksumInputBytes);
@@ -29,7 +29,7 @@ export class BackupContainmentChecker<T extends Backup> {
     this.#earlier = [...earlier].sort((a, b) => a.revision - b.revision);
   }
 
-  /** Adds an entry of one of the small buckets. Must be called before `addRow`. */
+  /** Adds an entry of a database bucket other than `key`, such as the auth buckets. Must be called before `addRow`. */
   addEntry(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {
     if (authBuckets.has(bucket)) this.#add(0, 0, crc32c(crc32c(0, key), value));
   }
@@ -55,7 +55,7 @@ export class BackupContainmentChecker<T extends Backup> {
     }
   }
 
-  /** Valid after the whole snapshot was added. */
+  /** The earlier backups that the snapshot contains. Valid only after the whole snapshot was added. */
   get contained(): ReadonlySet<T> {
     this.#matchEarlierBackups(Infinity);
     return this.#found;

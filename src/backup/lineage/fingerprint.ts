@@ -47,7 +47,7 @@ export interface StorePosition {
   readonly trace?: Fingerprint;
 }
 
-/** Equal for backups that continue one another. */
+/** An id that is equal for all backups of one cluster history, in which each backup continues the previous one. */
 export function backupHistoryId({
   clusterId,
   history = '',
@@ -106,7 +106,7 @@ export class Fingerprinter {
     this.#content = new BackupContainmentChecker(earlier);
   }
 
-  /** Adds an entry of one of the small buckets. Must be called before `addRow`. */
+  /** Adds an entry of a database bucket other than `key`, such as `lease`. Must be called before `addRow`. */
   addEntry(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {
     if (bucket === 'lease') {
       const mark = Buffer.from(key).toString('hex');
@@ -155,7 +155,10 @@ export class Fingerprinter {
     );
   }
 
-  /** The CORRUPT alarm names a member, but a snapshot does not say which member it is from. */
+  /**
+   * Whether the snapshot may come from a corrupt member. This is uncertain because a CORRUPT alarm names a member, but
+   * a snapshot does not say which member it is from.
+   */
   get mayBeCorrupt(): boolean {
     return this.#corrupt.some((id) => id === '0' || this.#members.includes(id));
   }
@@ -177,8 +180,8 @@ export class Fingerprinter {
   }
 
   /**
-   * Returns a backup of the history that this one continues; undefined if it begins a new one. A
-   * later backup of another, faster machine may already be listed.
+   * Returns a backup from the history that this snapshot continues; undefined if the snapshot starts a new history. The
+   * catalog may already list a later backup, made by a faster machine.
    */
   findPredecessor(revision = this.revision): FingerprintedBackup | undefined {
     const here = { revision, trace: this.trace(true) };
@@ -187,8 +190,8 @@ export class Fingerprinter {
       this.#earlier.every((one) => {
         if (backupHistoryId(one) !== backupHistoryId(proven)) return true;
         if (!isBefore(one)) return canPositionPrecede(here, one);
-        // A marker lease that is missing after an election shows that the cluster has lost that backup's writes. Within
-        // one term nothing is lost: this snapshot was taken just before the grant.
+        // If that backup's marker lease is missing after an election, the cluster has lost the backup's writes. Within
+        // one raft term nothing is lost, so this snapshot was simply taken just before the lease was granted.
         const isLost =
           one.trace.index > proven.trace.index && one.unmarked !== true && one.trace.term !== here.trace.term;
         return canPositionPrecede(one, here) && !isLost;

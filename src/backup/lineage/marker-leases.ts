@@ -9,7 +9,10 @@ import type { Client } from '../../client/client.ts';
 import { markerLeaseTtlSeconds } from './containment-proof.ts';
 import type { ClusterAccess } from '../../ops/cluster-access.ts';
 
-/** A database grows by whole pages. This is more than a lease needs. */
+/**
+ * Free quota required before granting a marker lease. It is more than a lease needs, since the database grows by whole
+ * pages.
+ */
 const headroomBytes = 64 * 1024;
 
 /**

@@ -1,4 +1,4 @@
-/** Follows the change segments of a chain from a base. */
+/** Finds the consecutive change segments of a backup chain that follow a base backup. */
 import type { Manifest } from '../catalog.ts';
 import { contiguousSegmentsAfter } from '../continuous/chain.ts';
 import type { ParsedSegmentName } from '../continuous/segment.ts';

@@ -1,4 +1,7 @@
-/** Reads the changes from a base to a given moment, around corrupt segments where another run has the same changes. */
+/**
+ * Reads the changes from a base backup up to the restore target. Skips a corrupt segment if another backup job recorded
+ * the same changes.
+ */
 import { BackupError } from '../backup-error.ts';
 import { type Manifest, readBackupCatalog } from '../catalog.ts';
 import type { DecryptionKeyRing } from '../crypto/key-ring.ts';

@@ -1,4 +1,4 @@
-/** The state of a store at a revision, made of a base and the changes after it. */
+/** The state of a store at a revision, built by replaying recorded changes onto a base backup. */
 import type { BucketName, RevisionRow, RowScan } from '../../store/backend.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { AlarmMember, AlarmType } from '../../api/gen/etcdserverpb.ts';
@@ -29,8 +29,8 @@ import { readWholeDiskFile, type SegmentScratchFile } from './scratch-file.ts';
 export const unknownLeaseTtlSeconds = 60;
 
 /**
- * A change is recorded with its arrival time. That counts as the time of the change unless the cluster was unwatched
- * for longer than this, ms. A run knows only to within a few seconds when it lost its connection.
+ * A change's arrival time counts as the time it was made, unless the watch was down for longer than this, ms. The
+ * tolerance is needed because the recorder knows only to within a few seconds when it lost its connection.
  */
 const watchGapMsMin = 10_000;
 
@@ -60,7 +60,10 @@ export interface ChangeLogOptions {
   readonly target: ReplayTarget;
 }
 
-/** Changes that a run recorded while catching up after a gap in its watch. Another run may have their exact times. */
+/**
+ * Changes that a backup job recorded late, while catching up after its watch was down. Another job may have recorded
+ * their exact times.
+ */
 export interface LateRecordedChanges {
   /** The first segment with these changes; more may follow. */
   readonly segment: string;
@@ -101,8 +104,8 @@ export interface BackupChangeLog {
   /** The first change after the chosen moment, if there is one. */
   readonly next: FirstChangeAfterTarget | undefined;
   /**
-   * A clock was wrong: this change and later ones are included, although they may have been made
-   * after the chosen time.
+   * Set if a clock was wrong: the changes from this revision on are restored, although they may have been made after
+   * the target time.
    */
   readonly doubtfulFrom: number | undefined;
   /** TTLs of leases that were granted, revoked or expired after the base backup; 0 if the lease no longer exists. */
@@ -111,7 +114,7 @@ export interface BackupChangeLog {
   readonly untimed: ReadonlySet<bigint>;
   /** The cluster's compaction revision at the restore target; 0 if no compaction was recorded. */
   readonly compacted: number;
-  /** A key was written after the base, so the cluster had space. */
+  /** Whether a put happened after the base backup, which shows that the cluster was no longer out of space. */
   readonly hasPut: boolean;
   /** The chosen moment is before the base, so the base's newest rows are left out. */
   readonly isBeforeBase: boolean;
@@ -359,9 +362,10 @@ export class ReplayedStore implements StoreContent {
   }
 
   /**
-   * `guessed`: leases that keys refer to but whose TTLs are unknown. Either they expired or the cluster was lost before
-   * the TTL was fetched, or the base is later than the target and they no longer existed by then. Without these leases,
-   * their keys would never be deleted.
+   * Builds the leases of the restored store. `guessed` holds leases that keys refer to but whose TTLs are unknown,
+   * because the lease expired or the cluster was lost before the TTL was fetched, or because the lease no longer
+   * existed in a base backup taken after the target. These leases must be created anyway, or their keys would never
+   * expire.
    */
   #readLeases(): StoredLeases {
     if (this.#leases !== undefined) return this.#leases;

@@ -90,7 +90,10 @@ function adviseOnClocks({ entries, nowMs }: RestoreGraph, base: Manifest, atMs: 
   ];
 }
 
-/** An older backup that leads to a higher revision: a clock was wrong, or the cluster was restored since. The same history comes first. */
+/**
+ * Finds an older backup that leads to a higher revision, which means that a clock was wrong or the cluster was restored
+ * since. Prefers a backup of the same history.
+ */
 export function findHigherRevisionPlan(
   graph: RestoreGraph,
   base: Manifest,
@@ -129,7 +132,7 @@ export function findDivergedBackup(
   };
 }
 
-/** Plans again after a failure: another base of the same history that gives this revision. */
+/** After a base backup has failed, finds another one in the same history from which this revision can be restored. */
 export function findFallbackBase(
   graph: RestoreGraph,
   failed: Manifest,
@@ -145,8 +148,8 @@ export function findFallbackBase(
 }
 
 /**
- * If newer backups were left out, the restore takes an older one than the user expects. Say so
- * separately, since the user may overlook the line about each problem.
+ * Warns if newer backups were skipped, since the restore then uses an older backup than the user expects. This is a
+ * separate warning because the messages about the individual problems are easy to overlook.
  */
 export function warnOfSkippedNewerBackups({ problems }: BackupCatalog, than: Manifest, atMs = Infinity): string[] {
   const names = problems.flatMap((text) => /etcd-\d{8}T\d{6}Z-[0-9a-f]{8}/.exec(text)?.[0] ?? []);

@@ -16,7 +16,7 @@ import { ContainedBackupSet } from '../lineage/containment-proof.ts';
 import { backupHistoryId, canPositionPrecede } from '../lineage/fingerprint.ts';
 
 export interface RestoreTarget {
-  /** A time or a revision. With neither, the newest state is meant. */
+  /** The time or revision to restore. If neither is set, the newest state is restored. */
   readonly atMs?: number | undefined;
   readonly revision?: number | undefined;
   /** Required if the location has backups of several clusters; otherwise empty. */
@@ -25,7 +25,10 @@ export interface RestoreTarget {
 
 export interface RestorePlan {
   readonly base: Manifest;
-  /** The last revision on the path. For a time, that of the segment that contains it. */
+  /**
+   * The last revision that the plan reaches. For a target time, the last revision of the segment that contains that
+   * time.
+   */
   readonly revision: number;
   /** The latest plausible time on the path. */
   readonly timeMs: number;
@@ -33,7 +36,7 @@ export interface RestorePlan {
 
 export interface BackupChain {
   readonly id: string;
-  /** Both sorted by revision. */
+  /** The base backups and the change segments are both sorted by revision. */
   readonly bases: readonly Manifest[];
   readonly segments: readonly ParsedSegmentName[];
 }
@@ -41,7 +44,7 @@ export interface BackupChain {
 export class RestoreGraph {
   /** Sorted from newest to oldest. */
   readonly entries: readonly Manifest[];
-  /** Later times come from a wrong clock. */
+  /** The current time. Any later timestamp must come from a wrong clock. */
   readonly nowMs: number;
   readonly #segments: ReadonlyMap<string, readonly ParsedSegmentName[]>;
 
@@ -110,7 +113,7 @@ export function planRestore(
     );
   }
   const bases = [best, ...others].map(({ base }) => base);
-  // The user may also mean a cluster whose backups do not lead to the target.
+  // Count all clusters, since the user may mean one whose backups do not reach the target.
   const clusters = new Set(manifests.map((e) => e.clusterId)).size;
   if (clusters > 1) {
     const firsts = bases.filter((e, i) => bases.findIndex((one) => one.clusterId === e.clusterId) === i);
@@ -172,8 +175,8 @@ function supersedes(plan: RestorePlan, best: RestorePlan, newest: Manifest, atMs
   const { base } = plan;
   if (base.line === undefined || base.clusterId !== newest.clusterId || isCorruptVersusSound(base, best.base))
     return false;
-  // A backup without a containment proof starts its own history, even if a chain records the same cluster. That chain
-  // still counts if its changes continue past the backup, which a lost cluster's never do.
+  // A backup that cannot be proven to continue earlier ones starts a new history, even if a chain is recording the same
+  // cluster. Accept that chain if it has changes after the backup, which the chain of a lost cluster never has.
   if (
     backupHistoryId(base) !== backupHistoryId(newest) &&
     !((canPositionPrecede(base, newest) || canPositionPrecede(newest, base)) && plan.timeMs > best.timeMs)

@@ -15,7 +15,7 @@ import { adviseOnRestorePlan, findFallbackBase, warnOfSkippedNewerBackups } from
 import { planRestore, RestoreGraph, type RestorePlan, type RestoreTarget } from './restore-planner.ts';
 import type { StorageContext } from '../storage-context.ts';
 
-/** A backup, and the changes from it to the selected moment. */
+/** A base backup, and the changes from that backup up to the restore target. */
 export interface RestorePoint {
   readonly entry: Manifest;
   readonly changes: BackupChangeLog;
@@ -188,8 +188,8 @@ async function describeChanges(
   if (entry.line === undefined || next !== undefined || revision !== undefined) return lines;
   const missing = await warnOfMissingChainEnd(storage, files, entry.line, state);
   if (missing !== undefined || state === undefined) return [...lines, missing ?? ''];
-  // The chain state does not apply to changes that end earlier, as after `--keep`. Also, a killed run may have last
-  // written its state before it made the backup.
+  // Ignore the time in the chain's state file if these changes end at an earlier revision, as after pruning by
+  // `--keep`. Also, a killed job may have last written that file before it made the backup.
   const untilMs = Math.max(entry.timeMs, state.revision > changes.revision ? (timeMs ?? 0) : state.timeMs);
   if (atMs !== undefined && atMs > untilMs)
     lines.push(`the backup reaches up to ${time(untilMs)}: later changes are not in it`);

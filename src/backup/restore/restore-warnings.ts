@@ -32,7 +32,7 @@ export function clockSkewWarnings(
   const isLeftOut = ({ to, timeMs }: ParsedSegmentName): boolean =>
     to > revision && timeMs > manifest.timeMs && timeMs + segmentNameResolutionMs <= atMs;
   const to = others.findLast(isLeftOut)?.to;
-  // Another backup may lead to a revision before this one.
+  // Omit `--backup` for a revision before this base backup, since only another backup can reach it.
   const flags = (last: number): string => `${last < base ? '' : `--backup=${manifest.name} `}--revision=${last}`;
   return [
     ...(from === Infinity

@@ -17,7 +17,7 @@ import type { RestoreSelection } from './restore-point.ts';
 export interface TestRestoreOptions {
   /** The quota of the member; 0 for that of the cluster that was backed up. */
   readonly quotaBytes: number;
-  /** Called once there is decrypted data that an interruption must not leave behind. */
+  /** Called when decrypted data is about to be written, so that an interruption can remove it before exiting. */
   createStopSignal(): AbortSignal;
 }
 
@@ -32,7 +32,10 @@ export interface TestRestoreResult {
 const name = 'rehearsal';
 /** A single member never connects to its own peer URL. */
 const peerUrl = 'http://127.0.0.1:2380';
-/** A large store may still be busy after its start, ms. */
+/**
+ * Timeout for calls to the restored member, ms. It is long because a member with a large store may still be busy after
+ * starting.
+ */
 const callMs = 60_000;
 
 /** @throws BackupError if the restored member would not work */
@@ -114,7 +117,7 @@ async function startAndWrite(restored: {
 }): Promise<number> {
   const { backup, dataDir, quotaBytes } = restored;
   const flags = { 'quota-backend-bytes': quotaBytes, 'initial-advertise-peer-urls': peerUrl };
-  // A failing disk also fails the write below.
+  // Fatal errors can be ignored here, since a failing disk also makes the test write below fail.
   const member = await startMember({ name, dataDir, flags, onFatal: () => undefined }).catch((error: Error) => {
     throw new BackupError(`a member restored from ${backup} does not start: ${error.message}`, undefined, {
       cause: error,

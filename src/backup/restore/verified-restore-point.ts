@@ -11,7 +11,7 @@ import type { StorageContext } from '../storage-context.ts';
 export interface VerifiedRestorePoint extends RestorePoint {
   readonly file: OpenedBackup;
   readonly revision: number;
-  /** The restore target is exactly the state in the backup. */
+  /** Whether the restore target is exactly the state in the backup file, with no changes to apply or leave out. */
   readonly isBackup: boolean;
   /** The store at that moment. */
   readonly content: StoreContent;

@@ -15,8 +15,8 @@ import type { ParsedSegmentName } from '../continuous/segment.ts';
 
 const hourMs = 3_600_000;
 /**
- * A cluster without changes gets new files only with each base: once a day, unless the user sets
- * another interval.
+ * Minimum lead for a timestamp to count as "far ahead", ms. A gap of one day is normal: an idle cluster gets new files
+ * only with each base backup, by default once a day.
  */
 const aheadMsMin = 2 * 24 * hourMs;
 const unitMs: Readonly<Record<RetentionRule['unit'], number>> = {

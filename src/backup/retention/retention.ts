@@ -105,8 +105,8 @@ interface RetentionDecision<T> {
 }
 
 /**
- * A corrupt member may have a higher revision than the others. Its backup must not replace a healthy member's from the
- * same hour or day.
+ * Groups backups by history, with those of corrupt members apart. A corrupt member may have a higher revision than the
+ * others, but its backup must not replace a healthy member's from the same hour or day.
  */
 const groupOf = (one: BackupWithHistory): string => `${backupHistoryId(one)} ${one.corrupt === true}`;
 
@@ -158,8 +158,8 @@ export const expiredButUncoveredBackups = <T extends BackupWithHistory>(
 ): readonly T[] => applyRetention(backups, rules).unproven;
 
 /**
- * Backups from early releases have no marker lease that a later snapshot could contain, so compare their order where it
- * is unambiguous. The last of them is kept unless a later backup provably contains it.
+ * Backups from early releases have no marker lease to prove that a later backup contains them. So they are judged by
+ * their order, where that is unambiguous. The last such backup is kept unless a later one provably contains it.
  * @param history  sorted from newest to oldest
  */
 function isSupersededLegacyBackup<T extends BackupWithHistory>(
@@ -182,9 +182,9 @@ const hasStorePosition = (one: PositionedBackup): one is PositionedBackup & Stor
   one.trace !== undefined && one.revision !== undefined;
 
 /**
- * Early releases wrote no fingerprint and did not distinguish histories. If the next backup has a lower revision,
- * either a clock was wrong, or the cluster was re-created and the earlier backup may be the lost cluster's last. Keep
- * both, since this could not be detected without the later one.
+ * Detects a possible break between two backups from early releases, which did not record histories. If the next backup
+ * has a lower revision, either a clock was wrong, or the cluster was re-created and the earlier backup may be the lost
+ * cluster's last. Both are kept, since the break could not be detected without the later one.
  */
 function divergesFrom(earlier: PositionedBackup | undefined, next: PositionedBackup | undefined): boolean {
   return (

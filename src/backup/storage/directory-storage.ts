@@ -17,8 +17,8 @@ import {
 } from './storage.ts';
 
 /**
- * Some programs accept `s3:BUCKET`. Do not create a local directory with such a name: the user would believe that the
- * backups are in a bucket.
+ * Matches names such as `s3:BUCKET`, which some programs accept. No local directory is created with such a name, since
+ * the user would believe that the backups are in a bucket.
  */
 const urlSchemePattern = /^[a-z][a-z0-9+.-]+:/i;
 
@@ -94,19 +94,20 @@ export class DirectoryStorage implements BackupStorage {
 
   async write(name: string, bytes: Uint8Array): Promise<void> {
     const file = join(this.#dir, name);
-    // Two machines that back up the same cluster may write the same change segment at the same time.
+    // Use a random temporary name, since two machines that back up the same cluster may write the same change segment
+    // concurrently.
     const part = `${file}.${randomBytes(4).toString('hex')}${partialFileSuffix}`;
     try {
       writeFileAtomically(file, bytes, { temporary: part });
     } catch (error) {
-      // Node includes the path only in errors from opening a file.
+      // Add the path, since Node includes it only in errors from opening a file.
       throw Object.assign(error as NodeJS.ErrnoException, { path: file });
     }
   }
 
   async remove(name: string): Promise<void> {
     try {
-      // Not `rmSync`: if the file belongs to another user, its error says "not a directory".
+      // Avoid `rmSync`, which misleadingly reports "not a directory" if the file belongs to another user.
       unlinkSync(join(this.#dir, name));
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;

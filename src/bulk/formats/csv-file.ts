@@ -13,9 +13,7 @@ const separators = [', ', '; ', ',', ';', '\t'] as const;
 const keyTitle =
   /^([a-z]+[ _-]?)?(keys?|names?|path|property|variable|setting|parameter|option|field|item|schlüssel|clé|clave|chave|chiave|nom|nombre)$/i;
 const valueTitle = /^([a-z]+[ _])?(?:values?|val|wert|valeur|valor|valore|waarde)$/i;
-/**
- * This column occurs only in files from `-w csv`, in which `base64:` marks bytes that are not text.
- */
+/** A column that only tsetcd's own `-w csv` output has. In such files, the prefix `base64:` marks binary data. */
 const ownTitle = 'modRevision';
 /** Matches the apostrophe that `-w csv` and spreadsheets put before a cell to mark it as text. */
 const apostropheEscapedPattern = /^'(?='|base64:|[\s'"\ufeff]*[=+\-@\uff1d\uff0b\uff0d\uff20])/;
@@ -43,7 +41,10 @@ function parseHeaderCells({ text }: InputLine, separator: string): string[] {
   }
 }
 
-/** A qualifier in the value header must also start the key header, since `hostname,default value` may be data. */
+/**
+ * Whether two cells look like the headers of a key column and a value column. A qualifier such as `config` in
+ * `config_value` must also start the key header, since a row like `hostname,default value` may be data.
+ */
 function areHeaders(key: string, value: string): boolean {
   const [title, word = ''] = valueTitle.exec(value.toLowerCase()) ?? [];
   return title !== undefined && keyTitle.test(key) && key.toLowerCase().startsWith(word.slice(0, -1));
@@ -129,7 +130,7 @@ interface Row extends InputLine {
  */
 function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
   const isMarked = isCommentLine(line.text) || /^\s*\/\*\s/.test(line.text);
-  // `-w csv` writes keys that begin with # like any other, and no comments.
+  // Files from `-w csv` contain no comments, and may have keys that begin with #.
   if (shape.isOwn)
     return isMarked && !/^(#|\/\/)\S/.test(line.text) && parseHeaderCells(line, shape.separator).length !== shape.cells;
   if (!isMarked && !/^\p{Lu}/u.test(line.text)) return false;
@@ -137,7 +138,7 @@ function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
   const [key, value] = [cells[shape.key], cells[shape.value]];
   if (isMarked) {
     const isPair = key !== undefined && value !== undefined && cells.slice(shape.cells).every((cell) => cell === '');
-    // Without cells, the row continues in the next line.
+    // An empty `cells` means that the row continues on the next line.
     if (!isPair && cells.length > 0) return true;
   } else if (key === undefined || key !== cells.join('') || !key.includes(' ') || key.includes('/')) return false;
   const what = isMarked ? 'comment' : 'heading';
@@ -196,8 +197,8 @@ export async function* readCsvKeyValues(
   name: string,
   shape: CsvLayout,
 ): AsyncGenerator<PositionedKeyValue, void> {
-  // A header between rows comes from concatenated files, or from a heading that was mistaken for a row. In the first or
-  // last row, it can only be data.
+  // A header line between data rows comes from concatenated files, or follows a title line that was mistaken for a row.
+  // As the first or last row, such a line can only be data.
   let titles: Row | undefined;
   let isFirst = true;
   const placed = ({ cells, number: line, at }: Row): PositionedKeyValue => ({

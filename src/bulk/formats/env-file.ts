@@ -6,9 +6,9 @@ import { quoteExcerpt, invalidInputError, type InputLine, inputTextBytesMax } fr
 import { type PositionedKeyValue, keyValueFromStrings } from './records.ts';
 
 /**
- * A name may be a key such as `/app/port`, but must not begin like a comment in any format. If there are spaces before
- * the equals sign, those after it are not part of the value either. `+=`, `:=`, `?=` and ` ==` are other operators.
- * With the `u` flag, a long line would overflow the regex engine's stack.
+ * Matches `NAME=value`. The name may be a key such as `/app/port`, but must not start like a comment in any format. If
+ * there are spaces before the equals sign, spaces after it are dropped too. `+=`, `:=`, `?=` and ` ==` are other
+ * operators and do not match. The `u` flag is omitted because it makes long lines overflow the regex engine's stack.
  */
 const assignment =
   /^\s*(?:export\s+)?(\/?[\w\u00c0-\u1fff\u3040-\ud7ff][^\s="'#,;]*)(?<![+:?])(?:=|[ \t]+=(?!=)[ \t]*)(.*)$/s;

@@ -19,8 +19,8 @@ const headLinesMax = 4;
 const dash = /^ {2}- /;
 
 /**
- * Undefined for other files, including exports that another program has rewritten: their lines may
- * be indented differently.
+ * Reads a YAML file written by `export`. Returns undefined for other files, including exports that another program has
+ * rewritten, since their lines may be indented differently.
  */
 export async function readYamlExport(fd: number, name: string): Promise<KeyValueFileContent | undefined> {
   const head: string[] = [];

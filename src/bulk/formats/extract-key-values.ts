@@ -57,7 +57,7 @@ const isMisspelt = (name: string): boolean => {
 function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean {
   const { names, line } = o;
   const own = names.filter((name) => /^(key|value)(_base64)?$/i.test(name));
-  // In an export, `version` always comes with a revision. Alone, it is a key.
+  // In an export record, `version` always comes with `mod_revision`. Without that field, `version` is an ordinary key.
   const others = names.filter(
     (name) => !keyValueFieldNames.has(name) || (name === 'version' && !o.has('mod_revision')),
   );
@@ -106,7 +106,8 @@ function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | 
     if (key.length === 0) throw invalidInputError(`${file}:${kv.line}: no key`);
     return withLine(kv.line, { key, value, lease: BigInt(lease), ttlSeconds: undefined });
   });
-  // Texts like `app/port` and `8080` are valid base64, too, but the decoded bytes are not text.
+  // Detect files whose keys are not really base64: text like `app/port` or `8080` is valid base64 too, but does not
+  // decode to UTF-8.
   const [first] = pairs;
   if (first !== undefined && !pairs.some(({ entry }) => isUtf8(entry.key))) throw refused(first.line);
   return pairs;

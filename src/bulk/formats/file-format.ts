@@ -7,7 +7,7 @@ import { isCsvHeaderLine } from './csv-file.ts';
 import { isDotenvLine } from './env-file.ts';
 import type { InputLine } from './input-text.ts';
 
-/** `yaml` includes JSON, of which YAML is a superset. */
+/** The `yaml` format also accepts JSON, since YAML is a superset of it. */
 export type KeyValueFileFormat = 'json' | 'yaml' | 'csv' | 'env';
 
 const byName: readonly (readonly [RegExp, KeyValueFileFormat])[] = [
@@ -56,7 +56,7 @@ export function detectKeyValueFileFormat(name: string, lines: readonly InputLine
     case 'yaml':
       return /^[[{]/.test(text) || blockStyle.test(text) ? named : (detectFormatFromLines(lines) ?? named);
     case undefined:
-      // `/env=prod/port: 80` is a map, and `MESSAGE=Error: none` a variable.
+      // For example, `/env=prod/port: 80` is a YAML map, while `MESSAGE=Error: none` is an environment variable.
       return /^[\w.-]*\/[^\s"',;]*:(\s|$)/.test(text) ? 'yaml' : (detectFormatFromLines(lines) ?? 'yaml');
   }
 }

@@ -13,7 +13,7 @@ export const invalidInputError = (text: string): OperationError => new Operation
  * several lines per object. JSON takes about ten times its size in memory.
  */
 export const inputTextBytesMax = 256 * 1024 * 1024;
-/** The same for YAML, which takes about thirty times its size. */
+/** Like `inputTextBytesMax`, for YAML, which takes about thirty times its size in memory. */
 export const yamlBytesMax = 32 * 1024 * 1024;
 /** Characters of the input that a message quotes. */
 const excerptChars = 100;

@@ -10,7 +10,7 @@ const valueBytes = 64;
  * quotes.
  */
 const notAName = /^(\/\/|\/\*|;|[“„‘])/;
-/** The same for any unquoted text inside brackets, where the file is probably meant as JSON. */
+/** Like `notAName`, for any unquoted text inside brackets, where the file was probably meant as JSON. */
 const notInBrackets = /(^|\s)(\/\/|\/\*)|^[“„‘]/;
 /** Tags of values that become text or bytes here. */
 const plainTags = /^(!|tag:yaml\.org,2002:(str|int|float|bool|null|timestamp|binary|map|seq))$/;
@@ -40,7 +40,7 @@ class YamlReader {
     return this.#line - 1 + this.#lines.linePos((node as { range?: [number] } | null)?.range?.[0] ?? 0).line;
   }
 
-  /** Refuse unknown tags such as `!secret`: the value is then not the text itself. */
+  /** Rejects unknown YAML tags such as `!secret`, since the tagged text is then not the real value. */
   #checkTag(node: unknown): void {
     const { tag } = node as { readonly tag?: string };
     if (tag === undefined || plainTags.test(tag)) return;
@@ -124,7 +124,7 @@ class YamlReader {
  */
 export function parseYamlTrees(text: string, file: string, line = 1): DocumentTree[] {
   const lines = new LineCounter();
-  // `DocumentMap` refuses repeated names; the parser would compare each name with all previous ones.
+  // Leave duplicate detection to `DocumentMap`, since the YAML parser would compare each name with all previous ones.
   const docs = parseAllDocuments(text, {
     schema: 'failsafe',
     lineCounter: lines,

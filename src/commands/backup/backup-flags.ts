@@ -3,6 +3,6 @@ import { sortFlagsByName } from '../util/snapshot.ts';
 import { decryptFlags } from './key-flags.ts';
 import { clusterIdFlag, backupSourceFlags } from './open-storage.ts';
 
-/** Flags of a command that can also read backups, merged with its own and sorted. */
+/** Returns a command's own flags plus the flags for reading backups, sorted by name. */
 export const withBackupFlags = (own: readonly FlagSpec[]): FlagSpec[] =>
   sortFlagsByName([...decryptFlags, ...backupSourceFlags, clusterIdFlag, ...own]);

@@ -188,8 +188,8 @@ class KeyHistoryReader implements BackupKeyHistory {
     try {
       await verifyBeforeRestore(this.#all, file, backup, undefined, this.#last);
       const { differential } = file;
-      // The rows of the full backup were already read, unless it was removed or is corrupt. But only the complete set
-      // of rows shows that the key no longer exists, so read them if this may be the last backup read.
+      // The rows of the underlying full backup can be skipped if they were already read. However, only the complete set
+      // of rows shows that the key no longer exists, so read them anyway if this may be the last backup.
       const isLast = backup.line !== undefined || all.every((e) => e.revision <= backup.revision);
       const hasOlder =
         differential !== undefined &&

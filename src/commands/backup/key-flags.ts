@@ -171,7 +171,10 @@ function passphrasesForReading(inv: CommandInvocation): string[] {
   return candidates;
 }
 
-/** An identity file may also list keys of plugins, which only age can use. They are an error only if there is no other key. */
+/**
+ * Filters out the keys of age plugins, which only the age tool can use. If there are no other keys, they are kept so
+ * that they cause an error.
+ */
 function usableIdentities(lines: readonly string[]): readonly string[] {
   const native = lines.filter((line) => !line.startsWith('AGE-PLUGIN-'));
   return native.length > 0 ? native : lines;
@@ -218,7 +221,7 @@ export function loadBackupEncryption(
         'continuous and differential backups could not be restored: tsetcd cannot decrypt with keys in hardware',
         'add a recipient from age-keygen, or make only full backups',
       );
-    // Some invalid keys, and too many of them, fail only here.
+    // Try the encryption now, since some invalid keys, or too many keys, are detected only when it starts.
     await encryption.begin().catch((error: Error) => {
       throw new backups.BackupError(`cannot encrypt for these recipients: ${error.message}`, undefined, {
         cause: error,

@@ -16,7 +16,10 @@ export interface RestoredClusterOrigin {
 }
 
 const tokenFlag = 'initial-cluster-token';
-/** More revisions than clients can have seen since a backup: eleven days of 1,000 writes per second. */
+/**
+ * The recommended revision bump. It exceeds the revisions that clients can have seen since a backup: eleven days at
+ * 1,000 writes per second.
+ */
 const advisedBump = 1_000_000_000;
 /** Above this fraction of the quota, the first writes may exceed the quota. */
 const quotaShareMax = 0.9;

@@ -21,7 +21,7 @@ const s3Endpoint: FlagSpec = {
   usage: 'URL of an S3-compatible service other than Amazon S3 (also AWS_ENDPOINT_URL)',
 };
 
-/** For commands that read backups, and for the one that makes them. */
+/** The flags that select the backup location to read from. `backupDestinationFlags` select the one to write to. */
 export const backupSourceFlags: readonly FlagSpec[] = [
   {
     name: 'from',

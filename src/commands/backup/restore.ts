@@ -109,7 +109,8 @@ export const backupRestoreCommand: CommandSpec = {
         all.quiet();
         writeStdout(`${entry.name} restored to ${made.dataDir}, revision ${made.revision}\n`);
         const selection = [`--backup=${entry.name}`, `--revision=${revision}`];
-        // A running recorder may record another compaction before the next member is restored.
+        // Pin the compaction revision in the commands for the other members, since a running continuous backup may
+        // record another compaction before they are restored.
         if (!member.markCompacted && (entry.line !== undefined || !isBackup || compacted > 0))
           selection.push(`--compact-revision=${compacted}`);
         const repeated = [...backupSourceFlags, ...decryptFlags].map(({ name }) => name);

@@ -29,14 +29,14 @@ import { processClock } from '../../host/process-clock.ts';
 /** Pause after the first failure, ms. It doubles after each failure, up to `--every`. */
 const retryMs = 60_000;
 const everyMinMs = 1000;
-/** The heartbeat file is updated ten times in this period. */
+/** Minimum heartbeat timeout, ms. The heartbeat file is updated ten times per timeout. */
 const heartbeatTimeoutMsMin = 5000;
 /**
  * Default interval between the base backups of a continuous backup (`--every`). A restore has to read all changes after
  * the last base.
  */
 const baseEveryMs = 24 * 3_600_000;
-/** The maximum of Node's timers. */
+/** The longest delay that Node's timers support, ms. */
 const everyMaxMs = 2 ** 31 - 1;
 
 type RetentionRules = ReturnType<BackupContext['backups']['parseRetentionRules']>;
@@ -102,7 +102,8 @@ async function backUpOnce(
           },
         });
         return making.catch(async (error: unknown) => {
-          // Without this, a run that always fails would create more and more leases.
+          // Revoke the marker leases of the failed attempt. Otherwise a backup job that always fails would accumulate
+          // leases.
           await revokeMarkerLeases(cluster, left);
           if (error instanceof backups.BaseMismatch) return attempt(0);
           throw error;

@@ -166,7 +166,7 @@ export const backupVerifyCommand: CommandSpec = {
           bad++;
         }
       last.close();
-      // Old backups are only removed when newer ones remain. So if none are left, report an error.
+      // Pruning removes old backups only when newer ones remain, so an empty location is an error.
       if (removed > 0 && (await backups.readBackupCatalog(storage)).entries.length === 0)
         throw new backups.BackupError(`no backup is left in ${storage.name}`);
       return bad === 0 ? 0 : ExitCode.Error;

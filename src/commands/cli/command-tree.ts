@@ -1,4 +1,7 @@
-/** Declarations of flags and commands, generic in the invocation type. `spec.ts` binds them to `CommandInvocation`. */
+/**
+ * Declarations of flags and commands. The type of a command's argument is generic here; `spec.ts` sets it to
+ * `CommandInvocation`.
+ */
 
 export type FlagType = 'bool' | 'string' | 'strings' | 'int' | 'uint' | 'duration' | 'seconds';
 

@@ -37,8 +37,8 @@ export interface ConfirmationOptions {
 }
 
 /**
- * When a command prompts: `small` changes need no confirmation even on a protected cluster; `large` ones always do in
- * an interactive session.
+ * Decides when a command asks for confirmation. `small` changes never do, even on a protected cluster. `large` changes
+ * always do in an interactive session.
  */
 export type ConfirmationLevel = 'small' | 'usual' | 'large';
 
@@ -57,13 +57,14 @@ async function findProtectedByMemberUrls(inv: CommandInvocation): Promise<string
   if (![...readContexts(env).all.values()].some((context) => context.protected)) return undefined;
   const { endpoints } = await inv.client();
   const list = await inv.call(Cluster.memberList, { linearizable: false }).catch((error: unknown) => {
-    // Without a response, the cluster may be a protected one. Other errors are left to the command's own call.
+    // Fail on a timeout, since the cluster might be a protected one. Other errors will be reported by the command's own
+    // call.
     if (isTimeoutOrUnavailable(error)) throw error;
     return undefined;
   });
   const urls = (list?.members ?? []).flatMap((m) => m.clientURLs);
-  // The members' loopback addresses refer to this machine only if the command connects through one of them. A context
-  // never refers to the loopback address of another machine or a container.
+  // A member's loopback URL refers to this machine only if the command itself connects through such a URL. Otherwise
+  // ignore loopback URLs: they belong to another machine or a container, so no context can mean them.
   const reached = endpoints.map(loopbackPort);
   const isLocal = urls.some((url) => loopbackPort(url) !== undefined && reached.includes(loopbackPort(url)));
   return protectedContextForEndpoints(isLocal ? urls : urls.filter((url) => loopbackPort(url) === undefined), env);

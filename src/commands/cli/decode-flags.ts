@@ -42,8 +42,8 @@ export async function valueDecoderFromFlags(flags: ParsedFlags): Promise<ValueDe
   const form = flags.string('decode') || 'proto';
   if (form === 'proto' && file === '') throw badArgsError('--proto-file is needed to decode protobuf');
   if (form !== 'proto' && file !== '') throw badArgsError(`--proto-file requires --decode=proto, not ${form}`);
-  // Import everything from one module: in the build, another module could have its own copy of the
-  // error class.
+  // Import the error class from the same module as the decoder. In the bundled build, another module could have its own
+  // copy of the class, which would break `instanceof`.
   const { createValueDecoder, valueFormats, isValueFormat, ProtoSchemaError } = await import('../../decode/values.ts');
   if (!isValueFormat(form))
     throw new CommandError(ExitCode.BadFeature, `unknown --decode format ${form}: use ${valueFormats.join(', ')}`);

@@ -39,7 +39,7 @@ export function applyEnvironmentToFlags(
       );
       throw new CommandError(ExitCode.Error, '');
     }
-    // An empty variable counts as unset, except for the check above.
+    // An empty variable counts as unset, except in the flag-and-variable conflict check above.
     if (value === '') continue;
     try {
       flags.set(spec, value);

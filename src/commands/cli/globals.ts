@@ -141,7 +141,7 @@ export const allGlobalFlags: readonly FlagSpec[] = [
   ...tsetcdOnlyGlobalFlags,
 ];
 
-/** A flag of commands that read. */
+/** `--consistency`, for commands that read. */
 export const consistencyFlag: FlagSpec = {
   name: 'consistency',
   type: 'string',

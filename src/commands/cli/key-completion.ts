@@ -18,7 +18,7 @@ export async function fetchKeyCompletions(inv: CommandInvocation, prefix: string
       { key, rangeEnd, keysOnly: true, limit: keysMax, serializable: true },
       { timeoutMs },
     );
-    // A shell would print control characters, or insert them into the command line.
+    // Skip keys with control characters, which the shell would print or insert into the command line.
     return kvs.map((kv) => utf8Text(kv.key)).filter((name) => !/\p{Cc}/u.test(name));
   } catch (error) {
     if (error instanceof OperationError) return [];

@@ -11,15 +11,15 @@ const bracketedPaste = { on: '\x1b[?2004h', off: '\x1b[?2004l', start: '\x1b[200
 
 export type LineEditorInput =
   | { readonly kind: 'line'; readonly text: string; readonly pasted: boolean }
-  /** Ctrl-C and Ctrl-D. */
+  /** `interrupt` is Ctrl-C, and `end` is Ctrl-D. */
   | { readonly kind: 'interrupt' | 'end' };
 
 /** Finds the texts that may replace `word`, which is the end of the line. */
 export type LineCompleter = (line: string) => Promise<{ readonly word: string; readonly choices: readonly string[] }>;
 
 /**
- * When several keys arrive at once, as in a paste or over a slow connection, readline turns
- * completion off, and some versions then append text at the end of the line wherever the cursor is.
+ * Works around a readline problem: when several keystrokes arrive at once, as in a paste or over a slow connection,
+ * readline turns completion off, and some versions then append text at the end of the line instead of at the cursor.
  */
 function insertAtCursor(readline: Interface): void {
   let isEnabled = true;
@@ -98,7 +98,7 @@ class LineEditor {
       removeHistoryDuplicates: true,
       completer: (line: string, done: (error: null, result: [string[], string]) => void) => {
         (this.#complete?.(line) ?? Promise.resolve({ word: '', choices: [] })).then(
-          // Readline prints the choices as they are.
+          // Skip choices with control characters, since readline prints them unescaped.
           ({ word, choices }) => done(null, [choices.filter((choice) => !/\p{Cc}/u.test(choice)), word]),
           () => done(null, [[], '']),
         );

@@ -80,7 +80,7 @@ export function openContextTokenStore(flags: ParsedFlags): TokenStore | undefine
         mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
         writeFileAtomically(file, JSON.stringify({ whose, token }));
       } catch {
-        // Without the token, the next command logs in again.
+        // Ignore the error: without a stored token, the next command simply logs in again.
       }
     },
   };

@@ -26,7 +26,8 @@ export function cachePassword(
     if (refused !== password || !canReload) return password;
     if (cached === used && useCount > 1) {
       useCount = 1;
-      // Reloading may fail: a pipe can be read only once, and a secret store may be down. The rejection then stands.
+      // Reloading may fail, since a pipe can be read only once and a secret store may be down. In that case keep the
+      // rejected password, so that the login fails.
       cached = load().catch(() => password);
     }
     return cached ?? password;

@@ -12,7 +12,7 @@ import type { ProgressIndicator } from '../../ops/reporter.ts';
 
 /** Interval of updates, ms. */
 const drawMs = 100;
-/** Shorter operations show no progress, ms. */
+/** Progress appears only after this delay, ms, so that short operations show none. */
 const showAfterMs = 300;
 
 const silent: ProgressIndicator = { shown: false, update: () => undefined, say: () => undefined, end: () => undefined };

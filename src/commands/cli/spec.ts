@@ -5,7 +5,7 @@
 import type { CommandInvocation } from './invocation.ts';
 import type { CommandNode, CommandNodePath } from './command-tree.ts';
 
-/** `seconds`: a number, or a duration such as `5m`. */
+/** In a `FlagSpec`, the type `seconds` accepts a number or a duration such as `5m`. */
 export type { CommandExample, FlagSpec, ServerCompletionKind } from './command-tree.ts';
 export type CommandSpec = CommandNode<CommandInvocation>;
 export type CommandPath = CommandNodePath<CommandInvocation>;

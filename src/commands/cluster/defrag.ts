@@ -30,8 +30,8 @@ export const defragCommand: CommandSpec = {
   async run(inv) {
     let failures = 0;
     const endpoints = await resolveTargetEndpoints(inv);
-    // A member keeps defragmenting after the command times out. If the next member started meanwhile, an etcd cluster
-    // would lose quorum. etcdctl takes that risk.
+    // Wait without a timeout, since a member keeps defragmenting after the command times out. Starting on the next
+    // member meanwhile could cost an etcd cluster its quorum. etcdctl takes that risk.
     const waits = inv.isTsetcd;
     const timeoutMs = waits && !inv.flags.given('command-timeout') ? undefined : inv.commandTimeoutMs;
     // Log in first, so that a failed login stops the command before any member is defragmented.
@@ -45,7 +45,7 @@ export const defragCommand: CommandSpec = {
       let [hasBegun, isUnfinished] = [false, false];
       try {
         rejectEmptyEndpoint(inv, endpoint);
-        // Also shows, within the normal timeout, whether the member answers at all.
+        // This status call also checks, with the normal timeout, that the member responds at all.
         const before = waits ? await size() : 0;
         if (meter.shown) meter.say(`defrag ${endpoint}: ${humanBytes(before)}`);
         hasBegun = true;

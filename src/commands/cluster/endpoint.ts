@@ -31,7 +31,7 @@ async function probe(inv: CommandInvocation, endpoint: string): Promise<Endpoint
       rejectEmptyEndpoint(inv, endpoint);
       await client.call(KV.range, { key: probeKey }, options);
     } catch (e) {
-      // The denial went through consensus, so the cluster is healthy.
+      // A permission error still shows that the read reached a quorum, so the cluster is healthy.
       if (!(e instanceof RpcError && etcdErrorName(e.status) === 'permissionDenied')) throw e;
     }
     error = await describeActiveAlarms(client, options);
@@ -87,7 +87,7 @@ const health: CommandSpec = {
   },
 };
 
-/** etcdctl's formats, in which only etcdctl's fields are shown. */
+/** The output formats that etcdctl also has. They show only the fields that etcdctl shows. */
 const sharedFormats = ['simple', 'fields', 'json', 'table', 'protobuf'];
 
 /** The tsetcd version of an endpoint, from its metrics; undefined for etcd. */

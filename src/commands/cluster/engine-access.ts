@@ -9,7 +9,7 @@ import { createEndpointClient, resolveTargetEndpoints } from './each-endpoint.ts
 
 export function clusterAccess(inv: CommandInvocation): ClusterAccess {
   return {
-    // Getters, since the environment is read into the flags only when the first client is made.
+    // These are getters because environment variables are applied to the flags only when the first client is created.
     get timeoutMs() {
       return inv.commandTimeoutMs;
     },

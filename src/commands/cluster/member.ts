@@ -140,11 +140,12 @@ async function confirmMembershipChange(
   };
   const isWatched = process.stderr.isTTY === true;
   const looksFirst = inv.isTsetcd && (isWatched || check !== undefined);
-  // A failed login stops the command. A rejected check does not, since the cluster also validates the change.
+  // A failed login stops the command. A failed health check of the members does not, since the cluster also validates
+  // the change.
   if (looksFirst) await inv.client();
   const surveyed = looksFirst ? survey() : undefined;
   const found = await surveyed?.catch((error: unknown) => {
-    // After an election, the change might succeed even though listing the members failed.
+    // If the safety check cannot run, stop: after an election the change itself might succeed, unchecked.
     if (check !== undefined && isTimeoutOrUnavailable(error)) throw notListed(error);
     return undefined;
   });
@@ -251,7 +252,7 @@ const list: CommandSpec = {
   async run(inv) {
     const consistency = inv.flags.string('consistency');
     if (consistency !== 'l' && consistency !== 's')
-      // etcdctl's message contains the default value of `get` rather than the given one.
+      // Match etcdctl, whose message always shows "l" (the default of `get`) instead of the given value.
       throw new CommandError(ExitCode.BadFeature, 'unknown consistency flag "l"');
     inv.print('memberList', await inv.call(Cluster.memberList, { linearizable: consistency === 'l' }));
   },

@@ -44,7 +44,8 @@ export const clusterReplaceCommand: CommandSpec = {
   complete: ['members'],
   async run(inv) {
     const [old] = inv.args;
-    // Reject an empty name: unstarted members have one, and an unset shell variable expands to one.
+    // Reject an empty name, which may come from an unset shell variable and would match members that have not started
+    // yet.
     if (inv.args.length !== 1 || old === undefined || old === '')
       throw badArgsError('cluster replace needs one argument: the name or the id of the old member');
     const { format } = await inv.printer();

@@ -123,7 +123,7 @@ export const rescueCommand: CommandSpec = {
 };
 
 interface SurvivingData {
-  /** The newest log first. */
+  /** The surviving members, with the most up-to-date raft log first. */
   readonly found: readonly SurvivingMember[];
   readonly beyond: ReadonlyMap<SurvivingMember, number>;
   /** Disk space for the copy that a rescue makes first; undefined if the copy already exists. */
@@ -145,7 +145,7 @@ function readSurvivors(inv: CommandInvocation, walDir: string): Promise<Survivin
         : await offline.measureRescueCopySpace(tool, { dataDir: newest.dataDir, walDir });
     return { found, beyond, space };
   };
-  // A lock file may have to be created in any of them.
+  // A lock file may have to be created in any of the data directories.
   return runOfflineTool(inv, read, '');
 }
 
@@ -211,7 +211,8 @@ function checkSameCluster(found: readonly SurvivingMember[]): void {
       `nothing was done: ${nameOf(removed, removed.memberId)} (${removed.dataDir}) was removed from its cluster, and cannot be used. The others may have later writes: look for their directories first. ` +
         `If nothing else is left, start a new cluster with its data: tsetcd util snapshot restore ${quoteShellWord(`${removed.dataDir}/member/snap/db`)} --skip-hash-check --data-dir NEW`,
     );
-  // Logs can be compared only up to the point where their members were separated.
+  // Two raft logs are comparable only while their members belong to the same cluster, so check whether one member has
+  // removed the other.
   for (const s of found)
     for (const other of found)
       if (s.removed.has(other.memberId)) {
@@ -244,7 +245,7 @@ async function refuseLiveCluster(
   found: readonly SurvivingMember[],
 ): Promise<readonly PossiblyLiveMember[]> {
   const options = await clientOptionsFromFlags(inv.flags);
-  // The default endpoint is this machine's own member, which is stopped.
+  // Probe only endpoints that the user gave. The default endpoint is this machine's own member, which is stopped.
   const isNamed = inv.flags.given('endpoints') || inv.flags.given('discovery-srv');
   const { members, unknownEndpoints } = await checkCluster(
     { ...options, endpoints: isNamed ? options.endpoints.filter((e) => e !== unresolvableEndpoint) : [] },
@@ -266,7 +267,7 @@ async function refuseLiveCluster(
     m.status === undefined ? m.takesPart === true : m.status.leader !== 0n;
   // A member that only its peers can reach has no endpoint to show in the message.
   const serving = answers.find((m) => isServing(m) && m.endpoint !== undefined) ?? answers.find(isServing);
-  // The directories are locked here, so their members are stopped.
+  // This command holds the locks of these data directories, so their members are stopped.
   const isHere = (id: bigint): boolean => found.some((s) => s.memberId === id);
   if (serving !== undefined) {
     const now = await fetchCurrentMembers(inv, [serving, ...answers.filter(isServing)]);
@@ -314,7 +315,8 @@ async function refuseLiveCluster(
     );
   const others = known.filter((m) => m.mayLive && !isHere(m.id));
   const doubts = [...others, ...unknownEndpoints.map((s) => ({ who: `somebody at ${s.endpoint}`, why: s.why }))];
-  // The other members may have new addresses since this one stopped.
+  // The other members may have new addresses since this one stopped, so listen on its peer URLs for a connection from
+  // them.
   if (newest.members.some((m) => !isHere(m.id))) {
     const url = await listenForPeerConnection(newest.members.filter((m) => isHere(m.id)).flatMap((m) => m.peerUrls));
     if (url !== undefined)

@@ -24,7 +24,7 @@ async function saveSnapshot(inv: CommandInvocation, file: string): Promise<strin
   if (endpoints.length !== 1)
     throw interruptedError(`snapshot must be requested to one selected node, not multiple [${endpoints.join(' ')}]`);
   const client = await inv.client().catch((error: unknown) => {
-    // In etcdctl, the login is part of the download, so a refused login has the same exit code.
+    // etcdctl logs in as part of the download, so a rejected login must have the same exit code as a failed download.
     throw error instanceof OperationError && error.cause instanceof RpcError
       ? interruptedError(error.message, error.cause)
       : error;

@@ -35,7 +35,7 @@ interface DesiredKeyValue {
   readonly location: string;
 }
 
-/** The files for a given name: the file itself, or those in a directory, sorted by name. */
+/** The input files for a path: the file itself, or the files in a directory, sorted by name. */
 function listInputFiles(name: string, wanted = fileExtensions, depth = 0): string[] {
   if (name === '-') return [name];
   if (depth > depthMax) throw new CommandError(ExitCode.IO, `${name}: more than ${depthMax} folders deep`);
@@ -121,7 +121,9 @@ async function refusePruningSkippedFiles(
   }
 }
 
-/** The first key of a file that passes a test. Only what comes before an error in the file counts. */
+/**
+ * The first key in a file that passes `test`. If the file has an error, only the keys before the error are considered.
+ */
 async function findKey(
   name: string,
   test: (key: Uint8Array) => boolean,
@@ -148,7 +150,8 @@ async function* planWrites(
     const found = await lookUps.find(some.map(({ key }) => key));
     for (const [i, { key, value }] of some.entries()) {
       const now = found[i];
-      // A key with a lease would eventually be deleted, although the files contain it.
+      // A key with a lease is rewritten even if its value matches. Otherwise it would expire although the files contain
+      // it.
       if (now !== undefined && now.lease === 0n && equalBytes(now.value, value)) continue;
       yield planWrite(key, now, { value });
     }

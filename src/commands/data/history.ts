@@ -75,7 +75,10 @@ interface KeyHistoryResult {
   readonly known: RevisionInfoMap;
 }
 
-/** A default limit that protects an etcd with a long history, unless a flag specifies what to read. */
+/**
+ * The default `--limit`, which avoids overloading an etcd server that has a long history. Undefined if a flag specifies
+ * what to read.
+ */
 async function defaultLimit(inv: CommandInvocation, key: Uint8Array): Promise<number | undefined> {
   if (inv.flags.given('limit') || inv.flags.given('from-rev')) return undefined;
   const { header } = await inv.call(KV.range, { key, countOnly: true });

@@ -85,8 +85,8 @@ class ImportPlan {
 }
 
 /**
- * Grants a new lease for each lease in the file, with the same TTL. Renews them until the import is
- * complete, since it may take longer.
+ * Grants a new lease with the same TTL for each lease in the file. Keeps the new leases alive until the import is
+ * complete, since it may take longer than their TTL.
  */
 class LeaseRemapper {
   readonly #inv: CommandInvocation;

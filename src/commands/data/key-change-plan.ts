@@ -31,7 +31,7 @@ export class KeyChangePlan {
 
   /** @throws CommandError if there is no space left for a temporary file */
   add({ sign, key, compare, operations, bytes }: PlannedChange): void {
-    // The earlier values of a reversible change are not kept.
+    // Copy only these fields, so that the plan does not keep the previous values that a `ReversibleChange` carries.
     const change = { sign, key, compare, operations, bytes };
     const full = this.#batches.add(change);
     if (full !== undefined && this.#heldBytes <= inMemoryBytesMax) this.#held.push(full);

@@ -24,7 +24,8 @@ async function probe(ports: readonly number[]): Promise<number[]> {
 }
 
 /**
- * `count` consecutive free ports starting at `first`. Any free ports if `first` is 0, or is in use and not fixed.
+ * Returns `count` consecutive free ports starting at `first`. Returns arbitrary free ports instead if `first` is 0, or
+ * if the ports are in use and `first` is not fixed.
  * @throws CommandError
  */
 export async function chooseFreePorts(

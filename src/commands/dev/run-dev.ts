@@ -114,7 +114,7 @@ class DevCluster {
   async #import(file: string): Promise<void> {
     const args = ['import', `--endpoints=${this.#endpoints}`, '--overwrite', '--yes', '--', file];
     const status = await this.#start('import', args, () => 'inherit').exited;
-    // The command has printed the reason.
+    // The child process has already printed the reason, so the error has no message.
     if (status !== 0) throw new CommandError(typeof status === 'number' ? status : ExitCode.Error, '');
   }
 
@@ -134,7 +134,10 @@ class DevCluster {
     void this.#reportExit(child);
   }
 
-  /** Rejects when the process exits, with the last line of its log, which may be deleted soon. */
+  /**
+   * Rejects when the process exits. The error includes the last line of the process's log, since the log file may be
+   * deleted soon.
+   */
   async #failure({ name, exited }: DevProcess): Promise<never> {
     const status = await exited;
     const last = this.#isStopping
@@ -212,7 +215,7 @@ export async function runDevCluster(options: DevClusterOptions): Promise<number>
   ];
   let onSignal: (name: NodeJS.Signals) => void = () => undefined;
   const signaled = new Promise<number>((resolve) => (onSignal = (name) => resolve(128 + constants.signals[name])));
-  // The handlers stay until the end, so that a second Ctrl-C does not leave data behind.
+  // Keep the signal handlers until the end, so that a second Ctrl-C cannot interrupt the cleanup and leave data behind.
   for (const name of stopSignals) process.on(name, onSignal);
   let cluster: DevCluster | undefined;
   try {

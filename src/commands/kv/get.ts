@@ -76,14 +76,14 @@ function parseSortFlags(flags: ParsedFlags): { sortOrder: number; sortTarget: nu
   const target = by === '' ? SortTarget.KEY : sortTargets[by];
   if (target === undefined) throw new CommandError(ExitCode.BadFeature, `bad sort target ${flags.string('sort-by')}`);
   if (order === 'DESCEND') return { sortOrder: SortOrder.DESCEND, sortTarget: target };
-  // Without an order, the server sorts by any target except the key, since the store already returns key order.
+  // Ascending key order needs no sorting, since the store already returns keys in that order. Other sort targets do.
   const ascend = order === 'ASCEND' && target !== SortTarget.KEY;
   return { sortOrder: ascend ? SortOrder.ASCEND : SortOrder.NONE, sortTarget: target };
 }
 
 /**
- * A stream up to this size, in bytes, is buffered until its end, since only the last message has the revision. A longer
- * one is read again in parts.
+ * A RangeStream response up to this size, in bytes, is buffered until it ends, since only its last message has the
+ * revision. A larger range is read again in parts.
  */
 const streamBytesMax = 1024 * 1024;
 
@@ -110,8 +110,8 @@ async function* readGetParts(
   request: MessageInit<RangeRequest>,
 ): AsyncGenerator<RangePart, void> {
   const client = await inv.client();
-  // Do not split the read if another member might serve the next part, since that member may not have the revision yet,
-  // or if the user limited the response size and expects an error beyond it.
+  // Splitting the read is disabled in two cases. A serializable read may send the next part to another member that
+  // lacks the revision. And a user who limits the response size expects an error above that limit.
   const divide = !(request.serializable === true && client.endpoints.length > 1) && !inv.flags.given('max-recv-bytes');
   const reader = { client, timeoutMs: inv.commandTimeoutMs, divide };
   const whole = inv.flags.bool('stream') ? await joinRangeStream(reader, request) : undefined;

@@ -59,7 +59,7 @@ export function reportExtraArgs(inv: CommandInvocation, words: readonly string[]
     writeStderr(`Warning: ignoring the extra argument ${what}: ${advice}\n`);
 }
 
-/** Gives a person a hint if the command matched no key for a likely reason. */
+/** Prints a hint for an interactive user if the command matched no key and there is a likely reason. */
 export async function explainNoMatch(inv: CommandInvocation): Promise<void> {
   if (inv.showsHints) await (await import('./key-hints.ts')).printNoMatchHint(inv);
 }

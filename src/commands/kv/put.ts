@@ -120,7 +120,8 @@ async function putWithConditionOrTtl(
     });
     return response.responses[0]?.responsePut;
   } catch (error) {
-    // Revoke the new lease only if the put certainly failed; otherwise revoking it would delete the key.
+    // Revoke the new lease only if the put certainly failed. If the put was applied, revoking the lease would delete
+    // the key.
     if (ttl > 0 && !mayWriteHaveApplied(findRpcErrorCause(error)))
       await inv.call(Lease.leaseRevoke, { ID: lease }).catch(() => undefined);
     throw error;

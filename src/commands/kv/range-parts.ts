@@ -35,7 +35,7 @@ export interface RangeReadOptions {
   readonly client: Client;
   /** How long to wait for a page, or for the next message of the stream, ms. */
   readonly timeoutMs: number;
-  /** False: reads everything at once, whatever its size. */
+  /** If false, the range is read in one request regardless of its size. */
   readonly divide?: boolean;
   /** Replaces `restBytesMax` in tests. */
   readonly restBytesMax?: number;
@@ -100,7 +100,7 @@ export async function* readRangeInParts(
       return;
     }
   }
-  // The caller may print slowly. That must not delay reading for long, since the revision may be compacted.
+  // Switch to background output, so that a slow consumer cannot delay the read until its revision is compacted.
   await waitForStdoutCapacity();
   yield { head, kvs: first.kvs };
   const taken = (kvs: readonly KeyValue[]): void => {

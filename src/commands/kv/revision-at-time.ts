@@ -87,7 +87,8 @@ async function queryMember(
 }
 
 /**
- * The responses of all members; also undefined for those that respond too late after another has returned a revision.
+ * Queries all members. An entry is also undefined if the member responds too long after another one has returned a
+ * revision.
  */
 function queryAllMembers(
   endpoints: readonly string[],

@@ -44,7 +44,8 @@ const requestSection = (title: string, prompt: string, example: string): Section
   parse(line, before) {
     const request = parseInteractiveRequestOp(line);
     const key = request.requestPut?.key;
-    // The server would refuse the whole transaction, after all lines were typed.
+    // Reject a second put of the same key now. The server would reject the whole transaction, but only after all lines
+    // were typed.
     if (
       key !== undefined &&
       before.some(({ requestPut }) => requestPut?.key !== undefined && equalBytes(requestPut.key, key))

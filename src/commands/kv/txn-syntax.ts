@@ -82,7 +82,7 @@ export function parseCompare(line: string): MessageInit<Compare> {
     () => invalid(`invalid txn compare request: ${line}`),
   );
   const result = Object.hasOwn(compareResults, op) ? compareResults[op] : undefined;
-  // etcdctl crashes here.
+  // etcdctl crashes on an unknown operator; report an error instead.
   if (result === undefined) throw badArgsError(`unknown compare operator ${quote(op)}: use =, !=, > or <`);
   const base = { key: argumentToBytes(key.value), result, target: kind };
   switch (kind) {

@@ -145,7 +145,7 @@ async function followWatch(
           late = true;
           watcher.cancel();
         }, enough.forMs);
-  // In a shell, Ctrl-C ends the watch, not the shell.
+  // In `tsetcd shell`, Ctrl-C ends the watch, not the shell.
   const stop = inv.program.shell === undefined ? undefined : createStopSignal();
   stop?.addEventListener('abort', () => watcher.cancel());
   try {

@@ -160,7 +160,7 @@ const keepAlive: CommandSpec = {
     if (inv.flags.bool('once')) return renewOnce(inv, id);
     exitOnHangup();
     const client = await inv.client();
-    // The TTL is unknown until the first response, so assume the command's timeout.
+    // The lease's TTL is unknown until the first keepalive response, so use the command timeout until then.
     const kept = client.keepLease(id, Math.max(1, inv.commandTimeoutMs / 1000));
     kept.onRenewed = (r) => inv.print('keepAlive', r);
     await new Promise<void>((resolve, reject) => {

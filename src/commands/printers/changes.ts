@@ -5,7 +5,7 @@ import { type TableCell, defaultColumns, createValueCellFormatter } from './colu
 import { type JsonStyle, jsonStyleFromOptions } from './json.ts';
 import type { Printer } from './printer.ts';
 
-/** Rows that are printed as one table, since all are needed for the widths of its columns. */
+/** Number of rows buffered per table, since column widths can be computed only when all rows are known. */
 const rowsAtOnce = 1000;
 
 export interface PrintableChange {
@@ -24,7 +24,9 @@ export interface ChangeSink {
 export const usesDefaultFormat = ({ format, options }: Printer): boolean =>
   format === 'simple' && options.pairColumns === undefined;
 
-/** The style of a change's JSON. Expressions always work on text, as they do for `get`. */
+/**
+ * The JSON style for printing changes. As for `get`, `--jsonpath` and `--template` always see keys and values as text.
+ */
 export const changeJsonStyle = ({ format, options }: Printer): JsonStyle =>
   jsonStyleFromOptions({ ...options, utf8: options.utf8 || format.includes('=') });
 

@@ -13,8 +13,9 @@ import type { PrintOptions } from './print-options.ts';
 import { formatPaddedHexId } from '../../base/text/hex-id.ts';
 
 /**
- * Spreadsheets ignore spaces before the sign, and some also accept the full-width signs of East
- * Asian keyboards.
+ * Matches cells that need a leading apostrophe, including those that a spreadsheet would treat as a formula.
+ * Spreadsheets ignore spaces before the formula sign, and some also accept the full-width signs of East Asian
+ * keyboards.
  */
 const escaped = /^(?:'|base64:|[\s'"\ufeff]*[=+\-@\uff1d\uff0b\uff0d\uff20])/;
 const number = /^[-+]?\d+(?:\.\d+)?$/;

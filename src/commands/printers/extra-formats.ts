@@ -20,8 +20,8 @@ import { formatPaddedHexId } from '../../base/text/hex-id.ts';
  */
 const tableRowsMax = 1000;
 /**
- * Characters of tables that are collected for the pager, so that it usually shows all of them at
- * once.
+ * Maximum number of characters of table output collected for the pager. It is large so that the pager usually gets all
+ * tables at once.
  */
 const textMax = 8 * 1024 * 1024;
 

@@ -85,7 +85,7 @@ export function formatMessageJson(typeName: string, message: object, style: Json
         continue;
       }
       parts.push(`"${wireName}":${scalar(row, value, style)}`);
-      // Text may look like base64, so a second field tells which one it is.
+      // A text value may look like base64, so binary values get an additional `_base64` field.
       if (style.utf8 && row[3] === 'bytes' && !isValidUtf8(value as Uint8Array))
         parts.push(`"${wireName}_base64":${formatJsonBytes(value as Uint8Array)}`);
     }

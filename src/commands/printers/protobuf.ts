@@ -37,10 +37,10 @@ export function protobufFormat(_options: PrintOptions): OutputFormat {
     },
     del: show(pb.DeleteRangeResponse),
     txn: show(pb.TxnResponse),
-    // The watch id concerns only the stream.
+    // Omit the watch id, which has a meaning only within its stream.
     watch: (r) => writeStdout(pb.WatchResponse.encode({ ...r, watchId: 0 })),
     grant: headerOnly,
-    // etcdctl prints nothing here.
+    // etcdctl prints no protobuf output for a lease revoke.
     revoke: () => {
       throw new CommandError(ExitCode.BadFeature, 'marshal unsupported for type *clientv3.LeaseRevokeResponse');
     },

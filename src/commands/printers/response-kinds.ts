@@ -67,7 +67,7 @@ export interface ResponsesByKind {
   timeToLive: { readonly response: LeaseTimeToLiveResponse; readonly keys: boolean };
   leases: LeaseLeasesResponse;
   memberList: MemberListResponse;
-  /** Add, remove, update and promote; the format `fields` does not support them. */
+  /** The result of `member add`, `remove`, `update` or `promote`. The `fields` format does not support it. */
   member: ResponseWithMessage;
   moveLeader: ResponseWithMessage;
   endpointHealth: readonly EndpointHealth[];
@@ -75,7 +75,7 @@ export interface ResponsesByKind {
   endpointHashKv: readonly { readonly endpoint: string; readonly hash: HashKVResponse }[];
   alarm: AlarmResponse;
   downgrade: ResponseWithMessage;
-  /** Changes of roles and users: a sentence, or only the header. */
+  /** The result of changing a role or user. It is printed as a sentence, or as just the response header. */
   authChange: ResponseWithMessage;
   roleGet: { readonly role: string; readonly response: AuthRoleGetResponse };
   roleList: AuthRoleListResponse;

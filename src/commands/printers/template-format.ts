@@ -15,7 +15,8 @@ export function templateOutputFormat(options: PrintOptions, rendering: OutputTem
   const style = { ...jsonStyleFromOptions(options), utf8: true };
   const terminal = process.stdout.isTTY === true;
   const finish = (out: BufferedStdout, text: string): void => {
-    // As in kubectl, only the expression adds line ends. On a terminal, add one for the prompt.
+    // As in kubectl, only the template or JSONPath expression adds newlines. On a terminal, add a final one so that the
+    // shell prompt starts on its own line.
     out.text(terminal && !text.endsWith('\n') ? `${text}\n` : text);
     out.flush();
   };

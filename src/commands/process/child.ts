@@ -49,7 +49,7 @@ export async function runChildCommand(
     const command = programCommand(words, env);
     child = spawn(command.file, command.args, { ...command.options, stdio: ['ignore', 'inherit', 'inherit'] });
   } catch (error) {
-    // Node reports only some reasons as an event, and throws the others.
+    // `spawn` throws for some start failures, and emits an `error` event for the others.
     return notStarted(error as NodeJS.ErrnoException);
   }
   return new Promise((resolve) => {

@@ -2,7 +2,7 @@
 import { splitHostPort } from '../../base/host-port.ts';
 import type { Log } from '../../base/log.ts';
 
-/** The result of a command that runs until a signal. */
+/** The exit code of a command that runs until a signal: a promise that never resolves. */
 export const neverResolvingExitCode = new Promise<number>(() => {});
 
 /** Parses `host:port`, with IPv6 in brackets; undefined when it or the port number is invalid. */
@@ -25,7 +25,7 @@ export function formatListenError(error: unknown): string {
   return `listen tcp ${address?.includes(':') === true ? `[${address}]` : (address ?? '')}:${port ?? ''}: ${known}`;
 }
 
-/** Node reports this port for unix sockets. */
+/** Whether a listen error concerns a Unix socket, for which Node reports port -1. */
 const isSocketFile = (error: unknown): boolean => (error as { port?: number }).port === -1;
 
 /** A plain message when the address is already in use; undefined for other errors. */
@@ -56,7 +56,7 @@ const extensionSeconds = 120;
 /** Notifies systemd that startup is still in progress, so that it does not kill the service after `TimeoutStartSec`. */
 export function extendSystemdStartTimeout(): void {
   const socket = process.env.NOTIFY_SOCKET ?? '';
-  // If a message is lost, the next one extends the time.
+  // Errors are ignored: if one notification is lost, the next one extends the timeout.
   if (socket !== '')
     import('../../host/platform/systemd.ts')
       .then(({ notifySystemd }) => notifySystemd(socket, `EXTEND_TIMEOUT_USEC=${extensionSeconds * 1_000_000}`))

@@ -41,7 +41,10 @@ function writeAll(fd: number, bytes: Uint8Array): void {
 
 let isEscaping = true;
 
-/** Disabled when invoked as etcdctl or etcdutl, whose output must always match etcd's. */
+/**
+ * Turns the escaping of control characters on or off. It is off when invoked as etcdctl or etcdutl, whose output must
+ * always match etcd's.
+ */
 export function setControlEscaping(on: boolean): void {
   isEscaping = on;
 }
@@ -172,7 +175,7 @@ export function writeStderr(data: string | Uint8Array): void {
 export class BufferedStdout {
   #parts: Uint8Array[] = [];
   #bytes = 0;
-  /** Written when this many bytes are collected. */
+  /** The buffer is flushed when it holds this many bytes. */
   static readonly bytesMax = 64 * 1024;
 
   text(s: string): void {
@@ -221,15 +224,16 @@ class StandardInput {
   #ended = false;
   #begun = false;
   /**
-   * Ignores a byte order mark at the beginning, which text editors may add. etcd's tools would
-   * treat it as text.
+   * If true, a byte order mark at the start of the input is skipped. Text editors may add one, and etcd's tools would
+   * treat it as data.
    */
   isText = true;
 
   #take(chunk: Buffer, n: number): void {
     if (n === 0) this.#ended = true;
     else this.#chunks.push(chunk.subarray(0, n));
-    // Joining after each chunk would take quadratic time for one long line.
+    // Concatenate the chunks only when a line is complete. Doing so after each chunk would take quadratic time for a
+    // long line.
     if (this.#begun && !this.#ended && !chunk.subarray(0, n).includes(10)) return;
     this.#left = Buffer.concat([this.#left, ...this.#chunks.splice(0)]);
   }

@@ -22,8 +22,8 @@ export class AtomicFileWriter {
   constructor(given: string) {
     this.#name = resolveAtomicWriteTarget(given);
     this.path = this.#name === undefined ? given : `${this.#name}.part`;
-    // Delete an existing part file rather than write into it, so that a process still writing it does not write into
-    // this one.
+    // Delete an existing `.part` file instead of reusing it, so that another process that still has it open cannot
+    // write into our file.
     if (this.#name !== undefined) rmSync(this.path, { force: true, recursive: true });
     this.#fd = openSync(this.path, this.#name === undefined ? 'w' : 'wx', 0o600);
     this.#ino = fstatSync(this.#fd, { bigint: true }).ino;
@@ -58,7 +58,10 @@ export class AtomicFileWriter {
     this.#close();
   }
 
-  /** Call this while the file is open: its inode number may be reused afterwards. */
+  /**
+   * Whether the path still names the file that this writer opened. Call it while the file is open, since the inode
+   * number may be reused afterwards.
+   */
   #isOurs(path: string): boolean {
     return statSync(path, { bigint: true, throwIfNoEntry: false })?.ino === this.#ino;
   }

@@ -6,9 +6,9 @@ import { parentIgnoresHangup, raiseSignal } from '../../host/platform/signals.ts
 import { signalDebounceMs } from '../../host/process.ts';
 
 /**
- * Fires at the first SIGINT or SIGTERM. A second signal terminates the process immediately, unless it is `busy` and
- * must not yet release what it holds. Call this only when there is something to release; until then, signals should
- * terminate the process as usual.
+ * Returns a signal that is aborted at the first SIGINT or SIGTERM. A second one terminates the process immediately,
+ * unless `busy` returns true because a resource must not be released yet. Call this only when there is something to
+ * release; until then, signals should terminate the process as usual.
  */
 export function createStopSignal(busy: () => boolean = () => false): AbortSignal {
   const abort = new AbortController();
@@ -32,9 +32,9 @@ export function removeSignalHandlers(): void {
 }
 
 /**
- * For commands that hold a lock or a lease, which must not outlive the script that acquired it. Without a terminal, the
- * loader ignores SIGHUP, since Node hides whether `nohup` requested that. These commands ignore it only if there is
- * other evidence of `nohup`.
+ * Makes SIGHUP terminate a command that holds a lock or lease, which must not outlive the script that acquired it.
+ * Without a terminal, the program's loader ignores SIGHUP, because Node hides whether `nohup` was used. This function
+ * keeps ignoring it only if there is other evidence of `nohup`.
  */
 export function exitOnHangup(): void {
   if (basename(process.env['_'] ?? '') !== 'nohup' && !hasUnreadableInput() && !parentIgnoresHangup())

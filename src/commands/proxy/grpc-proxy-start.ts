@@ -29,7 +29,7 @@ import { writeStderr } from '../process/output.ts';
 import { discoverProxyEndpoints } from './discover.ts';
 import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcpAddress } from '../process/daemon.ts';
 
-/** Connect timeout, ms, to a member and of the proxy to itself. */
+/** Connect timeout, ms, for the proxy's connections to members and to itself. */
 const dialMs = 5000;
 /** Largest request from a client, in bytes; gRPC's default. */
 const requestBytesMax = 4 * 1024 * 1024;
@@ -267,8 +267,8 @@ async function listenerTls(flags: ParsedFlags, log: Log): Promise<TlsFiles | und
 }
 
 /**
- * TLS for connections to the members. Its certificate must have no common name, since members would
- * take that for the user of every client.
+ * TLS settings for connections to the members. The proxy's client certificate must have no common name, since members
+ * would use it as the user name of every proxied client.
  */
 function memberTls(flags: ParsedFlags, log: Log): ChannelTls | undefined {
   const [ca, cert, key] = [flags.string('cacert'), flags.string('cert'), flags.string('key')];

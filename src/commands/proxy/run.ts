@@ -18,7 +18,7 @@ export async function runProxy(
   // When invoked as etcd, tsetcd's own flags do not exist.
   const known = own ? root : { ...root, commands: (root.commands ?? []).map(withoutTsetcdOnly) };
   const code = await runCommandTree({ name: program, root: known, globals: [], env }, argv);
-  // A running proxy never returns a code.
+  // Reached only if no proxy is running, since a running proxy never returns.
   process.exit(code);
 }
 

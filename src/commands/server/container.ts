@@ -12,8 +12,9 @@ const containerDefaults = new Map<string, string | readonly string[]>([
 ]);
 
 /**
- * `--container-defaults`. As flags in the image's command, these values would conflict with the user's variables; as
- * variables, with the user's flags. A configuration file is never merged with anything.
+ * Applies `--container-defaults`. The image cannot set these values as flags, which would conflict with the user's
+ * environment variables, nor as variables, which would conflict with the user's flags. They are not applied if a
+ * configuration file is used.
  */
 export function applyContainerDefaults(options: RawServerOptions): RawServerOptions {
   if (options.configFile !== undefined) return options;
@@ -23,13 +24,17 @@ export function applyContainerDefaults(options: RawServerOptions): RawServerOpti
 
 /** The same timeout as `endpoint health`. */
 const healthTimeoutMs = 5000;
-/** Checks run one at a time; the limit keeps other local processes from using up descriptors. */
+/**
+ * Connection limit of the health socket. Health checks run one at a time, so it only keeps other local processes from
+ * using up file descriptors.
+ */
 const healthConnectionsMax = 4;
 const healthy = 'healthy';
 
 /**
- * An abstract Unix socket needs no port, certificate, login or writable directory. Containers that share the host's
- * network share such names too, so the name contains the identity of the root directory.
+ * The name of the health check's abstract Unix socket, which needs no port, certificate, login or writable directory.
+ * Containers on the host network share the abstract namespace, so the name includes the device and inode of the root
+ * directory.
  */
 function findHealthSocket(): string {
   const { dev, ino } = statSync('/', { bigint: true });

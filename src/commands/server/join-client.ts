@@ -26,7 +26,7 @@ export async function joinClientOptions(
       [peerTls.certFile, peerTls.keyFile],
     ].find(([cert]) => cert !== '') ?? ['', ''];
     const ca = clientTls.trustedCaFile === '' ? peerTls.trustedCaFile : clientTls.trustedCaFile;
-    // A member's self-signed certificate does not prove its identity.
+    // With auto TLS, members have self-signed certificates, which cannot be verified.
     const unknown = clientTls.auto && clientTls.certFile === '';
     const tls = loadClientTls({
       cert: pair[0] ?? '',

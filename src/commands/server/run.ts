@@ -151,7 +151,7 @@ export async function runServer(
       stopping = true;
       const closing = closingFields(server);
       log.info('closing etcd server', closing);
-      // If the member is not built in time, just exit, which is as safe as a crash.
+      // If startup does not finish in time, just exit, which is as safe as a crash.
       await Promise.race([starting, waitsForPeers, sleep(processClock, startMsMax)]);
       await running?.stop();
       log.info('closed etcd server', closing);

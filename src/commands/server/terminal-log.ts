@@ -32,7 +32,7 @@ export function createTextLogSink(sink: LogSink): LogSink {
   };
 }
 
-/** Printed immediately, since a member may wait a long time for its peers. */
+/** The startup summary. It is printed before the member is ready, since it may wait a long time for its peers. */
 export function formatStartupSummary(config: ServerConfig): string {
   const rows = [
     ['name', config.name],

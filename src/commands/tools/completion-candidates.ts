@@ -142,7 +142,7 @@ async function completeFromServer(
       throw error;
     }
   };
-  // A shell prints the candidates as they are.
+  // Skip candidates with control characters, since the shell prints them unescaped.
   return (await Promise.race([fetchCandidates(), timeout])).filter(
     ({ value, about }) => !/\p{Cc}/u.test(value + about),
   );

@@ -53,7 +53,7 @@ async function sameCluster(inv: CommandInvocation, one: Client, other: Client): 
     const [a, b] = await Promise.all([fetchClusterId(one), fetchClusterId(other)]);
     return a !== undefined && a === b;
   } catch (error) {
-    // A member that does not answer may come back; copying waits for it.
+    // An unreachable member is not an error here, since the mirror waits for it to come back.
     if (error instanceof RpcError) return false;
     throw error;
   }

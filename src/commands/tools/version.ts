@@ -21,7 +21,7 @@ export const versionCommand: CommandSpec = {
     { command: 'version | head -1', about: 'only the program version' },
   ],
   run(inv) {
-    // `tsetcd util` belongs to the program tsetcd.
+    // For `tsetcd util`, print the program name `tsetcd`.
     writeStdout(formatVersionOutput(inv.programName.replace(/ util$/, '')));
   },
 };

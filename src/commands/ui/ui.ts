@@ -94,7 +94,7 @@ function findContext({ flags, program }: CommandInvocation): ConsoleContext | un
     const name = protectedContextForFlags(flags, program.env);
     if (name !== undefined) return { name, protected: true };
   } catch (error) {
-    // With explicit endpoints, the console works without the contexts file.
+    // An unreadable contexts file is not fatal, since the console can work with explicit endpoints.
     if (!(error instanceof CommandError)) throw error;
     writeStderr(`cannot tell whether the cluster is protected: ${error.message}\n`);
   }

@@ -10,12 +10,12 @@ import { escapesControlChars, writeStderr } from '../process/output.ts';
 import type { LogSink } from '../../host/log/log-sink.ts';
 
 /**
- * Opened once, since a long-running command may use tools many times, and each opening could take a
- * file descriptor.
+ * The log sink for standard error. It is opened once, since a long-running command may run offline tools many times,
+ * and each open could use a file descriptor.
  */
 let standardError: LogSink | undefined;
 
-/** Paths and names in the log must stay text on a terminal, like all other output. */
+/** A log sink that escapes control characters in paths and names on a terminal, like all other output. */
 const terminal: LogSink = { write: writeStderr, flush: () => undefined, close: () => undefined };
 
 /**

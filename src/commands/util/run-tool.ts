@@ -21,7 +21,7 @@ function reportSkipped(what: string): void {
   writeStderr(`left out: ${what}\n`);
 }
 
-/** The flag of commands that write to a data directory. */
+/** The value of `--data-dir`; undefined if the command has no such flag. */
 export const dataDirFromFlags = ({ flags }: CommandInvocation): string | undefined =>
   flags.has('data-dir') ? flags.string('data-dir') : undefined;
 

@@ -148,7 +148,8 @@ const restore: CommandSpec = {
       offline.restoreSnapshot(tool, {
         path,
         skipHashCheck: flags.bool('skip-hash-check'),
-        // A user of `etcdutl` may start an etcd on the result.
+        // When invoked as `etcdutl`, also write a bbolt file, since the user may start a real etcd on the restored
+        // directory.
         exportsBbolt: !inv.isTsetcd,
         ...parseRestoreMemberFlags(flags),
       }),

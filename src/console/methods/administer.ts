@@ -113,7 +113,7 @@ async function addUser(
     await client.call(Auth.userAdd, { name, password }, callOptions);
     return;
   }
-  // An existing role is refused, since other users may have it, and must not get more permissions.
+  // Fail if the role already exists, since other users may have it and would gain the new permission.
   await addRole(access, name, permission).catch((error: unknown) => {
     if (findEtcdErrorName(error) !== 'roleAlreadyExist') throw error;
     throw new BadRequest(

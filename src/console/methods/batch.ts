@@ -39,7 +39,7 @@ export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<
   await runs.rest(planner.reads, clock);
   let revision = params.asOf === undefined ? 0 : requireUintField(params.asOf, 'the revision');
   if (revision === 0) {
-    // The user may not have permission to read keys outside the batch.
+    // Use one of the batch's own ranges, since the user may not have permission to read other keys.
     const [range] =
       planner.reads.length > 0
         ? planner.reads
@@ -69,7 +69,7 @@ function movedKeyName(batch: KeyBatchOperation, key: Uint8Array): Uint8Array {
   return Buffer.concat([parseJsonBytes(batch.to, 'the second name'), rest]);
 }
 
-/** Converts the request with which pages of earlier releases undo a deletion. Such a page may outlive an upgrade. */
+/** Converts an undo request in the format of earlier releases, since a browser tab may stay open across an upgrade. */
 function upgradeRequest(ask: ConsoleParams<'carryOut'>): { params: ConsoleParams<'carryOut'>; except: Uint8Array[] } {
   const {
     what,
@@ -120,7 +120,7 @@ async function findOrAddJob({ access, params, runs, signal }: ConsoleRequest<'ca
   if (known?.state === 'undone' && !isUndo) return runs.jobs.add(spec);
   if (known !== undefined && !(await isConnectedToOtherCluster(access, known.spec.cluster, signal))) return known;
   if (known !== undefined && isUndo) throw new ClusterMismatchError();
-  // A page can undo a job that the console has forgotten, or that never reached it.
+  // An undo is allowed even for a job that the console has evicted or never received.
   return isUndo ? runs.jobs.addDone(spec) : runs.jobs.add(spec);
 }
 
@@ -181,11 +181,12 @@ async function runJob(request: ConsoleRequest<'carryOut'>, job: Job, run: BatchR
     if (writer.refusal !== undefined) throw writer.refusal;
     if (!isUndo) job.lastRevision = writer.header?.revision ?? job.lastRevision;
     isReported = await report(true);
-    // The undo can be retried once the later changes to its keys are undone.
+    // If all keys were skipped because of later changes, treat the undo as not run, so that it can be retried once
+    // those changes are undone.
     if (isUndo && lost > 0 && countDone() === 0) written = 'none';
   } catch (error) {
     written = countDone() + writer.unanswered > 0 ? 'some' : 'none';
-    // Without a progress line, the page assumes that nothing was written.
+    // Report progress before the error, since the page otherwise assumes that nothing was written.
     if (written === 'some') await report();
     throw signal.aborted ? run.refusal : error;
   } finally {

@@ -52,7 +52,7 @@ export async function handleListRecent(request: ConsoleRequest<'recent'>): Promi
     const key = parseBatch(batch).reads[0]?.key ?? new Uint8Array(1);
     const oldest = { key, revision: batch.what === 'rollback' ? batch.to : revision, countOnly: true };
     const read = access.client.call(KV.range, { ...oldest, serializable: true }, options);
-    // Other errors are reported when the diff is opened.
+    // Only compaction matters here. Other errors are reported when the user opens the diff.
     const isCompacted = (await read.catch(findEtcdErrorName)) === 'compacted' && job.recorded === undefined;
     return { ...summarizeJob(job), time, isCompacted };
   });

@@ -85,7 +85,7 @@ export async function useEndpointsWithLeader(access: ClusterAccess, options: Cal
       ),
   );
   const hasLed = knowLeader.includes(true);
-  /** The result that excludes a member: no leader (false) or no response (undefined). */
+  /** The probe result for which a member is excluded: `false` for no leader, `undefined` for no response. */
   const worst = hasLed ? false : undefined;
   const lost = knowLeader.every((one) => one === undefined) ? [] : all.filter((_, i) => knowLeader[i] === worst);
   const led = all.filter((endpoint) => !lost.includes(endpoint));
@@ -178,7 +178,8 @@ async function noteAddresses(
   const now = performance.now();
   const known = addresses.get(access);
   if (known !== undefined && (await hasClusterChanged(access, known, clusterId, options))) {
-    // The previous cluster may still respond at other addresses; its members must get no more calls.
+    // Go back to the configured endpoints. The previous cluster may still respond at other addresses, and must get no
+    // more calls.
     access.use?.(access.network.endpoints);
     excludedEndpoints.delete(access);
     addresses.delete(access);

@@ -162,11 +162,11 @@ export async function handleClusterState({
 }
 
 interface Diagnosis {
-  /** The member statuses that this diagnosis is for. */
+  /** Cache key: the member statuses for which this diagnosis was made. */
   readonly about: string;
   readonly untilMs: number;
   readonly found: Promise<readonly MemberHealth[]>;
-  /** The last result for the same statuses. Remains available while they are diagnosed again. */
+  /** The last completed diagnosis for the same statuses. It stays available while a new one is running. */
   latest: readonly MemberHealth[] | undefined;
 }
 const diagnoses = new WeakMap<ClusterAccess, Diagnosis>();

@@ -25,8 +25,8 @@ const keepAliveMs = 15_000;
 /** Interval between cluster health checks, ms. */
 const healthCheckMs = 2_000;
 /**
- * Interval at which the store proof is renewed, ms. A compaction invalidates older proofs, and clusters may compact
- * every few minutes.
+ * Interval for renewing the store proof (the hash that identifies the cluster's history), ms. A compaction invalidates
+ * older proofs, and clusters may compact every few minutes.
  */
 const proofMs = 60_000;
 /** Maximum number of ranges in one feed. A user's roles may grant that many. */
@@ -41,7 +41,7 @@ export async function handleChangeFeed(question: ConsoleRequest<'feed'>): Promis
     // Changes rarely come alone, so wait for more.
     if (following.hasChanges && !following.ended)
       await new Promise<void>((resolve) => clock.after(batchWindowMs, resolve));
-    // The page can prompt for a login only if the error is the first response.
+    // Send no line before the error, since the page can prompt for a login only if the error is the first response.
     if (following.failure !== undefined && !following.hasChanges) break;
     const line = await following.line();
     if (!signal.aborted) await send(line);
@@ -85,7 +85,7 @@ class FeedSession {
   #interrupted: readonly string[] = [];
   #sentInterrupted: readonly string[] = [];
   readonly #stopListening: () => void;
-  /** 0 while it is unknown. */
+  /** The cluster ID; 0 while it is unknown. */
   #clusterId = 0n;
   #sentClusterId = 0n;
   #wake: (() => void) | undefined;
@@ -111,8 +111,8 @@ class FeedSession {
     const ranges = mergeOverlappingRanges(requireArrayField(params.ranges, 'ranges', rangesMax).map(parseWireRange));
     this.#unopened = ranges.length;
     signal.addEventListener('abort', () => this.#end(undefined), { once: true });
-    // All watches share one stream to the cluster. They start at `since`, not after it: a member
-    // reports no progress to a client while one of its watches starts in the future.
+    // Start the watches at `since`, not after it. They all share one stream, and a member sends no progress
+    // notifications on a stream while one of its watches starts at a future revision.
     const startRevision = params.since === undefined ? undefined : requireUintField(params.since, 'the revision');
     this.#watchers = ranges.map((range) => access.client.watchRange(range, { signal, startRevision }));
     for (const watcher of this.#watchers) this.#follow(watcher);
@@ -121,7 +121,7 @@ class FeedSession {
   #follow(watcher: Watcher): void {
     let isNew = true;
     watcher.onCreated = (response) => {
-      // A gRPC proxy may send 0.
+      // A gRPC proxy may report cluster ID 0; keep the known ID then.
       this.#clusterId = response.header?.clusterId || this.#clusterId;
       this.#isBehind ||= (response.header?.revision ?? Infinity) < this.#seen;
       this.#isDoubtful = true;
@@ -190,11 +190,12 @@ class FeedSession {
     let before = access.client.endpoints;
     while (!this.ended) {
       this.#problem = await detectClusterProblem(access, signal).catch(() => undefined);
-      // The watches would stay on excluded members, so the page has to open a new feed.
+      // An endpoint was excluded, but the watches would stay connected to it. So end this feed, and the page will open
+      // a new one.
       const { endpoints } = access.client;
       if (before.some((endpoint) => !endpoints.includes(endpoint))) this.#end(undefined);
       before = endpoints;
-      // Without a leader, this takes seconds.
+      // Do not await the check, which takes seconds without a leader.
       void this.#checkStore();
       this.#wake?.();
       await new Promise<void>((resolve) => clock.after(healthCheckMs, resolve));
@@ -263,8 +264,8 @@ class FeedSession {
   }
 
   /**
-   * Adds the last change of the single key in focus, so that a change just before the watch began
-   * is not missed.
+   * If the user is viewing a single key, adds its last change, so that a change made just before the watch started is
+   * not missed.
    */
   async #addLastChange(): Promise<void> {
     const { access, signal } = this.#question;

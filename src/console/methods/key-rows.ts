@@ -72,7 +72,10 @@ function toKeyRow({ key, value, modRevision, lease }: KeyValue): KeyRow {
   };
 }
 
-/** Seconds left, by lease. The table is useful without them, so those that cannot be read are left out. */
+/**
+ * Fetches the remaining TTL of each lease, in seconds. TTLs that cannot be read are omitted, since the table is useful
+ * without them.
+ */
 async function fetchTtls(
   access: ClusterAccess,
   leases: ReadonlySet<string>,

@@ -76,11 +76,11 @@ export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<Co
     const found = responses[0]?.responseRange?.kvs[0];
     return found === undefined ? { saved, revision } : { saved, revision, pair: toJsonKeyValue(found) };
   } catch (error) {
-    // A key that existed before would be deleted with its new lease.
+    // If the write may have been applied to an existing key, keep the new lease: revoking it would delete that key.
     mayHaveLease = expected !== 0 && mayWriteHaveApplied(error);
     throw error;
   } finally {
-    // An unused lease would also expire, but would be listed until then.
+    // Revoke the unused lease. It would expire by itself, but would appear in the lease list until then.
     if (granted !== undefined && !saved && !mayHaveLease)
       await client.call(Lease.leaseRevoke, { ID: granted.ID }, options).catch(() => undefined);
   }

@@ -42,7 +42,7 @@ export async function handleMetrics({
     members: await mapWithConcurrency(members, memberCallConcurrency, async (m): Promise<MemberMetricsSample> => {
       const line = { id: idToHex(m.ID), name: m.name, at: clock.wall() };
       for (const url of reachableMemberUrls(access, m)) {
-        // The cluster view says which member is unreachable, and why.
+        // Ignore errors, since the cluster view already reports unreachable members and the reason.
         const metrics = await access.metrics([url]).catch(() => '');
         if (isGrpcProxyMember(m) ? metrics !== '' : metrics.includes(`server_id="${idToHex(m.ID)}"`))
           return { ...line, values: parsePlotMetrics(metrics), at: clock.wall() };

@@ -30,7 +30,7 @@ export async function connectToMemberById(
       client: (await connectToMember(access, member, { timeoutMs: clusterCallTimeoutMs })).client,
     };
   } catch (error) {
-    // The member was only asked for its status: nothing was changed.
+    // Mark the error as unsent, since only the status call failed and the operation itself was never attempted.
     throw error instanceof RpcError ? new RpcError(error.status, { cause: error.cause, unsent: true }) : error;
   }
 }

@@ -13,7 +13,10 @@ export interface ConsoleRequest<M extends ConsoleMethodName = ConsoleMethodName>
   readonly signal: AbortSignal;
   /** The running batches. */
   readonly runs: BatchRunScheduler;
-  /** The cluster that the page shows: its ID or a store proof; empty if unknown. */
+  /**
+   * Identifies the cluster that the page shows: its ID, or a hash of its history (see `cluster-identity.ts`). Empty if
+   * unknown.
+   */
   readonly cluster: string;
   /**
    * Checks that the console is still connected to the cluster that the page shows.

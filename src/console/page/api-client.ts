@@ -48,8 +48,8 @@ async function requestToken(method: string, question: object, keep: (token: stri
 let deniedHandler: (() => void) | undefined;
 
 /**
- * Sets the handler that is called when the user's permissions may have changed: a request was denied, another tab
- * logged in, or the console is connected to a different cluster.
+ * Sets the handler for when the user's permissions may have changed: a request was denied, the user logged in from
+ * another tab, or the console is now connected to a different cluster.
  */
 export function onPermissionsChange(handler: () => void): void {
   deniedHandler = handler;
@@ -99,7 +99,7 @@ async function withToken<T>(
 /** @throws ConsoleRequestError if the page showed another user */
 async function checkSameUser(before: string | undefined): Promise<void> {
   const { user } = await callConsoleApi('me', {});
-  // Without a login, there was no user yet.
+  // An empty `before` means that nobody was logged in, so any user is accepted.
   if (before !== undefined && before !== '' && user !== before)
     throw new ConsoleRequestError({
       error: `${before} asked for this change, and now ${user === '' ? 'nobody' : user} is logged in: nothing was changed.`,
@@ -228,7 +228,10 @@ export async function callConsoleApi<M extends ConsoleMethodName>(
   return (await (await post(method, question, signal)).json()) as ConsoleResponse<M>;
 }
 
-/** Sends a request that nobody waits for. It fails instead of interrupting the user with a login. */
+/**
+ * Sends a background request. If the session has expired, it fails instead of interrupting the user with a login
+ * prompt.
+ */
 export async function callInBackground<M extends ConsoleMethodName>(
   method: M,
   question: ConsoleParams<M>,
@@ -244,7 +247,7 @@ export async function login(name: string, password: string): Promise<void> {
 }
 
 export async function logout(): Promise<void> {
-  // The user wants to end the session, and needs no message.
+  // The user is logging out deliberately, so do not report the session as expired.
   onSessionExpired(undefined);
   await postOnce('logout', {}, { token: currentToken(), cluster: '' }, undefined).catch(() => undefined);
   clearSessionToken();

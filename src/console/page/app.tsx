@@ -50,7 +50,7 @@ const healthPollMs = 5_000;
 export function App(): JSX.Element {
   const [me, setMe] = useState(() => prefetchedResponse('me', {}));
   const [problem, setProblem] = useState<ConsoleRequestError>();
-  /** Counts the clusters that the page has shown. */
+  /** Incremented whenever the page switches to a different cluster. */
   const [round, setRound] = useState(0);
   const held = useRef<ReturnType<typeof setTimeout>>(undefined);
   const load = (): void => {
@@ -59,18 +59,19 @@ export function App(): JSX.Element {
         setProblem(undefined);
         clearTimeout(held.current);
         if (differsFromCurrentCluster(found.clusterId) && document.querySelector('dialog[open]') !== null) {
-          // The user may be typing in the dialog. The server refuses to write that input to the new cluster.
+          // Postpone the switch while a dialog is open, since the user may be typing. Meanwhile the server refuses to
+          // write that input to the new cluster.
           held.current = setTimeout(load, heldMs);
           return;
         }
         setCurrentUser(found.user);
         if (setCurrentClusterId(found.clusterId)) {
-          // Nothing that is on the page belongs to this cluster.
+          // The console is now connected to a different cluster, so discard everything that the page shows.
           clearRevisionTimes();
           setRound((n) => n + 1);
         }
-        // A new object would restart all views. If a login is needed, the page asks for it in a
-        // dialog.
+        // Keep the previous object if nothing changed, since a new one would restart all views. Also keep it if a login
+        // is needed, since a dialog asks for that.
         setMe((before) =>
           before !== undefined && (found.needsLogin || JSON.stringify(before) === JSON.stringify(found))
             ? before
@@ -167,7 +168,8 @@ function Views({ me, isOther, onPermissions, onLeave }: ViewsProps): JSX.Element
   useEffect(() => {
     const isKnown = me.roots.length > 0 && me.unsure !== true;
     if (isKnown && me.admin) return undefined;
-    // An administrator may grant a role meanwhile, or the cluster may elect a leader.
+    // Poll the permissions, since an administrator may grant a role, or a leaderless cluster may elect a leader and
+    // report them.
     const timer = setInterval(onPermissions, isKnown ? permissionsRefreshMs : permissionsRetryMs);
     return () => clearInterval(timer);
   }, [me]);
@@ -214,7 +216,7 @@ function Views({ me, isOther, onPermissions, onLeave }: ViewsProps): JSX.Element
         {me.roots.length === 0 && <Notice banner>{t.noRights(me.user)}</Notice>}
       </>
       <main id="content" tabIndex={-1}>
-        {/* The chosen key or prefix is a heading itself. */}
+        {/* The keys view needs no heading, since the selected key or prefix serves as one. */}
         {view !== 'keys' && <h1 class="unseen">{t.views[view]}</h1>}
         {view === 'keys' && (
           <KeysView
@@ -268,7 +270,7 @@ function useSessionEnd(onDone: () => void): JSX.Element | undefined {
   useEffect(() => {
     onSessionExpired((refused, isChange) => {
       setEnded(refused);
-      // Behind another dialog, the button that opens the login again cannot be reached.
+      // For a write, reopen the login dialog immediately, since another dialog may cover the button that opens it.
       if (isChange) setAsking(true);
       return new Promise((resolve) => waiting.current.push(resolve));
     });
@@ -341,7 +343,7 @@ function ViewLinks({ current, onOpen }: { current: ViewName; onOpen: (view: View
 
 interface SessionInfoProps {
   readonly me: CurrentUserInfo;
-  /** A logout would stop an undo halfway. */
+  /** Whether an undo is running, which a logout would interrupt. */
   readonly undoing: boolean;
   readonly onLeave: () => void;
 }

@@ -55,7 +55,7 @@ export function jsonPrefixRange(prefix: JsonBytes): JsonKeyRange {
   return { start: prefix };
 }
 
-/** Returns a key without the prefix of its folder. */
+/** Returns a key without the given prefix. */
 export function stripKeyPrefix(key: JsonBytes, prefix: JsonBytes): JsonBytes {
   if (typeof key === 'string' && typeof prefix === 'string') return key.slice(prefix.length);
   return encodeJsonBytes(decodeJsonBytes(key).slice(decodeJsonBytes(prefix).length));
@@ -119,8 +119,8 @@ function makeJoinRules(): JoinRules {
 }
 
 /**
- * Number of characters around a joiner that are examined to decide whether it is legitimate. An emoji has up to this
- * many.
+ * Number of characters on each side of a zero-width joiner that are examined to decide whether it belongs to a word or
+ * an emoji. A single emoji has up to this many.
  */
 const nearby = 5;
 /** Maximum number of segments per text, since each is a DOM element. A text with more becomes a single segment. */

@@ -20,7 +20,7 @@ export interface ReceivedChange {
 
 export interface ChangeGroup {
   readonly id: number;
-  /** The newest first. */
+  /** Sorted from newest to oldest. */
   readonly changes: readonly ReceivedChange[];
   /** An upper bound on the number of changes that the page missed at this point. */
   readonly missed: number;
@@ -34,20 +34,23 @@ export interface ChangeFilter {
   readonly part: string;
 }
 
-/** Converts the filter to a server-side focus: the server sees every change, the page only some of them. */
+/**
+ * Converts the filter to a `FeedFocus`, which the server applies. Filtering there is complete, since the server sees
+ * every change but sends only some to the page.
+ */
 export function filterToFeedFocus({ prefix, part }: ChangeFilter): FeedFocus | undefined {
   if (prefix === '' && part === '') return undefined;
   return { range: prefix === '' ? { start: '' } : jsonPrefixRange(prefix), text: part };
 }
 
-/** Filters changes that the server sent for another focus. */
+/** Applies the filter in the page, for changes that the server selected with a different filter. */
 function matches({ key, preview }: FeedKeyChange, { prefix, part }: ChangeFilter): boolean {
   const name = toDisplayString(key);
   return name.startsWith(prefix) && (part === '' || name.includes(part) || toDisplayString(preview).includes(part));
 }
 
 export class RecentChangeLog {
-  /** The newest first. */
+  /** Sorted from newest to oldest. */
   groups: readonly ChangeGroup[] = [];
   /** The number of all changes in the store, including those that are not kept. */
   count = 0;
@@ -81,7 +84,7 @@ export class RecentChangeLog {
       wanted !== undefined && JSON.stringify(focus) === JSON.stringify(wanted) && line.focused !== undefined;
     const { changes, skipped } = isFocused ? line.focused : line;
     const fresh = isFocused ? changes : changes.filter((change) => matches(change, this.#filter));
-    // A reopened feed does not send earlier changes.
+    // Count the revisions missed while the feed was disconnected, since a reopened feed does not resend them.
     const unheard = this.#revision > 0 ? Math.max(0, (line.from ?? 0) - this.#revision) : 0;
     this.#revision = Math.max(this.#revision, line.revision);
     if (fresh.length + skipped + unheard > 0) this.#add(fresh, skipped + unheard);

@@ -113,7 +113,7 @@ export function CopyButton({ label, text }: { label: string; text: () => string 
   );
 }
 
-/** Selects the buttons that make a change, or lead to such a button. */
+/** CSS selector for buttons that make a change, or that open a dialog with such a button. */
 const actingButtons = '.primary, .danger';
 
 /**
@@ -165,7 +165,8 @@ export function Dialog(props: {
           event.target.matches('input, button')
         )
           event.preventDefault();
-        // The browser would close the dialog at the second Escape, even if the first was declined.
+        // Handle Escape here, since the browser would close the dialog on a second Escape even if the first one was
+        // declined.
         if (event.key !== 'Escape' || event.defaultPrevented) return;
         event.preventDefault();
         props.onClose();
@@ -335,8 +336,8 @@ export function useClockSeconds(): number {
 }
 
 /**
- * Calls `onKey` for keys that are pressed outside text fields and dialogs. While a dialog is open, a
- * key may still reach the page behind it: a disabled button loses the focus.
+ * Calls `onKey` for keystrokes outside text fields, unless a dialog is open. Keystrokes can reach the page behind an
+ * open dialog when its focused button becomes disabled.
  */
 export function useShortcuts(onKey: (event: KeyboardEvent) => void): void {
   useListener('keydown', (event: KeyboardEvent) => {

@@ -17,7 +17,7 @@ type InputProps = Omit<InputHTMLAttributes, 'onInput' | 'role' | 'list' | 'type'
   readonly onInput: (text: string) => void;
 };
 
-/** Names and keys are not prose, so the browser neither checks nor completes them. */
+/** A text input without spell checking or autocomplete, since names and keys are not prose. */
 export function Input({ onInput, ...attributes }: InputProps): JSX.Element {
   const all = { autocomplete: 'off', spellcheck: false, ...attributes } as InputHTMLAttributes;
   return <input {...all} onInput={(event) => onInput(event.currentTarget.value)} />;
@@ -37,7 +37,7 @@ export interface SelectProps<T extends string> {
   readonly label: string;
   /** Where the label is. By default, it is above the list. */
   readonly labelAt?: 'start' | 'hidden';
-  /** The values, or the text of each value. */
+  /** The options: a list of values, or a map from each value to its label. */
   readonly options: readonly T[] | Readonly<Partial<Record<T, string>>>;
   readonly value: T;
   readonly onChange: (value: T) => void;
@@ -51,7 +51,7 @@ export function Select<T extends string>({ label, labelAt, options, value, onCha
       value={value}
       onChange={(event) => onChange(event.currentTarget.value as T)}
     >
-      {/* Without `value`, the browser would report the text with its whitespace collapsed: another name. */}
+      {/* Set `value` explicitly. Otherwise the browser reports the text with collapsed whitespace, a different name. */}
       {entries.map(([id, text]) => (
         <option key={id} value={id}>
           {text}
@@ -83,7 +83,7 @@ export function FormFooter(props: {
   submit: string | undefined;
   danger?: boolean | undefined;
   disabled: boolean;
-  /** Further buttons, between the two. */
+  /** Additional buttons, shown between the close and submit buttons. */
   children?: ComponentChildren;
 }): JSX.Element {
   return (

@@ -1,4 +1,4 @@
-/** The single watch of the page. It passes changes to every view that listens. */
+/** The page's change feed: a single watch whose changes are passed to every listening view. */
 import type { FeedMessage, FeedFocus, AccessRange, ClusterProblem } from '../protocol.ts';
 import { clearRevisionTimes, recordRevisionTime } from './revision-times.ts';
 import { streamChangeFeed } from './api-client.ts';
@@ -8,7 +8,9 @@ import { ConsoleRequestError, isCompactedError } from './request-error.ts';
 
 /** Delay before a failed feed is reopened, ms. */
 const pauseMs = 1_000;
-/** Debounce time for focus changes, ms, since the user may be typing. */
+/**
+ * Debounce time for changes of the feed's focus (the keys that the user is viewing), ms, since the user may be typing.
+ */
 const focusDebounceMs = 200;
 
 /**
@@ -21,7 +23,7 @@ const idleTimeoutMs = 40_000;
 /** `away`: the console's server is unreachable. `refused`: it rejected the feed, with a reason. */
 export type ChangeFeedProblem = ClusterProblem | { readonly kind: 'away' | 'refused'; readonly detail: string };
 
-/** `focus` is the one that `line.focused` belongs to. */
+/** Receives each feed message. `focus` is the filter with which the server selected `line.focused`. */
 type Listener = (line: FeedMessage, focus: FeedFocus | undefined) => void;
 
 export class ChangeFeedClient {
@@ -70,7 +72,7 @@ export class ChangeFeedClient {
   look(focus: FeedFocus | undefined): void {
     const isSame = JSON.stringify(focus) === JSON.stringify(this.#focus);
     this.#focus = focus;
-    // A stream with the old focus does no harm.
+    // If the focus was only cleared, keep the stream: its old focus does no harm.
     if (isSame || focus === undefined || !this.#opened) return;
     clearTimeout(this.#focusTimer);
     this.#focusTimer = setTimeout(() => this.#stop.abort(), focusDebounceMs);
@@ -83,7 +85,9 @@ export class ChangeFeedClient {
     this.#stop.abort();
   }
 
-  /** Restarts the idle timer. No line can arrive while a login is pending. */
+  /**
+   * Restarts the idle timer. It does not reopen the feed while a login is pending, since no message can arrive then.
+   */
   #expectLine(): void {
     clearTimeout(this.#idleTimer);
     this.#idleTimer = setTimeout(() => (isRequestAwaitingLogin() ? this.#expectLine() : this.#reopen()), idleTimeoutMs);
@@ -121,7 +125,8 @@ export class ChangeFeedClient {
           }
           this.onProblem?.(line.trouble);
           if (line.clusterId !== undefined) this.onCluster?.(line.clusterId);
-          // Keeping the old proof prevents writes intended for the old store from reaching the new one.
+          // After the store was replaced, keep its old identity proof, so that the server rejects writes intended for
+          // the old store.
           if (line.proof !== undefined && !this.#isReplaced) setCurrentStoreProof(line.proof);
           for (const listener of this.#listeners) listener(line, focus);
         });

@@ -12,7 +12,7 @@ export interface MenuItem {
 export interface ActionMenuProps {
   readonly label: string;
   readonly items: readonly MenuItem[];
-  /** In viewport pixels. */
+  /** Position of the menu, in viewport pixels. */
   readonly position: { readonly x: number; readonly y: number };
   readonly onClose: () => void;
 }
@@ -62,7 +62,7 @@ export function ActionMenu({ label, items, position, onClose }: ActionMenuProps)
           role="menuitem"
           class={`plain ${item.danger === true ? 'danger' : ''}`}
           onClick={() => {
-            // A dialog that the item opens returns the focus to where it was before.
+            // Restore the focus first, so that a dialog opened by this item returns the focus there when it closes.
             if (opener instanceof HTMLElement) opener.focus();
             onClose();
             item.run();

@@ -18,11 +18,14 @@ const channelName = tokenStorageKey;
 export const tokenChangedEvent = 'console-token';
 /** The event dispatched on the window when a user logs in in another tab. */
 const loginEvent = 'console-login';
-/** How long to wait for other tabs to reply, ms: while a request is waiting, and while a login form is open. */
+/**
+ * How long to wait for other tabs to offer a token, ms: briefly while a request is waiting, longer while the login form
+ * is open.
+ */
 const otherTabsWaitMs = 250;
 const otherTabsLongWaitMs = 5_000;
 
-/** Refused tokens. Another tab may still offer them. */
+/** Tokens that the server has rejected. They are remembered because another tab may still offer them. */
 const refusedTokens = new Set<string>();
 /** After a logout, the user does not want to be logged in by another tab. */
 let loggedOut = false;
@@ -39,7 +42,9 @@ export const currentUser = (): string | undefined => visitor;
 
 /** The id of the cluster that the page shows; empty while it is unknown. */
 let cluster = '';
-/** The latest store proof, which starts with the cluster ID; empty while there is none. */
+/**
+ * The latest store proof: the cluster ID plus a hash that identifies the cluster's history. Empty while there is none.
+ */
 let proof = '';
 
 /**

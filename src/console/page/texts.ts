@@ -31,16 +31,16 @@ export const englishTexts = {
   notCopied: 'The browser refused to copy',
   loading: 'Loading…',
 
-  /** The reason for an unreachable console that sends no error. */
+  /** Shown as the reason when the console is unreachable and there is no error message. */
   cutOff: 'the connection timed out',
 
-  /** Shown above every view, until the page is loaded again. */
+  /** Shown above every view after the cluster was replaced, until the page is reloaded. */
   replaced:
     'This is another cluster, or one that was restored from a backup or recreated: this page shows outdated data.',
   reload: 'Reload the page',
   otherCluster: 'This is the console of another cluster now.',
 
-  /** Shown above every view. */
+  /** Connection and cluster problems, shown above every view. */
   trouble: {
     away: 'The console is not reachable. Retrying…',
     refused: 'The watch failed: this page may be stale. Retrying…',

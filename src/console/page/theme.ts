@@ -2,7 +2,7 @@
 
 const root = document.documentElement;
 
-/** Runs before the page has a body, so that it is never painted in the other theme. */
+/** Applies the theme. Runs before the page has a body, so that the page is never painted in the wrong theme. */
 export function initTheme(): void {
   const dark = matchMedia('(prefers-color-scheme: dark)');
   const apply = (): void => {

@@ -70,7 +70,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
   const login = await loginToAnyMember(options.client, options.probeTimeoutMs);
   const probeOptions = { ...options, client: login.client };
   const cluster = new Client({ ...probeOptions.client, connectTimeoutMs: options.probeTimeoutMs, failFast: true });
-  // After a login that timed out, members would only report that no user was given.
+  // If the login timed out, give that as the reason, since members would only report a missing user name.
   const whyRefused = (text: string): string =>
     login.unanswered !== true ? text : 'the login, which needs a quorum, got no answer';
   let isUnanswered = false;
@@ -192,7 +192,7 @@ async function completeProbes(
   }: { fetchMembers(endpoints: readonly string[]): Promise<ClusterMemberList | undefined>; isUnanswered(): boolean },
 ): Promise<Pick<DoctorFacts, 'members' | 'probes'> & { readonly sinceMs: number }> {
   const others = await retryHungEndpoints([...given, ...more], first?.members ?? [], probeOptions);
-  // Behind a load balancer, the first request may have gone to a hung member, and so may the next.
+  // Retry several times. Behind a load balancer, the first request may have gone to a hung member, and so may the next.
   const answering =
     first === undefined && isUnanswered() ? [...given, ...others].filter((v) => v.status !== undefined) : [];
   const retryEndpoints = answering.flatMap(({ endpoint }) => Array<string>(probeRetriesMax).fill(endpoint));
@@ -339,9 +339,9 @@ function seemsToLag(probes: readonly EndpointProbe[]): boolean {
 }
 
 /**
- * Concurrently probes again the members that seemed to be serving: if the cluster does not answer a call, it may have
- * lost quorum since the first probe. Behind a load balancer, this probe may reach another member; if that one hangs,
- * both probes count. A member that is merely busy gets a retry.
+ * Probes again, concurrently, the members that seemed to be serving, since the cluster may have lost quorum after the
+ * first probe. Behind a load balancer, the new probe may reach a different member; if that member hangs, both probe
+ * results are kept. A member that is merely busy gets a retry.
  */
 async function reprobeServingMembers(
   probes: readonly EndpointProbe[],
@@ -402,7 +402,7 @@ async function fetchDataHashes(
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
       isCorrupt ||= etcdErrorName(error.status) === 'damagedRow';
-      // There is nothing to compare a single member with.
+      // A missing hash does not matter in a single-member cluster, since there is nothing to compare it with.
       if (here.length > 1) unseen.push(`a hash of the data at ${endpoint}: ${formatRpcError(error)}`);
       return [];
     } finally {

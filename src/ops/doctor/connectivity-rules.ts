@@ -13,8 +13,8 @@ import {
 
 const dayMs = 24 * 60 * 60 * 1000;
 /**
- * The remaining validity at which a certificate is reported: a fraction of its lifetime or a number of days, whichever
- * is less.
+ * A certificate is reported when its remaining validity is below this fraction of its lifetime or this number of days,
+ * whichever is less.
  */
 const expiryThresholds = { warning: { share: 1 / 3, days: 30 }, critical: { share: 1 / 10, days: 3 } };
 /** Larger clock skew is reported, ms. It does not affect leases, but does affect tokens, certificates and logs. */
@@ -116,10 +116,13 @@ const runsElsewhereHint =
 const checkLogHint = 'the last warning or error in its log says why, such as a full disk';
 const startMemberRemedy = `start it; if it exits again, ${checkLogHint}`;
 
-/** One connection to a load balancer was answered, and another one was not. */
+/**
+ * The finding for a load balancer that answered one connection but not another, which suggests a hung member behind it.
+ */
 function hungBackendFinding(c: RuleContext, { endpoint: at }: EndpointProbe): DoctorFinding {
-  // A member that was not seen may still be serving, since the balancer routed to others. So suspect first the members
-  // that their peers report as missing, even stopped ones: many balancers accept connections on their behalf.
+  // A member that no probe reached may still be serving, since the load balancer may have routed to others. So first
+  // suspect the members that their peers report as missing. This includes stopped members, since many load balancers
+  // accept connections on their behalf.
   const unseen = c.health.members.filter((m) => !c.isPresent(m.id));
   const missed = unseen.filter((m) => m.takesPart === false);
   const [silent, another] = missed.length > 0 ? missed : unseen;
@@ -214,7 +217,10 @@ function describeUnreachableMember(
 const staleEndpointHint =
   'all members answer at other addresses: if the one that was here has been removed or replaced, take this address out of the endpoints. Otherwise ';
 
-/** A replaced member's address often stays in client settings. If that member were restarted, it would just exit. */
+/**
+ * Whether an endpoint may belong to a replaced member, whose address often stays in client settings. Restarting such a
+ * member would not help, since it would just exit.
+ */
 function mayBeStaleEndpoint(c: RuleContext, { given, failure }: EndpointProbe): boolean {
   const members = c.facts.members ?? [];
   if (!given || failure === undefined || didEndpointRespond({ failure }) || failure.hangs === true) return false;

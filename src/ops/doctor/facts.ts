@@ -7,7 +7,9 @@ import type { DoctorConnectionArgs } from './remedy-command.ts';
 
 export interface MemberDataHash {
   readonly member: bigint;
-  /** Hashes can only be compared between members for which this is equal. */
+  /**
+   * The member's version and compaction revision. Hashes are comparable only between members with the same value here.
+   */
   readonly comparable: string;
   readonly hash: number;
 }
@@ -21,16 +23,16 @@ export interface DoctorFacts {
    * The flags with which `doctor` reached the cluster; the commands for remedies need them, too.
    */
   readonly called?: DoctorConnectionArgs | undefined;
-  /** Undefined when no member could list them. */
+  /** The cluster's members; undefined if no member could list them. */
   readonly members: readonly Member[] | undefined;
   readonly alarms: readonly AlarmMember[];
   /** Whether the members have a leader, but two requests that need a quorum got no response. */
   readonly isStalled?: boolean | undefined;
-  /** Undefined when it is not known. */
+  /** Whether authentication is enabled; undefined if unknown. */
   readonly authEnabled: boolean | undefined;
   /** Number of users; determined only while authentication is off. */
   readonly users: number;
-  /** Whether `root` is one of them. */
+  /** Whether the user `root` exists. */
   readonly hasRoot?: boolean | undefined;
   /** Why the login was refused. */
   readonly loginRefused?: string | undefined;
@@ -40,7 +42,7 @@ export interface DoctorFacts {
   /** Current disk and network latency, by member. */
   readonly latencies?: readonly MemberLatencySample[] | undefined;
   readonly hashes: readonly MemberDataHash[];
-  /** The only member cannot read all its data: a row is corrupt on disk. */
+  /** Whether a single-member cluster has a corrupt row on disk, so that it cannot read all its data. */
   readonly isCorrupt?: boolean | undefined;
   /** Peer URLs whose host names do not resolve. */
   readonly unknownPeers: readonly { readonly member: bigint; readonly url: string }[];

@@ -31,7 +31,7 @@ export interface MemberLatencySample {
   readonly metrics?: ScrapedMetrics | undefined;
   /** The first reading; undefined if the member was restarted since. */
   readonly before?: ScrapedMetrics | undefined;
-  /** How much longer a read takes when a quorum has to confirm it, ms. */
+  /** How much longer a linearizable read takes than a serializable one, ms. */
   readonly majorityMs?: number | undefined;
 }
 

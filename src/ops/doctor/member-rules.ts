@@ -32,7 +32,7 @@ const noLeaderRemedy =
 const leaderElsewhereRemedy =
   'ask the other members too, each at its own address, with --endpoints, and start those that are down. Never remove one now, and do not force a new cluster: the others may be serving. When they are permanently lost: docs/runbooks/quorum-loss.md';
 
-/** What to do when a full database holds more than old revisions. */
+/** The remedy if the database is still full after old revisions were compacted. */
 const fullDatabaseRemedy =
   'if it stays full, delete keys and repeat this, or raise --quota-backend-bytes of all members';
 
@@ -137,8 +137,9 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         yield found(`${name} is ${detail} entries behind`, 'check its disk and network: `top` shows their latencies');
         break;
       case 'unreachable':
-        // Usually reported with the member's endpoint. But several members may advertise the same address, such as
-        // etcd's default, and another member may respond there.
+        // A down member is usually reported through its failed endpoint. Report it here if no probe of its endpoints
+        // failed, as when several members advertise the same address (such as etcd's default) and another one responded
+        // there.
         if (
           c.memberHealth(id)?.takesPart === false &&
           !c.facts.probes.some((v) => v.failure !== undefined && c.membersAdvertising(v).some((m) => m.ID === id))
@@ -148,7 +149,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
             'start it, or replace it: cluster replace',
           );
         break;
-      // These are reported with the alarms.
+      // These two problems are reported by the alarm check instead.
       case 'no-space':
       case 'corrupt':
     }
@@ -181,7 +182,8 @@ function* checkStall(c: RuleContext): Generator<DoctorFinding, void> {
 
 function* checkAlarms(c: RuleContext): Generator<DoctorFinding, void> {
   const wasRemoved = (id: bigint): boolean => id !== 0n && c.facts.members?.some((m) => m.ID === id) === false;
-  // `alarm disarm` clears every alarm, so members with inconsistent data would accept writes again.
+  // Check for corruption first. `alarm disarm` clears every alarm, so members with inconsistent data would accept
+  // writes again.
   const isCorrupt = c.facts.alarms.some(({ memberID, alarm }) => alarm !== AlarmType.NOSPACE && !wasRemoved(memberID));
   for (const { memberID, alarm } of c.facts.alarms) {
     if (alarm !== AlarmType.NOSPACE && !wasRemoved(memberID)) yield corruptAlarmFinding(c, memberID);
@@ -219,7 +221,7 @@ function hasCaughtUp(lines: readonly MemberOverview[], id: string | undefined): 
 function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
   const reported = facts.probes.flatMap(({ endpoint, metrics }) => {
     const leader = metrics?.sum('etcd_server_has_leader');
-    // A learner keeps reporting its last leader forever.
+    // Ignore learners, since a learner keeps reporting its last leader forever.
     const isLearner = (metrics?.sum('etcd_server_is_learner') ?? 0) > 0;
     return leader === undefined || isLearner ? [] : [{ endpoint, leader }];
   });
@@ -253,7 +255,9 @@ function describeDisconnectedMembers(c: RuleContext, a: bigint, b: bigint): [wha
   ];
 }
 
-/** The member with the smallest quota blocks writes for the whole cluster. */
+/**
+ * Checks the members' quotas. The member with the smallest quota blocks writes for the whole cluster once it is full.
+ */
 function* checkQuotas(c: RuleContext): Generator<DoctorFinding, void> {
   const known = c
     .lines()
@@ -298,15 +302,15 @@ const corruptRowText =
 const corruptRowRemedy =
   "check the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md saves everything else to another disk";
 
-/** A corrupt row outlives its alarm, which anyone can disarm. */
+/** Reports a corrupt row that has no alarm, since disarming the alarm does not repair the row. */
 function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, void> {
   if (facts.isCorrupt === true && !facts.alarms.some(({ alarm }) => alarm !== AlarmType.NOSPACE))
     yield { id: 'damaged-row', severity: 'warning', what: corruptRowText, remedy: corruptRowRemedy };
 }
 
 /**
- * When the data of members differs, the alarm is raised for member 0, since nobody knows whose data
- * is wrong.
+ * The finding for a CORRUPT alarm. If members disagree and it is unknown whose data is wrong, the alarm has member id
+ * 0.
  */
 function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   const about = { id: 'corrupt', severity: 'critical', member: id.toString(16) } as const;
@@ -339,7 +343,10 @@ function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   };
 }
 
-/** The alarm outlives its member: one that was removed, or one from the cluster whose backup was restored. */
+/**
+ * The finding for a CORRUPT alarm whose member no longer exists: it was removed, or belonged to the cluster from which
+ * a backup was restored.
+ */
 function staleCorruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   return {
     id: 'corrupt',
@@ -354,7 +361,7 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
   const members = c.facts.members ?? [];
   const voters = members.filter((m) => !m.isLearner).length;
   const down = c.health.members.find((m) => !m.learner && m.presence === 'gone');
-  // Without a leader, no member can be added or removed.
+  // Report an even number of voters only if it can be fixed: without a leader, no member can be added or removed.
   if (voters > 0 && voters % 2 === 0 && (c.health.leader !== 0n || c.met.length === 0))
     yield {
       id: 'even-voters',
@@ -411,7 +418,7 @@ function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFi
         memberIdFromMetrics(probe.metrics) === id ? probe.metrics?.sum('process_start_time_seconds') : undefined;
       if (started !== undefined && !locations.has(started)) locations.set(started, probe.endpoint);
     }
-    // At a single address, a restart would look the same as a duplicate.
+    // Require two different endpoints, since at a single address a restart would look the same as a duplicate.
     const endpoints = [...new Set(locations.values())];
     if (endpoints.length < 2) continue;
     yield {
@@ -535,7 +542,7 @@ function* checkUsers(c: RuleContext): Generator<DoctorFinding, void> {
   const { authEnabled, users: defined, ownCertificate } = c.facts;
   if (authEnabled !== false) return;
   const addRoot = c.facts.hasRoot === true ? '' : `${c.command('user add root')} && `;
-  // With `--confirm`, since pasting the command carelessly would lock out all clients.
+  // Suggest the command with `--confirm`, since pasting it carelessly would lock out all clients.
   const enable = `${addRoot}${c.command('auth enable --confirm')}  # from then on everybody without a user is refused`;
   if (defined > 0)
     yield {

@@ -38,12 +38,12 @@ const roundTripMs = { warning: 150, critical: 1000 };
 const leaderChanges = { least: 5, perHour: 1, now: 2 };
 const lateHeartbeats = { least: 20, perHour: 60, now: 2 };
 /**
- * Counters are cumulative since a member's start, so weeks later they would still show one bad night. For a member that
- * has run for more hours than this, they count only while they are rising.
+ * Counters are cumulative since a member's start, so they would still reflect an incident weeks later. For a member
+ * with more hours of uptime than this, a counter is reported only while it is rising.
  */
 const recentHours = 24;
 const descriptorShare = 0.8;
-/** Free space on a disk: a member reserves 64 MiB at a time for its log, and as much again for its store. */
+/** Thresholds for free disk space. A member reserves 64 MiB at a time for its WAL, and as much again for its store. */
 const freeBytes = { warning: 512 * 2 ** 20, critical: 128 * 2 ** 20 };
 /** Numbers of stored revisions, in total and per key, that warrant a warning. */
 const history = { least: 100_000, perKey: 10 };
@@ -93,7 +93,7 @@ function* checkLatency(
     const what = `${name} ${verb} slowly: just now it took ${Math.round(seconds * 1000)} ms or more, ${times} of ${of} times`;
     yield { ...about, id: kind, severity, what, remedy };
   }
-  // A follower asks the leader, which asks the others: two round trips.
+  // A linearizable read on a follower takes two round trips: to the leader, and from the leader to the other members.
   const tripMs = (latency.majorityMs ?? 0) / (status.leader === id ? 1 : 2);
   if (tripMs > roundTripMs.warning)
     yield {
@@ -114,7 +114,7 @@ function* checkEventRates(
   const startedMs = 1000 * (metrics.sum('process_start_time_seconds') ?? NaN);
   const hours = Math.max(0, facts.nowMs - startedMs) / 3_600_000;
   const latency = facts.latencies?.find((p) => p.member === id);
-  /** Such as `5 times in 4.0 hours`; undefined if below the thresholds. */
+  /** Describes how often a counter has increased, such as `5 times in 4.0 hours`; undefined if below the thresholds. */
   const timesOf = (counter: string, { least, perHour, now }: typeof leaderChanges): string | undefined => {
     const times = metrics.sum(counter) ?? 0;
     const since = hours < 1 ? pluralizeCount(Math.ceil(hours * 60), 'minute') : `${hours.toFixed(1)} hours`;

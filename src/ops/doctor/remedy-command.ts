@@ -4,18 +4,15 @@ import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 export interface DoctorConnectionArgs {
   /** The flags of the command line, ready to be typed again. */
   readonly flags: readonly string[];
-  /**
-   * The endpoints, if the command line gave them; otherwise the shell's environment or context has
-   * them.
-   */
+  /** The endpoints, if they were given on the command line rather than by environment variables or the CLI context. */
   readonly typed?: string | undefined;
-  /** Whether `ETCDCTL_ENDPOINTS` is set, so that the flag would be refused. */
+  /** Whether `ETCDCTL_ENDPOINTS` is set, in which case adding `--endpoints` would be an error. */
   readonly byVariable: boolean;
   /** Whether `ETCDCTL_DISCOVERY_SRV` is set, which overrides all endpoints. */
   readonly byDomain?: boolean | undefined;
   /**
-   * The current context, if it was not named explicitly. A command with endpoints would not use it,
-   * so it has to be named.
+   * The current CLI context, if it was not named explicitly. A remedy command with `--endpoints` would ignore the
+   * current context, so it has to name it.
    */
   readonly context?: string | undefined;
 }
@@ -28,7 +25,7 @@ export function formatRemedyCommand(
   endpoints: readonly string[] | undefined,
 ): string {
   const { typed, byVariable, context } = called;
-  // The domain would override the endpoints.
+  // Drop `--discovery-srv`, which would override explicit endpoints.
   const flags =
     endpoints === undefined ? called.flags : called.flags.filter((flag) => !flag.startsWith('--discovery-srv'));
   const line = [program, words];

@@ -92,8 +92,8 @@ export class RuleContext {
   }
 
   /**
-   * A command to paste, for the whole cluster. A learner rejects most commands and a partitioned member blocks them, so
-   * explicit endpoints are added if `doctor` was given such members.
+   * Formats a remedy command that addresses the whole cluster. If `doctor` was given the endpoint of a learner (which
+   * rejects most commands) or of a partitioned member (where they hang), other endpoints are added explicitly.
    */
   command(words: string): string {
     const fit = this.met.filter(({ status }) => !status.isLearner && status.leader !== 0n);
@@ -104,7 +104,7 @@ export class RuleContext {
     return this.#formatCommand(words, fit.length === 0 ? this.#voterEndpoints() : fit.map((m) => m.probe.endpoint));
   }
 
-  /** A command to paste, for one member or all voters that answered. */
+  /** Formats a remedy command that addresses one member, or all voters that responded. */
   commandAt(words: string, at?: bigint): string {
     const wanted =
       at === undefined
@@ -166,7 +166,7 @@ function memberFromStatus(ID: bigint, { isLearner }: StatusResponse, { endpoint 
   return { ID, name: '', peerURLs: [], clientURLs: [endpoint], isLearner };
 }
 
-/** Releases before 3.6 report their quota only in the metrics. */
+/** A member's status for the overview. Releases before 3.6 report their quota only in their metrics. */
 function statusLine({ status: s, probe }: RespondingMember): MemberOverview['status'] {
   return {
     version: s.version,

@@ -30,8 +30,7 @@ export class DiscoveryError extends BootstrapError {
 }
 
 /**
- * The pause after the n-th failure to reach the registry is 2 s, doubled up to this exponent, as in
- * etcd.
+ * Retries of the discovery registry wait 2^n seconds after the n-th failure, with n capped at this value, as in etcd.
  */
 const backoffExponentMax = 8;
 /** Maximum number of members in a registry; etcd clusters have a handful. */
@@ -128,8 +127,8 @@ async function discoverBySrv(
     throw new BootstrapError(
       `error setting up initial cluster: cannot find local etcd member ${JSON.stringify(config.name)} in SRV records`,
     );
-  // Use the exact text of the records, even for this member's own URL: all members compute their
-  // ids from it.
+  // Use the exact text of the SRV records, even for this member's own URL, since all members compute member ids from
+  // that text.
   return cluster;
 }
 

@@ -46,7 +46,7 @@ const memberListTimeoutMs = 2000;
 export interface JoinOptions {
   readonly config: ServerConfig & { readonly join: JoinConfig };
   readonly log: Log;
-  /** Times the retries. Its timers must keep the process alive. */
+  /** The clock for retry delays. Its timers must keep the process alive. */
   readonly clock: OperationClock;
   /** How this member connects to the cluster as a client. @throws JoinError */
   clientOptions(): Promise<ClientOptions>;
@@ -183,8 +183,8 @@ class ClusterJoiner {
         return { key: 'added', what: 'its members do not know about this one yet' };
       }
       if (own.name !== '' || own.clientURLs.length > 0) throw new JoinError(missingDataMessage(own, this.#config));
-      // A starting member asks one of the others for the cluster's members, so that one must
-      // already know of the new member.
+      // A starting member fetches the member list from one of its peers, so wait until that peer knows about the new
+      // member.
       if (view === undefined || !view.members.some((m) => m.id === own.ID) || view.members.length !== members.length)
         return {
           key: 'unknown',
@@ -325,7 +325,7 @@ class ClusterJoiner {
           `some of ${this.#config.initialAdvertisePeerUrls.join(', ')} belong to another member already: tsetcd member list shows it`,
         );
     }
-    // The peer port speaks HTTP/1.
+    // A protocol error suggests that the user gave a peer port, which speaks HTTP/1.
     if (what.includes('protocol error'))
       throw new JoinError(
         `no member serves clients at ${this.#config.join.endpoints.join(', ')}: give a port of its --listen-client-urls, usually 2379 (${what})`,
@@ -361,8 +361,8 @@ const isOwnMachine = (url: string): boolean =>
   /^(unixs?:|https?:\/\/(localhost|127\.[\d.]+|\[::1\]|0\.0\.0\.0|\[::\])(:|$))/.test(url);
 
 /**
- * Peer URLs by name. Two other members may have the same name. Their names only have to differ
- * here, so the second one is listed by its id.
+ * Builds the initial cluster: peer URLs by member name. If two other members have the same name, the second is listed
+ * under its id, since the names only have to be unique within this map.
  */
 function buildInitialCluster(config: ServerConfig, members: readonly Member[]): ServerConfig['initialCluster'] {
   const cluster = new Map([[config.name, config.initialAdvertisePeerUrls]]);
@@ -393,9 +393,8 @@ function unreachableText({ initialAdvertisePeerUrls, listenPeerUrls }: ServerCon
 const permanentErrors: readonly (ErrorName | 'unknown')[] = ['stopped', 'memberNotFound', 'memberNotLearner'];
 
 /**
- * How long a member must run before it becomes the second voter, ms. With two voters, both are
- * needed. A second member that is only a trial, fails in its first minute or restarts repeatedly
- * must not stop the first one.
+ * How long a member must run before it becomes the second voter, ms. With two voters, both are needed for a quorum. So
+ * a second member that is only a trial, fails soon after starting or restarts repeatedly would stop the first one.
  */
 const secondVoterUptimeMs = 30_000;
 

@@ -1,6 +1,6 @@
 /**
  * Finds voters that are not connected to a learner in both directions. Promoting the learner would then reduce fault
- * tolerance: a leader that cannot reach it cannot count it towards a quorum, and vice versa if it becomes the leader.
+ * tolerance: if either of the two became leader, it could not count the other towards a quorum.
  */
 import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
@@ -41,7 +41,8 @@ export async function findMissingVoterConnection(
     .filter(({ reaches, isReached }) => !reaches || !isReached);
   const members = links.some(({ reaches }) => !reaches) ? await present() : undefined;
   const running = members && new Set(members.filter((m) => m.takesPart === true).map((m) => m.id));
-  // When a machine hangs or loses power, the connections that it opened stay open here for many minutes.
+  // An inbound connection does not prove that a voter is running: when a machine hangs or loses power, its connections
+  // stay open here for many minutes.
   const found = links.find(({ m, reaches, isReached }) => reaches || (running?.has(m.id) ?? isReached));
   if (found === undefined) return undefined;
   const { m, reaches, isReached } = found;

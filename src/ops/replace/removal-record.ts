@@ -77,7 +77,7 @@ function write(
       mode: 0o600,
     });
   } catch {
-    // Without the record, an interrupted replacement prints instructions instead of resuming.
+    // Failing to save the record is not fatal: an interrupted replacement then prints instructions instead of resuming.
   }
 }
 

@@ -50,9 +50,9 @@ export interface MembershipView {
 
 /** The next step, judging by the state of the members. */
 export interface ReplacementPlan extends MembershipView {
-  /** Undefined when it was removed already. */
+  /** The old member; undefined if it was already removed. */
   readonly old: Member | undefined;
-  /** Undefined when it is to be added. */
+  /** The new member; undefined if it has not been added yet. */
   readonly next: Member | undefined;
   /** A member that an earlier attempt added at other URLs, and that never started. */
   readonly stray: Member | undefined;
@@ -291,8 +291,8 @@ export class ReplacementPlanner {
 }
 
 /**
- * Whether the old member is removed before the new one is added. That is so if it is down: with
- * both, a cluster of three would need all its running members. A member in an unknown state counts
+ * Whether the old member must be removed before the new one is added. This is the case if it is down: with both as
+ * members, a three-member cluster would need all its running members for a quorum. A member in an unknown state counts
  * as running.
  */
 export const mustRemoveOldMemberFirst = (old: MemberHealth | undefined): boolean =>

@@ -92,17 +92,18 @@ export class Replacement {
     this.#planner.checkFaultTolerance(change);
     this.#reporter.log(change.text);
 
-    // A partitioned member may lead a cluster of its own.
+    // Skip partitioned members, since one may be leading a cluster of its own.
     const others = health.filter((m) => m.id !== old?.ID && m.presence !== 'cut-off').flatMap((m) => m.endpoint ?? []);
     const client = await this.#cluster.client();
-    // The old member's endpoint may be the only given one, and will disappear with it.
+    // Add the other members' endpoints, since the user may have given only the old member's, which is about to go away.
     client.endpoints = [...new Set([...client.endpoints, ...others])];
     this.#knowsNobodyElse = others.length === 0;
     const note = this.#planner.removalKey(plan);
     const { given } = this.#planner;
     const takeNote = (): void =>
       saveMemberRemovalRecord(note, { id: plan.oldId, endpoints: others, given, clientUrls: plan.oldClientUrls }, env);
-    // The earlier record identifies the stray member, so keep it until that member is removed.
+    // Do not overwrite the removal record while a stray member from an earlier attempt exists, since the old record
+    // identifies it.
     if (old !== undefined && stray === undefined) takeNote();
     if (old !== undefined && mustRemoveOldMemberFirst(was)) {
       await this.#remove(
@@ -127,7 +128,7 @@ export class Replacement {
       await this.#waitForSuccessor();
       await this.#waitForSuccessorPeers(stays);
       if (this.#nextEndpoint !== undefined) {
-        // If the old member stops responding, the new one can confirm its removal.
+        // Add the new member's endpoint, so that it can confirm the removal once the old member stops responding.
         client.endpoints = [...new Set([...client.endpoints, this.#nextEndpoint])];
         if (!others.includes(this.#nextEndpoint)) others.push(this.#nextEndpoint);
         this.#knowsNobodyElse = false;
@@ -147,8 +148,8 @@ export class Replacement {
       try {
         await callCluster(this.#cluster, Cluster.memberRemove, { ID: old.ID });
       } catch (error) {
-        // A removed member stops, and it was the only one that can be reached from here. So this
-        // error means success.
+        // If the old member was the only one reachable from here, losing the connection means success, since a removed
+        // member stops.
         if (!this.#knowsNobodyElse || !isMemberUnreachableError(error)) throw error;
       }
       return true;
@@ -259,7 +260,7 @@ export class Replacement {
   }
 
   /**
-   * A member started with `--join` requests its own promotion, so this may already be done.
+   * Promotes the new member, unless it was started with `--join` and has already requested its own promotion.
    * @param old  the old member, if it keeps running until the new one is promoted
    */
   async #promote(old: Member | undefined): Promise<void> {
@@ -293,7 +294,7 @@ export class Replacement {
         await client.call(Maintenance.moveLeader, { targetID: to?.ID ?? 0n }, { timeoutMs: this.#cluster.timeoutMs });
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      // The others elect a new leader.
+      // A failed leadership transfer is harmless, since the other members then elect a new leader.
     } finally {
       client.close();
     }

@@ -30,7 +30,10 @@ const timeoutMsMax = 30_000;
 const bytesPerMsMin = 50;
 /** Timeout for the single attempt to remove leftover files after a stop signal. */
 const cleanupTimeoutMs = 5_000;
-/** Services reject requests with a clock skew above 15 minutes. The AWS tools correct a skew above 5 minutes. */
+/**
+ * Clock skew above which the request time is corrected, as in the AWS tools. S3 services reject requests with a skew
+ * above 15 minutes.
+ */
 const skewMaxMs = 5 * 60_000;
 
 /** Transient errors, which are retried regardless of the HTTP status. */
@@ -95,7 +98,7 @@ interface AttemptOptions {
 }
 
 interface AttemptResult {
-  /** Undefined if they could not be loaded. */
+  /** The credentials used for the attempt; undefined if they could not be loaded. */
   readonly credentials: S3Credentials | undefined;
   readonly answer?: S3Response;
   /** Why there is no response. */
@@ -258,7 +261,7 @@ export class S3Client {
   }
 }
 
-/** The service may send status 200 before it knows whether the operation succeeds. */
+/** Also checks the error code, since S3 may send status 200 before it knows whether the operation succeeds. */
 const isSuccess = ({ status, code }: S3Response, statuses: readonly number[]): boolean =>
   statuses.includes(status) && !(status === 200 && code !== '');
 

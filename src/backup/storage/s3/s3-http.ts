@@ -29,11 +29,14 @@ export interface S3HttpRoute {
 }
 
 /**
- * A page of a listing has up to 1000 names of 1 KiB, and each byte may be encoded with three
- * characters. Parts of files have 16 MiB.
+ * Size limit for a response. It must fit a file part (16 MiB), and a listing page of 1000 names of 1 KiB with each byte
+ * encoded as three characters.
  */
 const responseBytesMax = 32 * 1024 * 1024;
-/** Some services never close idle connections, and a long-running command opens new ones for each backup. */
+/**
+ * Idle connections are closed after this time, ms. Some S3 services never close them, and a long-running command opens
+ * new ones for each backup.
+ */
 const idleMsMax = 10_000;
 
 export class S3HttpClient {

@@ -21,8 +21,8 @@ export interface S3Settings extends S3HttpRoute {
 }
 
 /**
- * The same rule as in AWS's programs. Some services, and old buckets at Amazon, have names that are
- * not valid host names.
+ * Valid bucket names, by the same rule as in the AWS tools. Some S3 services, and old Amazon buckets, have names that
+ * are not valid host names.
  */
 const bucketName = /^[a-z0-9][\w.-]{0,254}$/i;
 const hostName = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;

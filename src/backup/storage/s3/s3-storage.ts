@@ -23,7 +23,10 @@ import { findXmlElements, escapeXml, xmlRootName, xmlElementText } from './s3-xm
 const partBytesMin = 16 * 1024 * 1024;
 const partsMax = 10_000;
 const partTimeoutMs = 5 * 60_000;
-/** Each attempt that times out may leave an orphaned multipart upload. */
+/**
+ * Timeout for starting a multipart upload, ms. It is generous because each attempt that times out may leave an orphaned
+ * upload.
+ */
 const beginTimeoutMs = 30_000;
 
 export interface S3StorageOptions {
@@ -83,7 +86,8 @@ export class S3Storage implements BackupStorage {
     // Some services do not support multipart uploads, or do not let every user list them.
     const statuses = 'uploads' in query ? [200, 400, 403, 404, 405, 501] : [200];
     let from: Readonly<Record<string, string>> = {};
-    // A writer without delete permission accumulates millions of files, so the number of pages is unlimited.
+    // There is no limit on the number of pages, since a backup job without delete permission accumulates millions of
+    // files.
     for (const seen = new Set<string>(); !seen.has(JSON.stringify(from));) {
       seen.add(JSON.stringify(from));
       const parameters = { ...query, ...from, prefix: this.#prefix + begin, 'encoding-type': 'url' };
@@ -132,7 +136,10 @@ export class S3Storage implements BackupStorage {
     return name.startsWith(this.#prefix + backupFilePrefix);
   }
 
-  /** These times decide whether a run is considered dead, so never fall back to a default. */
+  /**
+   * Parses a modification time. There is no fallback value, since these times decide whether a backup job is considered
+   * dead.
+   */
   #parseTime(text: string): number {
     const ms = Date.parse(text);
     if (Number.isNaN(ms)) throw new BackupError(`the service of ${this.name} does not report modification times`);

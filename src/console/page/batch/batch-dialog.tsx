@@ -23,7 +23,7 @@ export interface BatchDialogProps {
   /** What the button does while there is no plan. */
   readonly onPlan?: () => void;
   readonly skippedText: (keys: number) => string;
-  /** `begun`: keys may have been changed. */
+  /** Renders the dialog's content. In the phase `begun`, keys may already have been changed. */
   readonly children: (phase: 'ready' | 'begun' | 'over') => ComponentChildren;
   /** `job` is undefined if nothing was written. */
   readonly onClose: (job: KeyBatchJobSummary | undefined) => void;
@@ -31,7 +31,7 @@ export interface BatchDialogProps {
 
 export function BatchDialog({ planned, onClose, ...props }: BatchDialogProps): JSX.Element {
   const { id, state, error, busy, begun, run } = useBatchRunner();
-  // Without its dialog, a batch would stop halfway.
+  // Block navigation once the batch has started, since closing its dialog would stop it halfway.
   useNavigationGuard(() => begun);
   const isOver = state?.end === true;
   const summarize = (last: BatchProgressMessage | undefined): KeyBatchJobSummary | undefined => {

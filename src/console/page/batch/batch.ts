@@ -9,11 +9,14 @@ import { t } from '../texts.ts';
 import { ConsoleRequestError } from '../request-error.ts';
 
 /**
- * A batch that this page started but no longer tracks is shown as another page's batch if it is still running after
- * this time, ms.
+ * If a batch that this page started is still running this long after the page stopped tracking it, it is shown like a
+ * batch from another tab, ms.
  */
 const lostMs = 3_000;
-/** Another page's batch is shown only after this time, ms: a shorter one could not be read or stopped. */
+/**
+ * Delay before showing a batch from another tab, ms. A shorter batch would end before the user could read about it or
+ * stop it.
+ */
 const briefMs = 1_000;
 /** The batches that this page is tracking, or tracked until recently. */
 const trackedBatches = new Set<string>();
@@ -108,7 +111,7 @@ export interface BatchRunner {
   readonly begun: boolean;
   /** Resolves to the last state, or to undefined after an error or a stop. */
   readonly run: (change: ConsoleParams<'carryOut'>) => Promise<BatchProgressMessage | undefined>;
-  /** Stops a change halfway. A few more keys than `state` says may be changed. */
+  /** Interrupts the batch. A few more keys may have been changed than `state` reports. */
   readonly stop: () => void;
 }
 
@@ -133,7 +136,7 @@ export function useBatchRunner(): BatchRunner {
   useUnloadWarning(() => busy);
   const run = async (change: ConsoleParams<'carryOut'>): Promise<BatchProgressMessage | undefined> => {
     const { signal } = (stopper.current = new AbortController());
-    // A change that waits for a login stops at once, too.
+    // Lets `stop` take effect immediately, even while the request is waiting for a login.
     const stopped = new Promise<never>((_, reject) =>
       signal.addEventListener('abort', () => reject(signal.reason as Error)),
     );
@@ -162,7 +165,8 @@ export function useBatchRunner(): BatchRunner {
     } catch (problem) {
       if (signal.aborted) return undefined;
       setError(problem as Error);
-      // If anything had been written, the server would have reported it before the error.
+      // A rejection without any progress line means that nothing was written, since the server reports progress before
+      // an error.
       const isRefused = problem instanceof ConsoleRequestError && problem.reason !== undefined;
       if (last === undefined && isRefused) setBegun(begun);
       return undefined;

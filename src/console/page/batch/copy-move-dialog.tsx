@@ -75,7 +75,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
           value={to}
           autoFocus
           disabled={isOver}
-          // A disabled field would lose the focus.
+          // Use `readOnly` rather than `disabled`, since a disabled field loses the focus.
           readOnly={busy || isHalfway}
           onInput={(text) => {
             setTo(text);

@@ -11,7 +11,7 @@ import { DiffView } from '../value/diff-view.tsx';
 export interface KeyDiffsProps {
   readonly diffs: KeyDiffList;
   readonly labels?: Readonly<Record<KeyDiff['change'], string>>;
-  /** The prefixes that the keys are named without. They may mark a key as a secret. */
+  /** The prefixes that were stripped from the key names. They are needed to decide whether a key holds a secret. */
   readonly prefixes?: readonly string[];
 }
 
@@ -36,7 +36,7 @@ export function KeyDiffs({
   );
 }
 
-/** Values take time to compare, so they are shown only on request. */
+/** One key's row. Its values are compared only when the user opens it, since diffing is slow. */
 function KeyDiffRow(props: { diff: KeyDiff; label: string; prefixes: readonly string[] }): JSX.Element {
   const { key, change, values } = props.diff;
   const name = props.prefixes.map((prefix) => prefix + toDisplayString(key)).find(isSecretKey) ?? key;

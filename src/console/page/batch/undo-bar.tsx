@@ -19,7 +19,7 @@ interface UndoOffer {
   readonly change: KeyBatchJobSummary;
   /** Whether a dialog of this page started the change; otherwise the server reported it. */
   readonly isOwn: boolean;
-  /** `begun`: the user is undoing or finishing the change. */
+  /** The state of the undo bar. `begun` means that the user is undoing or finishing the change. */
   readonly state: 'offered' | 'begun' | 'over';
   /** Set if the bar starts the undo immediately. It then replaces any other bar for the same change. */
   readonly undoAt?: number;
@@ -75,7 +75,7 @@ export function useUndoBars(feed: ChangeFeedClient): UndoBars {
   };
   const close = ({ id, batch, revision }: KeyBatchJobSummary): void => {
     setOffers((before) => before.filter(({ change }) => change.id !== id));
-    // If this request fails, another page offers the change again.
+    // Errors are harmless: at worst, another page offers to undo the change again.
     callConsoleApi('forget', { batch, revision }).catch(() => undefined);
     setVersion((n) => n + 1);
   };

@@ -10,7 +10,7 @@ const initialRowsMax = 100;
 
 export interface Column<T> {
   readonly label: string;
-  /** The filter searches the sort keys that are text. */
+  /** The value to sort by. The table's filter also searches it if it is a string. */
   readonly sortKey: (row: T) => string | number;
   readonly cell: (row: T) => ComponentChildren;
 }
@@ -19,9 +19,9 @@ export interface DataTableProps<T> {
   readonly title: string;
   readonly rows: readonly T[];
   readonly columns: readonly Column<T>[];
-  /** Unique among the rows. */
+  /** Returns a row's name, which must be unique in the table. */
   readonly nameOf: (row: T) => string;
-  /** Undefined if the user may not change anything. */
+  /** The menu items for a row; undefined if the user may not change anything. */
   readonly actions: ((row: T) => readonly MenuItem[]) | undefined;
   readonly empty: string;
   /** Buttons beside the filter. */

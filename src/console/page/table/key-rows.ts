@@ -17,7 +17,7 @@ const retryMs = 5_000;
 export interface KeyRows {
   readonly loaded: ConsoleResponse<'rows'> | undefined;
   readonly error: Error | undefined;
-  /** Keys have changed in a table that is too large to be read again for each change. */
+  /** Whether keys have changed but the table was not reloaded, because it is too large to reload on each change. */
   readonly isStale: boolean;
   readonly reload: () => void;
 }
@@ -69,7 +69,7 @@ export function useKeyRows(ranges: readonly AccessRange[], feed: ChangeFeedClien
   useLayoutEffect(() => {
     let heard = Infinity;
     return feed.listen(({ changes, skipped, from: start = 0, revision }) => {
-      // A feed that was disconnected does not send what it has missed.
+      // Also mark the table as changed after a gap in the feed, since missed changes are not resent.
       if (skipped > 0 || start > heard || changes.some(({ key }) => isKeyInAccessRanges(key, ranges))) setChanged(true);
       heard = revision;
     });

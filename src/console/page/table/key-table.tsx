@@ -14,7 +14,7 @@ import { compileMatchPattern, MarkedBytes, MatchPattern, ValuePreview } from '..
 import { tableRowsMax, useKeyRows } from './key-rows.ts';
 import { FilterInput, SortHeader, type SortOrder, sortRows } from './sorting.tsx';
 
-/** Must match the style sheet. */
+/** Height of a row, in pixels. Must match the style sheet. */
 const rowHeightPx = 34;
 /** Maximum number of individually selected keys in one deletion or export. A whole prefix is not limited. */
 const selectedMax = 10_000;
@@ -39,7 +39,7 @@ export function KeyTable({ prefix, ranges, feed, onChoose }: KeyTableProps): JSX
   const [order, setOrder] = useState<SortOrder>({ column: columns.key, descending: false });
   const [filter, setFilter] = useState('');
   const [first, last] = useVisibleRows(box, tableRowsMax, rowHeightPx);
-  // Any other order, and a filter, need all rows.
+  // Only unfiltered key order can be loaded page by page. Filtering or any other order needs all rows.
   const inKeyOrder = order.column === columns.key && !order.descending && filter === '';
   const { loaded, error, isStale, reload } = useKeyRows(ranges, feed, inKeyOrder ? last : Infinity);
   const pattern = useMemo(() => compileMatchPattern({ text: filter, kind: 'contains', ignoreCase: true }), [filter]);
@@ -191,7 +191,7 @@ function useDetails(visible: readonly KeyRow[]): Details | undefined {
 }
 
 interface RowSelection {
-  /** Excludes rows hidden by the filter. */
+  /** The selected rows, except those hidden by the filter. */
   readonly rows: readonly KeyRow[];
   readonly isAll: boolean;
   /** The selection includes the keys that are not loaded. */
@@ -216,7 +216,7 @@ function useRowSelection(rows: readonly KeyRow[], isPrefix: boolean): RowSelecti
     [rows, chosen],
   );
   const ids = useMemo(() => new Set(selected.map(idOf)), [selected]);
-  // Keys created after all selected keys were deleted must not be selected.
+  // Clear a whole-prefix selection once the prefix is empty, so that keys created later are not selected.
   useEffect(() => {
     if (rows.length === 0 && chosen === 'prefix') setChosen(new Set());
   }, [rows]);

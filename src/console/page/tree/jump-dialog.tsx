@@ -14,7 +14,7 @@ export interface JumpToKeyDialogProps {
 
 export function JumpToKeyDialog({ prefix, onClose }: JumpToKeyDialogProps): JSX.Element {
   const [key, setKey] = useState(typeof prefix === 'string' ? prefix : '');
-  // The name within the folder is enough.
+  // Accept a name relative to the folder, and prepend the folder's prefix.
   const jump = (): void => onClose(typeof prefix === 'string' && !key.startsWith(prefix) ? prefix + key : key);
   return (
     <Dialog title={t.tree.jump} onClose={() => onClose(undefined)}>

@@ -32,12 +32,13 @@ import {
   type KeyTreeNode,
 } from './tree-node.ts';
 
-/** Number of entries in a folder's second and later pages. */
+/** Number of entries per page of a folder (a key prefix in the tree), except for the first page. */
 const nextPage = 2_000;
 /** Number of folders counted in one request. */
 const countedAtOnce = 100;
 /**
- * While changes come too fast to be sent, visible entries are read again at most this often, ms.
+ * Minimum interval for rereading the visible entries, ms. Rereading is needed while the feed skips changes because they
+ * come too fast.
  */
 const rereadMs = 2_000;
 /** Number of changes kept for replaying onto responses that have not arrived yet. */
@@ -97,7 +98,7 @@ export class KeyTreeModel {
     folder.open = true;
     this.changed();
     if (folder.children === undefined) await this.more(folder);
-    // Open the only subfolder, too.
+    // If the folder contains just one subfolder, open that too.
     const [only] = folder.children ?? [];
     if (folder.children?.length === 1 && only?.folder === true && folder.next === undefined) await this.open(only);
   }
@@ -170,7 +171,7 @@ export class KeyTreeModel {
     return index;
   }
 
-  /** Repeats reads of visible entries that missed changes. */
+  /** Rereads the visible entries whose changes the feed has skipped. */
   refresh(rows: readonly KeyTreeRow[]): void {
     const seen = new Map<TreeNodePage, KeyTreeNode>();
     for (const { kind, node: n } of rows) {
@@ -222,7 +223,7 @@ export class KeyTreeModel {
       entries.push(...answer.entries);
       revision = Math.min(revision, answer.revision);
       start = answer.next;
-      // A page in the middle must reach the next one, however many entries were added.
+      // Keep reading until this page reaches the start of the next loaded page, however many entries were added.
     } while (start !== undefined && page.end !== undefined);
     // The user has since jumped to another position in the folder.
     if (folder.pages !== pages) return;
@@ -255,7 +256,7 @@ export class KeyTreeModel {
     });
   }
 
-  /** Counts the keys of folders whose count is unknown, or missed changes. */
+  /** Counts the keys of folders whose count is unknown, or outdated because the feed skipped changes. */
   async count(folders: readonly KeyTreeNode[]): Promise<void> {
     if (this.#counting) return;
     const isStale = (n: KeyTreeNode): boolean =>
@@ -316,7 +317,7 @@ export class KeyTreeModel {
       for (let at: KeyTreeNode | undefined = root; at !== undefined; at = this.#applyTo(at, change)) {
         applyChangeToCount(at, change);
         this.#checkEmpty(at);
-        // An open folder shows the change itself.
+        // Highlight only a closed folder. In an open one, the changed entry itself is visible.
         if (!at.open) highlightTreeNode(at);
       }
     }
@@ -331,7 +332,7 @@ export class KeyTreeModel {
     const there = children[at];
     const found = there !== undefined && jsonBytesEqual(there.key, key) ? there : undefined;
     const page = findPageForKey(folder, key);
-    // Entries after the last loaded page will come with the next one.
+    // Ignore changes beyond the last loaded page; they will be included when the next page is loaded.
     if (page === undefined || !isLoaded(folder, key) || page.revision >= change.revision)
       return found?.folder === true ? found : undefined;
     if (found?.folder === true) return found;

@@ -11,9 +11,9 @@ import { isWholeKeyspace, isPrefixJsonRange, type KeyTreeNode } from './tree-nod
 export const treeRowHeightPx = 28;
 
 export interface SiblingPosition {
-  /** 1-based; undefined if the number of preceding entries is unknown. */
+  /** The row's 1-based position in its folder; undefined if the number of preceding entries is unknown. */
   readonly at: number | undefined;
-  /** -1 if the folder has more entries than are loaded. */
+  /** The number of entries in the folder; -1 if not all of them are loaded. */
   readonly of: number;
 }
 
@@ -78,7 +78,7 @@ export function TreeRow({
       {...item}
       class={classes.filter(Boolean).join(' ')}
       aria-selected={selected}
-      // Otherwise screen readers would read its checkbox and its menu out, too.
+      // Label the row by its name and count only. Otherwise screen readers would also read out its checkbox and menu.
       aria-labelledby={`name-${index} count-${index}`}
       {...(node.folder ? { 'aria-expanded': node.open } : {})}
       onContextMenu={(event) => {

@@ -57,7 +57,7 @@ export function TreeView({ model, chosen, prefix, onPrefix, selection, onChoose,
     if (row?.kind === 'earlier') void model.jump(row.node, undefined);
     if (row?.kind !== 'node') return;
     if (!row.node.folder) return onChoose(row.node.key);
-    // An open folder stays open when the user only wants its table.
+    // Clicking an open folder first shows its table; it closes only if its table is already shown.
     if (!row.node.open || isShown(row.node)) toggle(model, row.node);
     onPrefix(model.prefixOf(row.node));
   };

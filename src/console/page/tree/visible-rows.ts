@@ -14,7 +14,7 @@ export function useVisibleRows(
   useLayoutEffect(() => {
     const element = box.current;
     if (element === null) return;
-    // The first render has enough rows to fill the window, so a smaller box needs no second render.
+    // The first render has enough rows to fill the window, so a smaller scroll container needs no second render.
     const measure = (): void =>
       setView((before) => {
         const [top, height] = [element.scrollTop, element.clientHeight];

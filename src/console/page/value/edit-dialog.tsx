@@ -18,7 +18,7 @@ import { t } from '../texts.ts';
 import { findYamlSyntaxError } from './yaml-check.ts';
 
 export interface EditDialogProps {
-  /** Undefined for a new key. */
+  /** The key-value pair to edit; undefined when creating a key. */
   readonly pair: JsonKeyValue | undefined;
   /** The initial text of a new key's name. */
   readonly prefix?: string;
@@ -28,11 +28,11 @@ export interface EditDialogProps {
 }
 
 export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialogProps): JSX.Element {
-  /** The version that the text is based on: after a merge, that of the other writer. */
+  /** The version that the edited text is based on. After a merge, this is the other writer's version. */
   const [base, setBase] = useState(pair);
   /** The number of conflicts of the last merge. */
   const [conflicts, setConflicts] = useState<number>();
-  /** Somebody else has written the key, and the user has not merged that. */
+  /** Whether another client has written the key, and the user has not merged that change yet. */
   const [isOutdated, setOutdated] = useState(false);
   const original = typeof base?.value === 'string' ? base.value : value;
   const [language, setLanguage] = useState<TextLanguage>(() => guessTextLanguage(original));
@@ -66,8 +66,8 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
         const checked = isGuessed ? intendedLanguage(key, text) : language;
         const problem = await syntaxError(text, checked, stop.signal);
         if (problem === undefined) continue;
-        // Ignore errors if the original text had them, too: it may only look like YAML or JSON, as a list of notes
-        // does.
+        // Ignore syntax errors if the original text had errors too. It may only resemble YAML or JSON, like a list of
+        // notes.
         const lookedAlike = !isChosen && original !== '' && (!isGuessed || intendedLanguage(key, original) === checked);
         if (lookedAlike && (await syntaxError(form.text, checked, stop.signal)) !== undefined) continue;
         if (isGuessed) speak(checked);

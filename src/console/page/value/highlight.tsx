@@ -10,7 +10,7 @@ import type { TextLanguage } from './value-layout.ts';
 /** The pattern that `MarkedBytes` highlights: a regular expression with one group, from `compileMatchPattern`. */
 export const MatchPattern = createContext<RegExp | undefined>(undefined);
 
-/** For a glob, only its literal parts are highlighted. */
+/** Compiles the search query into a regular expression for highlighting. For a glob, only its literal parts match. */
 export function compileMatchPattern({
   text,
   kind,
@@ -30,7 +30,7 @@ export function MarkedBytes({ value, lines = false }: { value: JsonBytes; lines?
 
 const quoted = /"(?:[^"\\\n]|\\.)*"/.source;
 const literal = /-?\b\d[\d.eE+-]*|\btrue\b|\bfalse\b|\bnull\b/.source;
-/** The groups of each expression, in this order. */
+/** The CSS class for each capture group of the `tokenPatterns`, in order. */
 const tokenClasses = ['name', 'string', 'literal', 'comment'];
 const tokenPatterns = {
   json: new RegExp(`(${quoted}(?=\\s*:))|(${quoted})|(${literal})`, 'g'),

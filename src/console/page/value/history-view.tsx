@@ -62,7 +62,7 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
           {versions.map((version, at) => {
             const { revision, type, size } = version;
             const isOpen = open === revision;
-            // The page may show an older value than the list.
+            // Compare with `>=`, since the history list may be newer than the value that the page shows.
             const isNow = at === 0 && type === 'put' && revision >= (now?.modRevision ?? 0);
             return (
               <Fragment key={revision}>

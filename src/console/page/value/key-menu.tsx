@@ -22,7 +22,7 @@ interface ChosenFile {
   readonly title: string;
   /** Size of the save request, bytes. */
   readonly sent: number;
-  /** Undefined if the request would be too large. */
+  /** The file's content; undefined if the save request would be too large. */
   readonly value: JsonBytes | undefined;
 }
 

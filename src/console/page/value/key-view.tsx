@@ -43,12 +43,12 @@ function isShownKeyStale(
   pair: JsonKeyValue | undefined,
 ): boolean {
   if (deleted && pair === undefined) return false;
-  // In a cluster that was restored from a backup, the last change may be an older one.
+  // In a cluster that was restored from a backup, the key's latest change may have a lower revision than the one shown.
   return lastAt > shown.revision ? revision !== pair?.modRevision : revision > (pair?.modRevision ?? shown.revision);
 }
 
 export interface KeyViewProps {
-  /** To show another key, remount with a different `key`. */
+  /** The etcd key to show. To show another one, remount the component with a different Preact `key`. */
   readonly name: JsonBytes;
   readonly readOnly: boolean;
   readonly feed: ChangeFeedClient;
@@ -146,8 +146,8 @@ interface LoadedKey {
   readonly isReading: boolean;
   readonly reload: () => void;
   /**
-   * Resolves to the result of the latest read, which may still be in progress: that value must neither replace text
-   * being edited nor be missing from the editor. Undefined if the read fails.
+   * Resolves to the result of the latest read, waiting if it is still in progress; undefined if it fails. The editor
+   * waits for this, so that it neither starts with an outdated value nor has its text replaced later.
    */
   readonly newest: () => Promise<ConsoleResponse<'key'> | undefined>;
 }
@@ -175,7 +175,10 @@ function useKey(name: JsonBytes): LoadedKey {
   return { found: read?.found, error, isReading: read?.round !== round, reload: () => setRound((n) => n + 1), newest };
 }
 
-/** Returns the newest change of a key. The key is in the feed's focus, so that no flood of other changes hides it. */
+/**
+ * Returns the newest change of a key. The key is made the feed's focus, so that its changes are sent even when others
+ * are skipped under heavy load.
+ */
 function useLatestKeyChange(name: JsonBytes, feed: ChangeFeedClient): LatestKeyChange | undefined {
   const [change, setChange] = useState<LatestKeyChange>();
   useEffect(() => {
@@ -270,8 +273,8 @@ function LeaseTime({ lease, ttl }: { lease: string; ttl: number | undefined }): 
 }
 
 /**
- * Only the cluster knows whether a lease has expired: it may have been renewed, and it does not expire while there is
- * no leader.
+ * Formats a lease's remaining time. Only the cluster can report that it has expired, not the local countdown: the lease
+ * may have been renewed, and it does not expire while there is no leader.
  */
 function leaseText(left: number, since: number, isUnreachable: boolean): string {
   if (left < 0) return t.key.expired;

@@ -46,7 +46,7 @@ export function diffTexts(before: string, after: string): readonly DiffRow[] {
     const [change, next] = [changes[i], changes[i + 1]];
     if (change === undefined) continue;
     if (change.removed && next?.added === true) {
-      // There may be more lines than a call accepts arguments.
+      // Avoid `push(...rows)`: there may be more rows than a call accepts arguments.
       for (const row of changedLines(change.value, next.value)) rows.push(row);
       i++;
     } else if (change.removed || change.added)
@@ -87,7 +87,7 @@ type Word = DiffSpan & { readonly side?: '+' | '-' };
 function changedLines(before: string, after: string): readonly DiffRow[] {
   const words = diffByWords(before, after);
   const common = words.reduce((text, w) => (w.changed ? text : text + w.text.trim()), '');
-  // If almost all words have changed, marks would not help.
+  // If almost all words have changed, highlighting them would not help.
   const isOther =
     (!/\w/.test(common) || common.length * 8 < Math.min(before.length, after.length)) && before.trim() !== after.trim();
   const side = (sign: '+' | '-'): readonly DiffRow[] => {
@@ -113,7 +113,7 @@ function changedLines(before: string, after: string): readonly DiffRow[] {
   return before.endsWith('\n') ? [...markFinalNewline(left), ...right] : [...left, ...markFinalNewline(right)];
 }
 
-/** Marks the last line end, which would be an invisible difference. */
+/** Adds a visible mark for a trailing newline, since that difference would otherwise be invisible. */
 function markFinalNewline(rows: readonly DiffRow[]): readonly DiffRow[] {
   const last = rows.at(-1);
   return last === undefined

@@ -14,7 +14,10 @@ interface Hunk {
 }
 
 export interface MergedText {
-  /** Where both sides changed the same lines differently, it has both versions between markers. */
+  /**
+   * The merged text. Where both sides changed the same lines differently, it has both versions between conflict
+   * markers.
+   */
   readonly text: string;
   readonly conflicts: number;
 }
@@ -22,7 +25,10 @@ export interface MergedText {
 export const hasConflictMarkers = (text: string): boolean =>
   text.split('\n').some((line) => line === markers.mine || line === markers.theirs);
 
-/** Unlike in git, changes of adjacent lines do not conflict: in a value, they are separate fields. */
+/**
+ * Three-way merge. Unlike in git, changes to adjacent lines do not conflict, since in a value they are usually separate
+ * fields.
+ */
 export function mergeTexts(texts: Readonly<Record<'base' | Hunk['side'], string>>): MergedText {
   const base = texts.base.split('\n');
   const hunks = [...findHunks(base, texts.mine, 'mine'), ...findHunks(base, texts.theirs, 'theirs')];

@@ -27,7 +27,10 @@ export function languageByName(key: JsonBytes): TextLanguage | undefined {
   return /\.json$/i.test(name) ? 'json' : /\.ya?ml$/i.test(name) ? 'yaml' : undefined;
 }
 
-/** The language that a value is meant to have, even with errors. `{{` begins a template, `[name]` a section. */
+/**
+ * The language that a value is meant to have, even if it has syntax errors. A value that starts with `{{` (a template)
+ * or `[name]` (an INI section) is not JSON.
+ */
 export const intendedLanguage = (key: JsonBytes, text: string): TextLanguage =>
   languageByName(key) ?? (/^\s*(\{(?!\{)|\[\s*["{[])/.test(text) ? 'json' : 'text');
 

@@ -25,7 +25,7 @@ interface Proto {
   readonly types: readonly string[];
   readonly type: string;
 }
-/** The last schema is also used for the next key. */
+/** The protobuf schema used last, which is reused for the next key that is opened. */
 let lastProto: Proto = { schema: '', types: [], type: '' };
 
 export function ValueView({ pair, kind }: { pair: JsonKeyValue; kind: ValueKind }): JSX.Element {
@@ -65,7 +65,7 @@ export function ValueView({ pair, kind }: { pair: JsonKeyValue; kind: ValueKind 
       )}
       {isMasked ? (
         <div class="masked" title={t.key.revealHint} onClick={() => setRevealed(true)}>
-          {/* Other formats would show the bytes of the mask, or of the secret. */}
+          {/* Only text formats can be masked; the others would show the bytes of the mask or of the secret. */}
           {masked !== secretMask && (form === 'json' || form === 'text' || form === 'yaml') ? (
             <FormattedValue key={form} value={masked} form={form} />
           ) : (

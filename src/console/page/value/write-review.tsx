@@ -21,14 +21,14 @@ export interface WriteReviewProps {
   readonly value: JsonBytes;
   /** The TTL or lease of a new key. Applies even if another client has created the key meanwhile. */
   readonly life?: Pick<ConsoleParams<'save'>, 'ttl' | 'lease'> | undefined;
-  /** The page may show an old value: read the current one first. */
+  /** Set if the page may show an outdated value, so that the current one is read first. */
   readonly stale?: boolean;
   readonly onBack?: (hadConflict: boolean) => void;
   /** Offers to merge with a text that somebody else has written. */
   readonly onMerge?: ((theirs: JsonKeyValue) => void) | undefined;
   /** Called with true once the value may have been stored, and with false when it definitely was not. */
   readonly onSent?: (mayBeStored: boolean) => void;
-  /** `theirs`: the user keeps what somebody else wrote. */
+  /** Called when finished. The outcome `theirs` means that the user chose to keep the other client's value. */
   readonly onDone: (outcome: 'saved' | 'theirs') => void;
 }
 
@@ -67,7 +67,8 @@ export function WriteReview({
       if (!(problem instanceof ConsoleRequestError) || !problem.mayBeDone) onSent?.(false);
       throw problem;
     });
-    // The value is already stored: somebody wrote the same, or an earlier answer was lost.
+    // Treat it as success if the value is already stored: another client wrote the same value, or the response to an
+    // earlier attempt was lost.
     const isKept = life === undefined || (life.ttl === undefined && (pair?.lease || '0') === life.lease);
     const isThere = isKept && pair !== undefined && jsonBytesEqual(pair.value, value);
     if (saved || isThere) onDone('saved');

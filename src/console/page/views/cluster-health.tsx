@@ -20,7 +20,8 @@ function summarizeHealth(
   problem: ChangeFeedProblem | undefined,
 ): readonly [level: string, text: string] {
   if (problem !== undefined) return ['bad', t.health[problem.kind]];
-  // The watch works, so members without a status are up and only deny it to this user.
+  // If no member has a status although the watch works, the members are up and this user just may not read their
+  // status.
   if (state === undefined || state.members.every((m) => m.status === undefined)) return ['unknown', t.health.unknown];
   const outage = state.findings.find(isOutage)?.kind;
   if (outage !== undefined) return ['bad', t.health[outage as 'no-leader']];

@@ -192,7 +192,7 @@ function memberColumns({ members, leader }: ClusterOverview): readonly Column<Me
   ];
 }
 
-/** etcd reports its quota from 3.6 on. */
+/** Shows the database size, and the quota if known. etcd reports its quota only since 3.6. */
 function DatabaseSize({ dbSize, dbSizeInUse, quota }: MemberStatus): JSX.Element {
   return (
     <>

@@ -53,12 +53,13 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
   const onDone = (): void => {
     setChanges((n) => n + 1);
     selection.clear();
-    // Matches may have been deleted or renamed.
+    // Repeat the search, since the batch may have deleted or renamed matching keys.
     if (search !== undefined) startSearch(search.query);
   };
   const shown = useRef<DisplayedKeyRevision>(undefined);
   const { start: begin, dialog } = useKeyActions({ chosen, onChoose, onDone, onDeleted });
-  // If a key's value is displayed, a newer value of it is never deleted, wherever the deletion was started.
+  // Pass the displayed key's revision to every deletion, so that a newer value than the one the user sees is never
+  // deleted.
   const start = (action: KeyAction): void =>
     begin(
       action.what === 'delete' && shown.current !== undefined

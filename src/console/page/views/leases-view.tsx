@@ -11,7 +11,7 @@ import { ConfirmDialog, ErrorNotice, EscapedBytes, KeyLink, useClockSeconds, use
 import { t } from '../texts.ts';
 
 const pollMs = 3_000;
-/** Each listed lease costs one call. This many calls per second do not burden a cluster. */
+/** Rate limit for polling, since each listed lease costs one call. This rate does not burden a cluster. */
 const callsPerSecond = 20;
 /** Number of leases that the table sorts and filters at once, and the maximum for which it shows a countdown. */
 const pageLeases = 1_000;
@@ -94,7 +94,8 @@ function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose 
   );
   const [revoking, setRevoking] = useState<Lease>();
   const now = useClockSeconds();
-  // Many leases are polled rarely and may be renewed in between, so a countdown would wrongly reach zero.
+  // With many leases there is no countdown. They are polled rarely and may be renewed in between, so it would wrongly
+  // reach zero.
   const age = (value?.leases.length ?? 0) > countdownLeasesMax ? 0 : Math.max(0, now - (value?.at ?? 0));
   // Leases do not expire while the cluster has no leader.
   const formatTtl = ({ ttl }: Lease): string =>

@@ -7,10 +7,7 @@ import { ConfirmDialog } from '../components.tsx';
 import { Checkbox, Field } from '../controls.tsx';
 import { t } from '../texts.ts';
 
-/**
- * Revisions that a compaction keeps by default. People most often want to restore the newest
- * changes.
- */
+/** Number of revisions that a compaction keeps by default, since users most often want to undo the newest changes. */
 const keptRevisions = 1_000;
 
 export type AdminOperationKind = Exclude<keyof typeof t.operations, 'revoke-lease'>;

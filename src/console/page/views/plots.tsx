@@ -10,7 +10,7 @@ import { Notice, Pending, usePolling } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
 
 const pollMs = 2_000;
-/** Ten minutes. */
+/** Number of samples kept per plot: ten minutes' worth. */
 const pointsMax = 300;
 /**
  * A disk is slow if its syncs in the last minute took more than `slowSyncMs` on average, the limit that etcd
@@ -144,7 +144,7 @@ function Plot({ name, points }: { name: keyof typeof plots; points: Points }): J
     const element = box.current;
     if (element === null || ids === '') return undefined;
     const style = getComputedStyle(element);
-    // A function, since the colours change with the theme.
+    // Colours are passed as functions, since they change with the theme.
     const colour = (variable: string) => (): string => style.getPropertyValue(variable);
     const dots = { show: ({ data }: uPlot) => data[0].length <= dottedPointsMax };
     const axis = { stroke: colour('--quiet'), grid: { stroke: colour('--border'), width: 1 }, ticks: { show: false } };

@@ -130,7 +130,8 @@ export function SearchView({ query, chosen, onChoose, onSearch, onBack }: Search
           ) : (
             <SelectionBar
               ranges={[...ticked.values()].map(({ key }) => ({ start: key, single: true }))}
-              // A search in values shows a part of each value.
+              // Only a search in values has shown the user a value, so only those matches get a revision check on
+              // deletion.
               seen={[...ticked.values()].flatMap((one) =>
                 one.excerpt === undefined ? [] : [{ key: one.key, revision: one.modRevision }],
               )}

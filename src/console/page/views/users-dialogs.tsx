@@ -13,7 +13,7 @@ import { storedKeySeparator } from '../tree/separator.ts';
 export type AuthDialogAction =
   | { readonly what: 'add-user' | 'add-role' }
   | { readonly what: 'set-password'; readonly name: string }
-  /** `hasOwnRole`: the user is the only one with a role of its name, as the console creates them. */
+  /** `hasOwnRole`: the user has a role of the same name that no other user has, like those that the console creates. */
   | { readonly what: 'delete-user'; readonly name: string; readonly hasOwnRole: boolean }
   | { readonly what: 'give-role'; readonly name: string; readonly roles: readonly string[] }
   | { readonly what: 'take-role'; readonly name: string; readonly role: string }

@@ -123,7 +123,7 @@ const nameColumn: Column<{ readonly name: string }> = {
 const holdersOf = (role: string, users: UsersResponse['users']): readonly string[] =>
   users.filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
 
-/** Returns the roles that a user does not have yet. Root can always be given, but is never proposed. */
+/** Returns the roles that a user does not have yet. `root` comes last, so that it is not preselected. */
 function grantableRoles(own: readonly string[], roles: UsersResponse['roles']): readonly string[] {
   const others = roles.map(({ name }) => name).filter((name) => name !== 'root');
   return [...others, 'root'].filter((name) => !own.includes(name));
@@ -196,7 +196,7 @@ function PermissionCheckForm({
   const [access, setAccess] = useState<keyof typeof t.users.accesses>('read');
   const write = access === 'write';
   const [key, setKey] = useState('');
-  // Recreated whenever the result may differ, so that a stale result is not shown.
+  // A new request object is created whenever the result may differ, so that a stale result is not shown.
   const question = useMemo(() => ({ user, range: parsePermissionRange(key), write }), [user, key, write, change]);
   const [answer, setAnswer] = useState<{ readonly to: object; readonly kind: 'good' | 'bad'; readonly text: string }>();
   const submit = async (): Promise<void> => {
