@@ -153,7 +153,7 @@ export interface BackupCatalog {
   readonly incomplete?: readonly Manifest[];
 }
 
-/** @param files  the result of `place.list`, if the caller already has it */
+/** @param files  the result of `BackupStorage.list`, if the caller already has it */
 export async function readBackupCatalog(
   storage: BackupStorage,
   files?: readonly StorageFileInfo[],
