@@ -1,6 +1,6 @@
 /**
- * The name of a value of a generated enumeration, such as `NOSPACE` of `AlarmType`; the number
- * itself when it has none.
+ * Returns the name of a value in a generated protobuf enum, such as `NOSPACE` in `AlarmType`, or the number as text if
+ * the value has no name.
  */
 export function enumName(values: Readonly<Record<string, number>>, value: number): string {
   for (const name in values) if (values[name] === value) return name;

@@ -15,7 +15,8 @@ export interface ApplyResult {
   /** Fields of the response message after the header, in parts. Empty when there are none. */
   readonly body: readonly Uint8Array[];
   /**
-   * Only for compactions: calls `fn` when the old rows are removed, or at once if they already are.
+   * Set only for compactions. Calls `fn` once the compacted revisions are removed from the store, or immediately if
+   * they already are.
    */
   readonly whenCompacted: ((fn: () => void) => void) | undefined;
 }
@@ -31,7 +32,7 @@ export interface AuthInfo {
  * without a closure.
  */
 export interface ProposalCallback {
-  /** The span of the request's work, if its call is traced. */
+  /** The tracing span of the request, if the call is traced. */
   readonly span?: TraceSpan | undefined;
   complete(error: Status | undefined, result: ApplyResult | undefined): void;
 }

@@ -9,8 +9,8 @@
 import { varintSize, writeBigVarint, writeVarint } from '../base/varint.ts';
 
 /**
- * Deepest nesting of messages that a decoder accepts. Go's limit is 10,000; transactions may nest
- * by max-txn-ops, 128 by default.
+ * The maximum message nesting depth that a decoder accepts. Go's limit is 10,000. Transactions can nest as deep as
+ * `--max-txn-ops`, which defaults to 128.
  */
 export const protoNestingDepthMax = 1000;
 
@@ -142,7 +142,10 @@ export class ProtoWriter {
     return this.pos++;
   }
 
-  /** Ends a message. If its length takes more than one byte, moves the content up. */
+  /**
+   * Ends a message and writes its length prefix. If the length needs more than the one reserved byte, shifts the
+   * content to make space.
+   */
   endMessage(mark: number): void {
     const length = this.pos - mark - 1;
     if (length < 128) {
@@ -235,7 +238,7 @@ export class ProtoReader {
     throw new ProtoDecodeError('variable length integer overflow');
   }
 
-  /** A signed counter; saturates at ±(2^53 − 1). */
+  /** Reads a signed 64-bit integer as a number, clamped to ±(2^53 − 1). */
   int64(): number {
     const byte = this.buf[this.pos];
     if (byte !== undefined && byte < 128) {
@@ -246,7 +249,7 @@ export class ProtoReader {
     return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, (this.#hi | 0) * two32 + this.#lo));
   }
 
-  /** An unsigned counter; saturates at 2^53 − 1. */
+  /** Reads an unsigned 64-bit integer as a number, clamped to 2^53 − 1. */
   uint64(): number {
     const byte = this.buf[this.pos];
     if (byte !== undefined && byte < 128) {
@@ -378,8 +381,8 @@ export class ProtoReader {
 }
 
 /**
- * The writer that `ProtoCodec.encode` reuses; undefined while in use, so that a nested call gets its
- * own.
+ * The writer that `ProtoCodec.encode` reuses. It is undefined while in use, so that a nested `encode` call creates its
+ * own writer.
  */
 let scratch: ProtoWriter | undefined;
 const scratchBytesMax = 1 << 20;

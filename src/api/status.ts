@@ -108,7 +108,7 @@ export const errors = {
   noSpace: entry(Code.ResourceExhausted, 'etcdserver: mvcc: database space exceeded'),
   /** The lease expired or was revoked, and its keys were deleted: grant a new one. */
   leaseNotFound: entry(Code.NotFound, 'etcdserver: requested lease not found'),
-  /** Choose another id, or let the member choose one. */
+  /** A lease with this id already exists. Choose another id, or let the member choose one. */
   leaseExist: entry(Code.FailedPrecondition, 'etcdserver: lease already exists'),
   /** The TTL may be at most 9,000,000,000 seconds. */
   leaseTTLTooLarge: entry(Code.OutOfRange, 'etcdserver: too large lease TTL'),
@@ -146,13 +146,13 @@ export const errors = {
   rootUserNotExist: entry(Code.FailedPrecondition, 'etcdserver: root user does not exist'),
   /** Grant the role `root` to the user `root` before `auth enable`. */
   rootRoleNotExist: entry(Code.FailedPrecondition, 'etcdserver: root user does not have root role'),
-  /** Choose another name, or change this user. */
+  /** A user with this name already exists. Choose another name, or modify the existing user. */
   userAlreadyExist: entry(Code.FailedPrecondition, 'etcdserver: user name already exists'),
   /** The cluster requires a login. */
   userEmpty: entry(Code.InvalidArgument, 'etcdserver: user name is empty'),
   /** No user has this name: see `user list`. */
   userNotFound: entry(Code.FailedPrecondition, 'etcdserver: user name not found'),
-  /** Choose another name, or change this role. */
+  /** A role with this name already exists. Choose another name, or modify the existing role. */
   roleAlreadyExist: entry(Code.FailedPrecondition, 'etcdserver: role name already exists'),
   /** No role has this name: see `role list`. */
   roleNotFound: entry(Code.FailedPrecondition, 'etcdserver: role name not found'),
@@ -226,9 +226,9 @@ export const errors = {
     'etcdserver: a key of this request is damaged on disk and is being fetched from another member',
   ),
   /**
-   * This member kept running with corrupt records while it was the only member. A new member would replay the raft log,
-   * and could get different results for requests that failed here. Restore the data into a new member, and add the
-   * others to that one: see `docs/runbooks/damaged-data.md`. Specific to tsetcd.
+   * This member kept running with corrupt records while it was the only member, so no member can be added. A new member
+   * would replay the raft log, and requests that failed here might succeed there. Restore the data into a new cluster
+   * and add members to that cluster: see `docs/runbooks/damaged-data.md`. Specific to tsetcd.
    */
   memberWasDamaged: entry(
     Code.FailedPrecondition,
@@ -279,9 +279,9 @@ export const errors = {
   unknownAlarmAction: entry(Code.InvalidArgument, 'etcdserver: unknown alarm action'),
   /** The alarm must be NONE, NOSPACE or CORRUPT. */
   unknownAlarmType: entry(Code.InvalidArgument, 'etcdserver: unknown alarm type'),
-  /** Sort in the client, or use `range`. */
+  /** `rangeStream` cannot sort: sort in the client, or use `range`. */
   rangeStreamSort: entry(Code.Unimplemented, 'RangeStream does not support custom sort orders'),
-  /** Filter in the client, or use `range`. */
+  /** `rangeStream` cannot filter by revision: filter in the client, or use `range`. */
   rangeStreamFilter: entry(Code.Unimplemented, 'RangeStream does not support revision filters'),
   /**
    * The call timed out. A write may have been applied: check before you retry it. Raise `timeoutMs`, or find out what
@@ -301,7 +301,8 @@ export function bareErrorText({ message }: Status): string {
 }
 
 /**
- * What a follower reports when it does not recognise the leader's response to a forwarded promotion. The response
- * follows in parentheses, and the code is Unknown, so this text is all that identifies the error.
+ * The error text that a follower returns when it forwards a learner promotion to the leader and does not recognise the
+ * response. The leader's response follows in parentheses. The status code is Unknown, so only this text identifies the
+ * error.
  */
 export const unknownPromoteErrorText = 'member promote: unknown error';

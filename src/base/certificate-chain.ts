@@ -55,13 +55,13 @@ const integerTag = 0x02;
 const sequenceTag = 0x30;
 const extensionsTag = 0xa3;
 const versionTag = 0xa0;
-/** The bit in a key usage's first byte that allows signing certificates. */
+/** The keyCertSign bit in the first byte of the key usage extension, which allows signing certificates. */
 const certSignBit = 0x04;
 
 /** A certificate, with the fields that matter for a chain. */
 export interface ChainCertificate {
   readonly certificate: X509Certificate;
-  /** The names in DER, as hexadecimal. */
+  /** The subject and issuer names, DER-encoded, in hexadecimal. */
   readonly subject: string;
   readonly issuer: string;
   readonly soundSignature: boolean;
@@ -272,7 +272,7 @@ export function shouldReverifyByGoRules(code: unknown): boolean {
   return recheckableErrorCodes.has(String(code));
 }
 
-/** Go's message for an OpenSSL error, which is given by its name in Node. */
+/** Converts an OpenSSL verification error, identified by Node's error code, to Go's message for the same error. */
 export function opensslErrorToGoText(code: unknown, certificate: X509Certificate, nowMs: number): string {
   const name = String(code);
   if (/EXPIRED|NOT_YET_VALID/.test(name))

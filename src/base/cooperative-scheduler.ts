@@ -7,8 +7,8 @@ import type { Clock } from './clock.ts';
 import { Queue } from './queue.ts';
 
 /**
- * Nothing may block the event loop for more than 5 ms, and other long work runs in the same turn, hence this small
- * budget.
+ * The default time budget per event loop turn. It is small because nothing may block the event loop for more than 5 ms,
+ * and other long-running work shares the same turn.
  */
 const turnMsDefault = 2;
 

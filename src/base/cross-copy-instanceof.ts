@@ -7,7 +7,7 @@ export function enableCrossCopyInstanceof(type: { readonly prototype: object }, 
   Object.defineProperty(type.prototype, mark, { value: true });
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: unknown, other: unknown): boolean {
-      // Subclasses inherit this method, but are checked in the normal way.
+      // Subclasses inherit this method. For them, fall back to the standard `instanceof` check.
       if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, other);
       return typeof other === 'object' && other !== null && mark in other;
     },

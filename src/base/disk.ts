@@ -35,8 +35,8 @@ export interface Disk {
 }
 
 /**
- * From this store size on, transfers and index rebuilds bypass the OS page cache. The rows of a smaller store are
- * probably cached already, and are worth keeping there.
+ * Stores of at least this size bypass the OS page cache during snapshot transfers and index rebuilds. A smaller store
+ * is probably cached already, and is worth keeping in the cache.
  */
 export const pageCacheBypassBytesMin = 1024 * 1024 * 1024;
 
@@ -65,8 +65,8 @@ export interface DiskFile {
    */
   read(into: Uint8Array, position: number): number;
   /**
-   * Runs `pass`, which reads sequentially through the file while the file does not change. The `read` function that it
-   * receives bypasses the OS page cache.
+   * Runs `pass`, a sequential scan of the file, and gives it a `read` function that bypasses the OS page cache. The
+   * file must not change during the scan.
    */
   onePass?<T>(pass: (read: DiskFile['read']) => T): T;
   /** Whether the file is sparse. Holes read as zeros. */
@@ -100,7 +100,7 @@ interface FilePosition {
 /** One operation of a job. Its buffers must not be changed until the job is done. */
 export type DiskOp =
   | ({ readonly kind: 'write'; readonly bytes: Uint8Array } & FilePosition)
-  /** Fills `into`, or fails with EIO. Not for urgent threads. */
+  /** Fills `into` completely, or fails with EIO. Not supported on disk threads created with `urgent`. */
   | ({ readonly kind: 'read'; readonly into: Uint8Array } & FilePosition)
   | { readonly kind: 'sync'; readonly file: DiskFile }
   | { readonly kind: 'truncate'; readonly file: DiskFile; readonly bytes: number }
@@ -122,7 +122,7 @@ export interface DiskThread {
   submit(ops: readonly DiskOp[], done: (error: DiskError | undefined, syncMs: number) => void, brief?: boolean): void;
   /** Number of jobs that are not done. */
   readonly pending: number;
-  /** Ends the thread after the queued jobs, whose `done` is still called. */
+  /** Stops the thread once the queued jobs have run. Their `done` callbacks are still called. */
   close(): void;
 }
 

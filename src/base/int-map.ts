@@ -9,7 +9,7 @@
  * Uses open addressing with linear probing. A removal shifts the following entries back, so there are no tombstones.
  */
 const bitsMin = 5;
-/** Smaller tables never shrink, since their load changes in every event loop turn. */
+/** Tables with fewer than 2^9 slots never shrink, since their number of entries fluctuates in every event loop turn. */
 const shrinksFromBits = 9;
 
 export class IntMap<T> {
@@ -54,7 +54,7 @@ export class IntMap<T> {
     const mask = values.length - 1;
     for (let i = (hole + 1) & mask; values[i] !== undefined; i = (i + 1) & mask) {
       const home = this.#homeSlot(keys[i] as number);
-      // The entry may move into the gap unless its own slot comes after the gap.
+      // Move the entry back into the gap, unless its home slot (the one that its key hashes to) lies after the gap.
       if (((i - home) & mask) < ((i - hole) & mask)) continue;
       keys[hole] = keys[i] as number;
       values[hole] = values[i];
@@ -90,7 +90,7 @@ export class IntMap<T> {
     return Math.imul((key | 0) ^ (key / 4294967296), 0x9e3779b1) >>> (32 - this.#bits);
   }
 
-  /** The slot of a key, or the one where it would be added. */
+  /** Returns the slot that holds the key, or the empty slot where the key would be inserted. */
   #find(key: number): number {
     const values = this.#values;
     const mask = values.length - 1;
@@ -112,7 +112,7 @@ export class IntMap<T> {
       const at = this.#find(keys[i] as number);
       this.#keys[at] = keys[i] as number;
       this.#values[at] = value;
-      // Clear the old array: it may be in the old generation, and would keep its values in memory.
+      // Clear the old array: if it is in V8's old generation, it would keep its values alive until a full GC.
       values[i] = undefined;
     }
   }

@@ -24,7 +24,7 @@ export class EventLoopBlockTimes {
     if (ms > this.#longestMs[work]) this.#longestMs[work] = ms;
   }
 
-  /** The same clock, but its callbacks are measured as this kind of work. */
+  /** Wraps a clock so that the run time of its callbacks is recorded under the given kind of work. */
   measured(clock: Clock, work: EventLoopWorkKind): Clock {
     const timed = (fn: () => void) => (): void => {
       const start = clock.mono();
@@ -40,7 +40,7 @@ export class EventLoopBlockTimes {
     };
   }
 
-  /** The longest times since the last call, in ms. */
+  /** Returns the longest blocking time of each kind of work since the last call, in ms, and resets the times. */
   take(): [EventLoopWorkKind, number][] {
     const taken = Object.entries(this.#longestMs) as [EventLoopWorkKind, number][];
     for (const [work] of taken) this.#longestMs[work] = 0;

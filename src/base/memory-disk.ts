@@ -273,15 +273,15 @@ export class MemoryDiskThread implements DiskThread {
 /** A file on a simulated disk, which has no file descriptors. */
 export interface RetainableFile extends DiskFile {
   /**
-   * A reference for a thread, which keeps the file open until its job is done.
-   * @throws DiskError when it is closed
+   * Returns an extra reference to the file, which keeps it open until a disk thread's job is done.
+   * @throws DiskError if the file is closed
    */
   held(): DiskFile;
 }
 
 /**
- * The operations of a job, with references that keep their files open until it is done. Files of a
- * test's own type are used directly.
+ * Returns a job's operations with file references that keep the files open until the job is done. Files of other types,
+ * such as a test's mocks, are passed through unchanged.
  */
 export function retainOpFiles(ops: readonly DiskOp[]): readonly DiskOp[] {
   return ops.map((op) =>

@@ -69,7 +69,7 @@ export class MetricFamily<T> {
     this.#make = make;
   }
 
-  /** On hot paths, store the result instead of calling this each time. */
+  /** Returns the metric for these label values. On hot paths, keep the result instead of calling this each time. */
   with(...labels: string[]): T {
     const key = labels.length === 1 ? (labels[0] as string) : labels.join('\u0000');
     let entry = this.#byKey.get(key);

@@ -15,11 +15,11 @@
 const insertionMax = 12;
 /** From this length on the pivot is the median of medians. */
 const nintherMin = 50;
-/** This many swaps while choosing a pivot mean that the run is descending. */
+/** If choosing a pivot takes this many swaps, the run is assumed to be in descending order. */
 const swapsDescending = 12;
 /** Maximum number of insertions to repair a nearly sorted run. */
 const repairsMax = 5;
-/** Shorter runs are not repaired. */
+/** Runs shorter than this are not repaired by insertions, even if they are nearly sorted. */
 const repairMin = 50;
 /** Comparisons between two yields; this many take about 0.1 ms. */
 const comparisonsPerStep = 4096;
@@ -191,7 +191,10 @@ class Sorter<T> {
     return false;
   }
 
-  /** Swaps three elements near the middle, chosen by the length alone. */
+  /**
+   * Breaks up patterns that cause bad partitions by swapping three elements near the middle. The swap positions depend
+   * only on the length.
+   */
   #breakPatterns(from: number, to: number): void {
     const length = to - from;
     if (length < 8) return;

@@ -11,7 +11,10 @@ export interface ReplaceFileDisk extends Pick<Disk, 'rename' | 'syncDir'> {
 }
 
 export interface ReplaceFileOptions {
-  /** In the same directory; default `PATH.tmp`. It may remain after a failure. */
+  /**
+   * The path of the temporary file, which must be in the same directory. Default: `PATH.tmp`. It may be left behind
+   * after a failure.
+   */
   readonly temporary?: string;
   /** False skips both syncs: after a power failure the file may be old, empty or missing. */
   readonly durable?: boolean;
@@ -35,7 +38,10 @@ export function replaceFile(
   if (durable) disk.syncDir(dirname(path));
 }
 
-/** The same steps as a job for a disk thread. `temporary` is open and empty; the caller closes it. */
+/**
+ * Returns the steps of `replaceFile` as a job for a disk thread. `temporary` must be open and empty; the caller closes
+ * it.
+ */
 export function replaceFileOps(temporary: DiskFile, path: string, bytes: Uint8Array): DiskOp[] {
   return [
     { kind: 'write', file: temporary, bytes, position: 0 },

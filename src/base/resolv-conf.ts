@@ -8,7 +8,7 @@
  *                              x.           →  x.
  */
 
-/** The same limit as in the resolvers of C and Go. */
+/** The maximum value of the `ndots` option, as in the C and Go resolvers. */
 const ndotsMax = 15;
 
 export interface ResolvConf {
@@ -32,7 +32,7 @@ export function parseResolvConf(text: string, host: string): ResolvConf {
       .trim()
       .split(/\s+/);
     if (what === 'nameserver' && rest[0] !== undefined) servers.push(rest[0]);
-    // The last such line wins.
+    // If there are several `domain` or `search` lines, the last one wins.
     else if (what === 'domain') search = rest.slice(0, 1);
     else if (what === 'search') search = rest;
     else if (what === 'options') {

@@ -4,7 +4,7 @@
  */
 import type { DiskFile } from './disk.ts';
 
-/** Small enough that a preallocated segment of 64 MB with a few records takes little memory. */
+/** The page size. It is small enough that a preallocated 64 MB WAL segment with a few records takes little memory. */
 const pageBytes = 1 << 14;
 
 export class SparseBytes {

@@ -1,6 +1,6 @@
 /** The TLS settings for either client or peer connections. */
 export interface TlsInfo {
-  /** Paths; empty: none. */
+  /** File paths; an empty string means not set. */
   readonly certFile: string;
   readonly keyFile: string;
   /** The certificate for outgoing connections; if empty, `certFile` is used. */

@@ -19,7 +19,7 @@ export interface TraceSpan {
 
 /** The span of a whole call, from its arrival to its status. */
 export interface CallSpan extends TraceSpan {
-  /** The span of the service's work for the call; its parts are children of this one. */
+  /** The span that covers the service's handling of the call. The individual steps are its child spans. */
   work: TraceSpan | undefined;
   /** Ends the call with a gRPC status. */
   finish(code: number): void;

@@ -1,8 +1,8 @@
-/** Whether this thread uses WebAssembly. V8 reserves 10 GiB of addresses for each of its memories. */
+/** Whether WebAssembly is disabled on this thread. V8 reserves 10 GiB of address space for each WebAssembly memory. */
 
 let isDisabled = false;
 
-/** From now on, this thread does the same work in JavaScript. */
+/** Makes this thread use the JavaScript fallbacks instead of WebAssembly from now on. */
 export function disableWebAssembly(): void {
   isDisabled = true;
 }

@@ -136,7 +136,10 @@ export class EndpointBalancer {
     slot.restsUntil = performance.now() + cooldownMsMax;
   }
 
-  /** Publishes the connection state for streams, whose success the balancer does not observe. */
+  /**
+   * Publishes a `connected` diagnostics event once the endpoint is connected. Needed for streams, since the balancer is
+   * not notified when they succeed.
+   */
   reportWhenConnected(slot: BalancerEndpoint): void {
     if (!connectionDiagnosticsChannel.hasSubscribers || slot.reported === 'connected') return;
     slot.channel.connect().then(
@@ -182,7 +185,7 @@ function firstConnected(slots: readonly BalancerEndpoint[], deadline: number): P
           resolve(slot);
         },
         (error: unknown) => {
-          // Report only the last failure, when all have failed.
+          // Reject only when every endpoint has failed, with the last failure.
           if (--left > 0) return;
           clearTimeout(timer);
           reject(

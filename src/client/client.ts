@@ -45,7 +45,7 @@ export type Bytes = string | Uint8Array;
  */
 export function toBytes(b: Bytes, what = 'key'): Uint8Array {
   if (typeof b === 'string') return utf8Bytes(b);
-  // `instanceof` fails in test runners, which give programs their own Uint8Array class.
+  // `instanceof` would fail under test runners that run code in a sandbox with its own Uint8Array class.
   if (ArrayBuffer.isView(b) && b.BYTES_PER_ELEMENT === 1) return b;
   throw new TypeError(`the ${what} must be a string or bytes, not ${b === null ? 'null' : typeof b}`);
 }
@@ -796,8 +796,8 @@ export class Client {
 }
 
 /**
- * The first revision that the caller has not yet read according to this response, or the revision that it wrote.
- * Undefined for calls whose responses imply no revision.
+ * Returns the first revision that the caller has not seen yet, judging by this response: for a read, the revision after
+ * the one read; for a write, the revision written. Undefined if the response implies no revision.
  */
 function firstUnseenRevision(path: string, answer: unknown): number | undefined {
   const { header, deleted, responses = [] } = answer as Partial<ClientDeleteResponse & ClientTxnResponse>;

@@ -23,13 +23,17 @@ import { sleep } from '../base/sleep.ts';
  */
 const loginHedgeDelayMs = 2000;
 /**
- * Number of consecutive timeouts after which the client logs in again. An etcd token contains a raft index. After a
- * restore, the cluster blocks all calls with that token until it reaches the index again.
+ * The number of consecutive timeouts after which the client logs in again. An etcd token contains the raft index at
+ * which it was issued. After a restore, the cluster's index is lower, and calls with that token hang until the cluster
+ * reaches that index again.
  */
 const consecutiveTimeoutsMax = 3;
-/** Minimum interval between such logins, ms. Logins are expensive, and the cluster may merely be busy. */
+/**
+ * The minimum interval between logins that are triggered by timeouts, in ms. Logins are expensive, and the cluster may
+ * merely be busy.
+ */
 const reloginIntervalMsMin = 30_000;
-/** Timeout of such a login, ms. */
+/** The timeout of a login that is triggered by timed-out calls, in ms. */
 const reloginTimeoutMs = 1000;
 const authService = '/etcdserverpb.Auth/';
 
@@ -93,8 +97,8 @@ export class FailoverConnection implements CallLayer {
   }
 
   /**
-   * A client with a small message limit asks for large event batches in fragments. Others do not,
-   * since fragments cost an etcd server much work.
+   * Whether watches request large event batches in fragments. Only clients with a reduced message size limit do, since
+   * fragmenting is expensive for an etcd server.
    */
   get wantsFragments(): boolean {
     return this.#options.receiveBytesMax !== undefined && this.#options.receiveBytesMax < 2 ** 31 - 1;
@@ -212,8 +216,8 @@ export class FailoverConnection implements CallLayer {
     if (error.code === Code.Unavailable) this.#recordUnavailable(error, slot, retry.beganMs);
     if (isLastAttempt || !isCallRetryable(error, retry.write, this.#balancer.size)) throw failure;
     if (slot !== undefined) tried.add(slot);
-    // Without `slot`, all endpoints were tried. Do not wait for an unreachable member, since one that refused may
-    // accept the call a moment later.
+    // Pause and start a new round once all reachable endpoints were tried (an undefined `slot` implies that). Do not
+    // wait for an unreachable member: a member that just rejected the call may accept it a moment later.
     if (slot === undefined || !this.#balancer.hasUntriedEndpoint(tried)) {
       tried.clear();
       await this.#pause(retry, error, slot);
@@ -268,7 +272,8 @@ export class FailoverConnection implements CallLayer {
           },
         );
     }).finally(() => {
-      // Also abort the call that was not answered: it would keep the process running.
+      // If the call was also sent to another member, abort the unanswered attempt, which would keep the process
+      // running.
       if (moved) over.abort();
       release();
     });
@@ -381,7 +386,8 @@ export class FailoverConnection implements CallLayer {
       return;
     this.#renewedMs = now;
     const renewed = this.#loginOnce(now + reloginTimeoutMs).catch(() => undefined);
-    // Wait for the new token: the process may exit after this call, and the next process would load the old one.
+    // If the token came from the token store, wait until the new one is saved: the process may exit after this call,
+    // and the next process would load the stale token.
     if (this.#isStored) await renewed;
   }
 
@@ -410,7 +416,7 @@ export class FailoverConnection implements CallLayer {
       await this.#authenticateWith(first, deadline);
     } catch (error) {
       if (!(error instanceof EtcdError) || error.reason !== 'authFailed') throw error;
-      // The password may have been rotated since its source last read it.
+      // Ask the password callback again: the password may have been rotated since the callback last read it.
       const second = await password(first);
       if (second === first) throw error;
       await this.#authenticateWith(second, deadline);
@@ -429,7 +435,7 @@ export class FailoverConnection implements CallLayer {
       signal: AbortSignal,
     ): Promise<{ readonly slot: BalancerEndpoint; readonly token: string } | undefined> => {
       const slot = await this.#pick(tried, deadline).catch((error: unknown) => {
-        // An earlier attempt may still be answered.
+        // Do not fail yet: an earlier login attempt on another endpoint may still get a response.
         if (tried.size > 0) return undefined;
         throw error;
       });
@@ -446,7 +452,8 @@ export class FailoverConnection implements CallLayer {
         failure = new EtcdError(error, slot.endpoint.text);
         // Authentication is disabled: continue without a token, as etcd's client does.
         if (failure.reason === 'authNotEnabled') return { slot, token: '' };
-        // A learner refuses every login; another member accepts it.
+        // Try the next endpoint after a retryable error. For example, a learner rejects every login, but a voter
+        // accepts it.
         if (!isCallRetryable(error, false, this.#balancer.size)) throw failure;
         this.#balancer.failed(slot);
         return undefined;
@@ -480,8 +487,8 @@ const invalidUtf8Error: Status = {
 };
 
 /**
- * Whether all strings of a request are valid Unicode: a lone surrogate would arrive as another
- * character. Only top-level fields can be strings; keys and values are bytes.
+ * Whether all strings of a request are valid Unicode. A lone surrogate would reach the server as a different character.
+ * Only top-level fields are checked; keys and values are bytes.
  */
 function hasValidUnicode(request: unknown): boolean {
   for (const value of Object.values(request ?? {}))

@@ -85,8 +85,8 @@ export function isStaleToken(reason: ErrorReason): boolean {
 }
 
 /**
- * The error of a call whose timeout was too short to find out that no member can be reached. It
- * names the endpoints that were tried.
+ * Builds the error for a call whose own timeout expired while the client was still trying to reach a member. The
+ * message lists the endpoints that were tried.
  */
 export function unreachableDeadlineError(
   endpoints: readonly string[],

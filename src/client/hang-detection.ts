@@ -32,8 +32,9 @@ export function probeEndpointLiveness(slot: BalancerEndpoint): Promise<boolean> 
     const { bytesRead } = slot.channel;
     alive = slot.channel
       .unary(livenessProbeMethod, {}, { timeoutMs: probeTimeoutMs })
-      // An error response proves that the member is alive, and a lost connection fails the waiting calls anyway. On a
-      // slow link, the probe's response may be queued behind a large one.
+      // Only a timeout can mean a hang: an error response proves that the member is alive, and a lost connection fails
+      // the waiting calls anyway. Other incoming data also counts as a response, since on a slow link the probe's
+      // response may be queued behind a large message.
       .then(
         () => true,
         (error: unknown) =>

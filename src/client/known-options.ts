@@ -40,7 +40,7 @@ const optionAliases: Readonly<Record<string, string>> = {
  * @throws TypeError that names the wrong option and the likely intended one, or the expected type
  */
 export function validateOptions(options: object, known: KnownNames, what: string): void {
-  // Numbers are accepted, since `keys.map(getText)` passes an index as second argument.
+  // A number is accepted in place of options, since `keys.map(getText)` passes the index as the second argument.
   if (options === null || typeof options === 'string' || typeof options === 'function')
     throw new TypeError(
       `the options of ${what} must be an object, not ${options === null ? 'null' : `a ${typeof options}`}`,
@@ -64,7 +64,7 @@ const kindDescriptions = {
 } as const;
 
 function matchesKind(kind: Exclude<OptionKind, true>, value: unknown): boolean {
-  // `instanceof` fails in test runners, which have their own AbortSignal class.
+  // `instanceof` would fail under test runners that have their own AbortSignal class.
   if (kind === 'signal') return typeof (value as Partial<AbortSignal>).addEventListener === 'function';
   return typeof value === kind && !Number.isNaN(value);
 }

@@ -71,12 +71,12 @@ interface KeepAliveStream {
   readonly stream: ClientStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   readonly slot: BalancerEndpoint;
   /**
-   * The send times of each lease's unanswered renewals, in order. Another renewal is sent only after a third of the
-   * TTL; otherwise a member with a backlog of thousands would never catch up. On a slow link, responses may take longer
-   * than that.
+   * For each lease, the send times of its unanswered renewals, oldest first. While one is unanswered, the next is sent
+   * only after a third of the TTL; otherwise a member with thousands of queued renewals would never catch up. There can
+   * be several, since on a slow link a response may take longer than that interval.
    */
   readonly sentAt: Map<bigint, number[]>;
-  /** When the last answer came. */
+  /** When the last response arrived. */
   heardAt: number;
 }
 
@@ -181,7 +181,7 @@ export class LeaseKeeper {
 
   close(): void {
     this.#abort.abort();
-    // The keeper was closed: tell every holder that its lease is no longer renewed.
+    // Notify every lease holder that its lease is no longer renewed.
     for (const same of [...this.#leases.values()])
       for (const kept of [...same]) this.#lose(kept, 'the client was closed');
     this.#drop();
@@ -198,7 +198,7 @@ export class LeaseKeeper {
     this.#wakesAt = Infinity;
   }
 
-  /** Checks the leases at this time on the monotonic clock, or earlier. */
+  /** Ensures that the timer that checks the leases fires no later than `at`, on the monotonic clock. */
   #wakeBy(at: number): void {
     if (at >= this.#wakesAt) return;
     this.#timer?.cancel();
@@ -206,7 +206,7 @@ export class LeaseKeeper {
     this.#timer = this.clock.after(Math.max(1, at - this.clock.mono()), () => this.#tick());
   }
 
-  /** Closes all other streams. */
+  /** Makes the given stream the current one, and closes all others. */
   #keepOnly(line: KeepAliveStream | undefined): void {
     this.#currentStream = line;
     for (const other of this.#streams) if (other !== line) this.#close(other);
@@ -280,7 +280,7 @@ export class LeaseKeeper {
     this.#opening = true;
     try {
       const { stream, slot } = await this.#connection.stream(LeaseRpc.leaseKeepAlive);
-      // An earlier member may have answered meanwhile.
+      // While this stream was being opened, an earlier stream may have received a response and become current again.
       if (this.#leases.size === 0 || this.#currentStream !== undefined) {
         stream.cancel();
         return;
@@ -292,8 +292,8 @@ export class LeaseKeeper {
       stream.onEnd = () => this.#onEnd(line);
       for (const id of this.#leases.keys()) this.#send(id);
     } catch {
-      // A wrapper client has its own keeper on the shared connection. This is where that keeper notices that the
-      // connection was closed.
+      // A wrapper client such as `withNamespace` has its own LeaseKeeper, which is not notified when the shared
+      // connection is closed. Detect that here.
       if (this.#connection.closed) this.close();
       // No member could be reached, or the login failed. The next tick retries until the leases
       // expire.
@@ -306,7 +306,8 @@ export class LeaseKeeper {
     this.#keepOnly(line);
     this.#timeoutCount = 0;
     line.heardAt = this.clock.mono();
-    // The lease was renewed at some time between request and response, so assume the earlier one.
+    // The server renewed the lease at some time between request and response. To be safe, count the TTL from when the
+    // request was sent.
     const sent = line.sentAt.get(m.ID);
     const renewedAt = sent?.shift() ?? line.heardAt;
     if (sent?.length === 0) line.sentAt.delete(m.ID);

@@ -25,7 +25,7 @@ export function sendsProgressAfterEvents(version: string): boolean {
 
 /** A watch's position relative to the progress requests of its stream. */
 export interface WatchProgressPosition {
-  /** The number of requests that were sent before the watch. */
+  /** The number of progress requests sent on the stream before the watch's create request. */
   readonly requestsBefore: number;
   /** The member's revision when it confirmed the watch. */
   readonly confirmedAt: number;
@@ -35,22 +35,31 @@ export interface WatchProgressPosition {
 export class WatchProgressTracker {
   /** The number of requests sent. */
   sent = 0;
-  /** The number of earliest requests for which no response can arrive any more. */
+  /**
+   * The first this many progress requests are settled: they were either answered or ignored, so no response to them can
+   * still arrive.
+   */
   #settled = 0;
 
-  /** Records a response of a watch: it was queued behind the answers to all earlier requests. */
+  /**
+   * Records that a watch received a response. The server queued it behind its responses to all progress requests sent
+   * before that watch was created, so those requests are settled.
+   */
   responded({ requestsBefore }: WatchProgressPosition): void {
     this.#settled = Math.max(this.#settled, requestsBefore);
   }
 
   /** Records a notification. @param watches  all confirmed watches of the stream */
   notified(revision: number, watches: Iterable<WatchProgressPosition>): void {
-    // A notification generated before a watch existed cannot have a later revision than that watch's confirmation.
+    // If the notification's revision is later than the one at which a watch was confirmed, it was generated after that
+    // watch was created.
     for (const watch of watches) if (revision > watch.confirmedAt) this.responded(watch);
     this.#settled++;
   }
 
-  /** Whether the last notification was certainly made while this watch existed. */
+  /**
+   * Whether the last progress notification was certainly generated after this watch was created, and so applies to it.
+   */
   covers({ requestsBefore }: WatchProgressPosition): boolean {
     return this.#settled > requestsBefore;
   }

@@ -56,8 +56,8 @@ function isReadOnlyTxn(txn: TxnShape): boolean {
 }
 
 /**
- * Whether the failed call may be repeated. With a single endpoint, a learner's refusal is final: no
- * other member could accept the call.
+ * Whether a failed call may be retried. With a single endpoint, a rejection by a learner is final, since there is no
+ * other member to try.
  */
 export function isCallRetryable(error: unknown, write: boolean, endpoints: number): boolean {
   if (!(error instanceof RpcError)) return false;
@@ -80,9 +80,9 @@ export const mayWriteHaveApplied = (error: unknown): boolean =>
   error instanceof RpcError && !error.unsent && ambiguousWriteErrors.has(error.code);
 
 /**
- * Whether the call failed because of its token, or because users or roles changed meanwhile, and may be retried. With a
- * password, it is retried after a new login; with certificate authentication, as it is; with a token from the caller,
- * never.
+ * Whether a call failed because its token was invalid, or because users or roles changed meanwhile, and may be retried.
+ * With password authentication it is retried after a new login, and with certificate authentication it is retried
+ * unchanged. With a token supplied by the caller it is never retried.
  */
 export function isAuthErrorRetryable(error: unknown, credentials: 'password' | 'token' | 'none'): boolean {
   if (!(error instanceof RpcError)) return false;

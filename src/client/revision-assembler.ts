@@ -11,7 +11,7 @@ export class WatchFragmentAssembler<T> {
     this.#revisionOf = revisionOf;
   }
 
-  /** Number of items of a revision that is not complete. */
+  /** The number of buffered items that belong to an incomplete revision. */
   get incomplete(): number {
     return this.#partial.length;
   }

@@ -6,14 +6,20 @@ import type { CallLayer } from './layers/layer.ts';
 export interface RevisionTimeAndUser {
   /** Undefined if only the user is known. */
   readonly time: Date | undefined;
-  /** Empty without authentication, and for keys whose lease expired or was revoked by root. */
+  /**
+   * The user who made the change. Empty if authentication is disabled, and for keys whose lease expired or was revoked
+   * by root.
+   */
   readonly user: string;
 }
 
 /** Maximum number of revisions in one request; a member returns no more. */
 const revisionsMax = 100;
 
-/** By revision. Revisions that the member does not know are absent; with etcd, all are. */
+/**
+ * Fetches the time and user of each given revision, indexed by revision. Revisions that the member has no record of are
+ * left out; with etcd, the result is empty.
+ */
 export async function fetchRevisionTimesAndUsers(
   client: Pick<CallLayer, 'call'>,
   key: Uint8Array,
@@ -37,7 +43,10 @@ export async function fetchRevisionTimesAndUsers(
   return found;
 }
 
-/** Whether the member is a tsetcd, which has the History service. @param key  any key that the user may read */
+/**
+ * Whether the member runs tsetcd, detected by calling its History service.
+ * @param key  any key that the user may read
+ */
 export async function isTsetcdMember(
   client: Pick<CallLayer, 'call'>,
   key: Uint8Array,

@@ -35,7 +35,7 @@ export async function loginToAnyMember(options: ClientOptions, timeoutMs: number
     return { client: options };
   const stranger = { ...options, username: undefined, password: undefined, tokens: undefined };
   let secret: Promise<string> | undefined;
-  // A command that prints the password must run only once, unless the password is refused.
+  // Cache the password: a command that supplies it must run only once, unless the password is rejected.
   const once =
     typeof password === 'string'
       ? password
@@ -66,7 +66,7 @@ async function loginToMember(
   };
   const client = new Client({ ...options, tokens, connectTimeoutMs: timeoutMs, failFast: true });
   try {
-    // Any read will do: if the stored token has expired, the client logs in again.
+    // Validate the stored token with an arbitrary read: if the token has expired, the client logs in again.
     await client.call(
       KV.range,
       { key: utf8Bytes('health'), serializable: true, countOnly: true },

@@ -8,8 +8,8 @@ export interface CombinedAbortSignal {
 }
 
 /**
- * Avoids `AbortSignal.any`: in Node 20, each use leaks memory on the source signals, and a session's signal may live
- * for months.
+ * Combines several signals into one. Does not use `AbortSignal.any`, because in Node 20 each use leaks memory on the
+ * source signals, and a session's signal may live for months.
  */
 export function combineAbortSignals(...signals: readonly (AbortSignal | undefined)[]): CombinedAbortSignal {
   const any = new AbortController();
@@ -35,11 +35,14 @@ export function combineAbortSignals(...signals: readonly (AbortSignal | undefine
   return { signal: any.signal, release };
 }
 
-/** Node warns of a leak from the eleventh listener on. One signal for many calls is normal here. */
+/**
+ * Disables Node's leak warning for more than ten listeners on a signal. Here it is normal for many calls to share one
+ * signal.
+ */
 export function allowManyAbortListeners(signal: AbortSignal): void {
   try {
     setMaxListeners(0, signal);
   } catch {
-    // The signal is a test runner's own class, which does not warn.
+    // The signal is an instance of a test runner's own AbortSignal class, which has no listener warning.
   }
 }

@@ -118,9 +118,9 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   /** Called when the watch has lost its stream, or is paused. `onCreated` follows when it is back. @internal */
   onInterrupted: (() => void) | undefined;
   /**
-   * Whether to begin one revision earlier than wanted, and drop those events. A member answers
-   * progress requests only when all watches of the stream begin at or below its revision, so a
-   * watch for the next revision would block every answer.
+   * Whether to start the watch one revision early and drop that revision's events. A member responds to progress
+   * requests only if every watch on the stream starts at or below its current revision, so a watch that starts at the
+   * next revision would block all responses.
    * @internal
    */
   overlap: boolean;
@@ -128,7 +128,10 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   confirmed = false;
   /** When the watch was created; the timeout for reaching a member counts from here. @internal */
   readonly since = performance.now();
-  /** Its position on the current stream, once confirmed there. @internal */
+  /**
+   * The watch's position relative to the progress requests of the current stream; set when the watch is confirmed.
+   * @internal
+   */
   origin: WatchProgressPosition = { requestsBefore: 0, confirmedAt: 0 };
   /**
    * Events before this revision are duplicates. Unlike `nextRevision`, it is not advanced by progress notifications, so
@@ -216,8 +219,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   }
 
   /**
-   * Called by the client with a revision that it has learned before the watch is confirmed: the
-   * watch must not miss later changes.
+   * Caps the start revision of a watch that is not confirmed yet. The client calls this with a revision that it has
+   * learned from another response, so that the watch misses no change from that revision on.
    * @internal
    */
   startNoLaterThan(revision: number | undefined): void {
@@ -245,8 +248,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
     if (response.fragment && last === undefined) return;
     // The header's revision is ahead of the events received so far, so a program must not resume from it.
     let revision = response.fragment && last !== undefined ? last : responseRevision(response);
-    // After a reconnect, the server may repeat events. Only whole revisions are ever delivered, so
-    // drop everything up to the last one.
+    // After a reconnect, the server may resend events. Revisions are only ever delivered whole, so drop all events up
+    // to the last delivered revision.
     if (last !== undefined) {
       if (last < this.repeatsBefore) return;
       events = events.filter((e) => e.kv.modRevision >= this.repeatsBefore);
@@ -394,9 +397,12 @@ function batchBytes(batch: WatchBatch): number {
 interface StreamProgress {
   readonly slot: BalancerEndpoint;
   readonly requests: WatchProgressTracker;
-  /** Whether its notifications follow the events that they cover. Checked before the first request. */
+  /**
+   * Whether this member sends progress notifications only after the events that they cover. Determined from its version
+   * before the first progress request.
+   */
   order: 'unknown' | 'ordered' | 'unordered';
-  /** Requests that wait for that check. */
+  /** The number of progress requests that are waiting until `order` is known. */
   waiting: number;
 }
 
@@ -425,9 +431,9 @@ export class WatchClient {
   readonly #abort = new AbortController();
 
   /**
-   * @param options  options of the shared stream: metadata such as a token or `hasleader`, with
-   * which watches end when their member knows no leader. By default, unless the connection's
-   * metadata has `hasleader`, they move on to another member.
+   * @param options  options of the shared stream, such as metadata with a token or `hasleader`. With `hasleader`,
+   * watches fail when their member has no leader. By default they move to another member instead, unless the
+   * connection's own metadata sets `hasleader`.
    */
   constructor(connection: CallLayer, options?: CallOptions) {
     this.#connection = connection;
@@ -438,7 +444,7 @@ export class WatchClient {
   watch(request: MessageInit<WatchCreateRequest>, options: { readonly overlap?: boolean } = {}): Watcher {
     const watcher = new Watcher(this, request, options.overlap === true);
     if (this.#abort.signal.aborted) {
-      // The client is closed: end the watch as `close` ended the others.
+      // The client is already closed, so end this watch in the same way that `close` ended the others.
       watcher.end(undefined);
       return watcher;
     }
@@ -468,8 +474,8 @@ export class WatchClient {
   }
 
   /**
-   * Closes the stream when no watch needs it. An unconfirmed watch needs it until its confirmation,
-   * when it can be cancelled.
+   * Closes the stream if no watch needs it. A watch that was cancelled before its confirmation still needs the stream,
+   * since it can be cancelled at the server only once it is confirmed.
    */
   #dropUnused(): void {
     if (this.#watchers.size === 0 && this.#creating.length === 0) this.#drop();
@@ -498,7 +504,8 @@ export class WatchClient {
       });
       return version === undefined || sendsProgressAfterEvents(version) ? 'ordered' : 'unordered';
     } catch (error) {
-      // The old versions report their version without a login, so a member that refuses must be newer.
+      // The etcd versions with unordered notifications report their version without a login, so a member that rejects
+      // the request must be newer.
       const isRefused =
         error instanceof RpcError && error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded;
       return isRefused ? 'ordered' : 'unknown';
@@ -673,13 +680,13 @@ export class WatchClient {
       this.#dropUnused();
       return;
     }
-    // Replaces "from now on" by a revision as soon as one is known, so that a reconnect misses
-    // nothing.
+    // For a watch without a start revision, record a concrete revision as soon as one is known, so that a reconnect
+    // misses no event.
     if (watcher.nextRevision === 0) {
       watcher.nextRevision = watcher.firstWantedRevision(responseRevision(m));
       if (watcher.nextRevision <= responseRevision(m)) {
-        // The client has learned of a newer write than this member had when it confirmed the watch.
-        // Open the watch again from the revision after which changes are wanted.
+        // The member confirmed the watch too late: it is already past a revision that the watch must deliver (see
+        // `startNoLaterThan`). Reopen the watch from that revision.
         this.#stream?.send({ cancelRequest: { watchId: m.watchId } });
         this.#create(watcher);
         return;
@@ -693,8 +700,8 @@ export class WatchClient {
   }
 
   /**
-   * A stream keeps its first token, which may expire within minutes. When the server therefore
-   * refuses new watches, moves all watches to a new stream. Returns false when that would not help.
+   * Moves all watches to a new stream with a fresh token, after the server has rejected a new watch. A stream keeps the
+   * token that it was opened with, which may expire within minutes. Returns false if a new login would not help.
    */
   #renew(cancelReason: string): boolean {
     if (!isStaleTokenCancelReason(cancelReason) || this.#refusals >= authRetriesMax || !this.#connection.forgetToken())
@@ -719,7 +726,8 @@ export class WatchClient {
     // requests on this stream.
     if (m.compactRevision !== 0) this.#stream?.send({ cancelRequest: { watchId: m.watchId } });
     if (watcher.overlap && m.compactRevision !== 0 && m.compactRevision <= watcher.nextRevision) {
-      // Only the extra overlap revision is compacted, and its events would be dropped anyway.
+      // Only the extra revision requested by `overlap` is compacted. Its events would be dropped anyway, so retry
+      // without it.
       watcher.overlap = false;
       watcher.interrupted();
       this.#create(watcher);

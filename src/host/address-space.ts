@@ -5,17 +5,23 @@
 import { disableWebAssembly } from '../base/web-assembly.ts';
 import { processMetricReaders } from './process-metrics.ts';
 
-/** Enough for all that a member reserves. Each `WasmRowCopier` takes 10 GiB, and there can be about seven. */
+/**
+ * Enough address space for everything that a member reserves. Each `WasmRowCopier` reserves 10 GiB, and there can be
+ * about seven of them.
+ */
 const sufficientAddressBytes = 128 * 1024 ** 3;
 
-/** Whether the limit is so low that reservations could use it up. */
+/** Whether the address space limit is so low that V8's reservations could exhaust it. */
 export function isAddressSpaceLimited(): boolean {
   // 0 means that the system does not report a limit.
   const limit = processMetricReaders.virtualBytesMax();
   return limit > 0 && limit < sufficientAddressBytes;
 }
 
-/** Each thread calls this before it opens a store. Under a low limit, it then works without WebAssembly. */
+/**
+ * Disables WebAssembly on this thread if the address space limit is low. Each thread calls this before it opens a
+ * store.
+ */
 export function conserveAddressSpace(): void {
   if (isAddressSpaceLimited()) disableWebAssembly();
 }

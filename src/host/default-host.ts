@@ -52,8 +52,8 @@ export function findDefaultRouteAddress({ readFile, interfaces }: RouteTableSour
     try {
       return name === undefined ? undefined : interfaces()[name]?.find((a) => a.family === family)?.address;
     } catch {
-      // A service may not be allowed to ask the kernel (systemd's RestrictAddressFamilies without
-      // AF_NETLINK). Like etcd, it then advertises localhost.
+      // Listing the interfaces can fail in a sandboxed service (systemd's RestrictAddressFamilies without AF_NETLINK).
+      // The member then advertises localhost, as etcd does.
       return undefined;
     }
   };

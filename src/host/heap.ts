@@ -12,16 +12,16 @@ import type { Clock, Timer } from '../base/clock.ts';
 const heapGrowthPercent = 60;
 
 /**
- * Size from which the young generation no longer doubles, so that it stays at 8 MB. V8 would allow
- * up to 50 MB, but most calls of a busy member end within 8 MB, and memory that fits in the
- * processor's cache is faster.
+ * Once the young generation has reached this size it stops doubling, so it stays at 8 MB. V8 would allow up to 50 MB,
+ * but most calls on a busy member finish before 8 MB is allocated, and a young generation that fits in the CPU cache is
+ * faster.
  */
 const youngGenerationBytesMax = 6 * 2 ** 20;
 
 /**
- * Call this once the member serves. During the start, the heap grows with the data that is read
- * (leases), and collections would only take time. Also, V8's precompiled code is valid only with
- * the flags it was compiled with.
+ * Limits heap growth. Call this only once the member is serving: during startup the heap grows with the data being
+ * loaded (leases), so collections would be wasted. Also, changing V8's flags earlier would invalidate its precompiled
+ * code.
  */
 export function limitHeapGrowth(): void {
   setFlagsFromString(`--heap-growing-percent=${heapGrowthPercent}`);

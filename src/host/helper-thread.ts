@@ -47,7 +47,7 @@ export class HelperThread<Job, Answer> {
   }
 }
 
-/** In the helper: answers all jobs. An error ends it. */
+/** Runs in the helper thread, and responds to each job. An error terminates the helper. */
 export function serveHelperJobs<Job, Answer>({ port, state }: HelperThreadChannel, answer: (job: Job) => Answer): void {
   port.on('message', (job: Job) => {
     port.postMessage(answer(job));

@@ -1,6 +1,6 @@
 import { setPriority } from 'node:os';
 
-/** Lowers the priority of the calling thread. Only Linux can; elsewhere it would be the whole process. */
+/** Lowers the priority of the calling thread. Linux only: on other systems, the call would affect the whole process. */
 export function lowerThreadPriority(niceness: number): void {
   if (process.platform !== 'linux') return;
   try {

@@ -26,7 +26,7 @@ export interface PasswordJobResult {
 
 type Done = (answer: PasswordJobResult) => void;
 
-/** Implements the PasswordHasher of the auth code. */
+/** Implements the auth module's `PasswordHasher` with a bcrypt worker thread. */
 export class PasswordWorker {
   readonly #waiting = new Map<number, Done>();
   readonly #comparing = new Map<string, ((failure: PasswordJobFailure | undefined, matches: boolean) => void)[]>();

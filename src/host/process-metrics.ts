@@ -43,7 +43,7 @@ function readReportedFdLimit(): number {
   if (reportedFdLimit !== undefined || isWindows) return reportedFdLimit ?? 0;
   const report = process.report as NodeJS.ProcessReport & { excludeNetwork?: boolean };
   const { excludeNetwork } = report;
-  // Otherwise the report looks up the name of every socket's address.
+  // Exclude network data, or the report would do a reverse DNS lookup for every socket.
   report.excludeNetwork = true;
   try {
     const limit = (report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } }).userLimits?.open_files

@@ -24,8 +24,8 @@ export const ExitCode = {
 const shutdownLogIntervalMs = 5000;
 
 /**
- * Signals within this time, ms, count as one: `timeout`, npm and shells send theirs to the process
- * and to its group, so that it arrives twice.
+ * Signals that arrive within this many ms count as one. `timeout`, npm and shells send a signal to both the process and
+ * its process group, so it arrives twice.
  */
 export const signalDebounceMs = 200;
 
@@ -57,7 +57,8 @@ export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
       log.flush();
       if (process.pid === 1) process.exit(0);
       raiseSignal(signal);
-      // The signal arrives in this event loop turn. The timer keeps the process from exiting with status 0 before that.
+      // The re-raised signal is delivered asynchronously. The timer keeps the process from exiting with status 0 before
+      // it arrives.
       setTimeout(() => process.exit(128 + constants.signals[signal]), 1000);
     };
     const start = performance.now();

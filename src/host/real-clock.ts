@@ -1,7 +1,7 @@
 /** The system's clocks. */
 import type { Clock, Timer } from '../base/clock.ts';
 
-/** Node replaces a longer delay by 1 ms. */
+/** The longest delay that Node's timers support; a longer one is treated as 1 ms. */
 const timerMsMax = 2 ** 31 - 1;
 
 export class RealClock implements Clock {

@@ -5,7 +5,10 @@
 import { randomFillSync } from 'node:crypto';
 import type { Random } from '../base/random.ts';
 
-/** A call to the system takes about a microsecond for any size; one block provides 512 numbers. */
+/**
+ * The size of the random pool. Fetching random bytes takes about a microsecond regardless of size, and one refill
+ * provides 512 numbers.
+ */
 const poolBytes = 4096;
 
 export class RealRandom implements Random {

@@ -50,7 +50,7 @@ export function startRuntimeMetrics(): JsRuntimeMetrics {
     version: process.version,
     gc,
     turns,
-    /** Delays since the last reading, without the pause caused by the measurement itself. */
+    /** The event loop delays since the last call, minus the sampling interval, which Node includes in each sample. */
     loopDelay() {
       const seconds = (ns: number): number => Math.max(0, ns / 1e9 - resolutionMs / 1000);
       const count = delay.count;
@@ -69,7 +69,8 @@ export function startRuntimeMetrics(): JsRuntimeMetrics {
       return utilization;
     },
     allocated() {
-      // A collection is reported shortly after it has emptied the young generation.
+      // Keep the total from decreasing: a collection is reported only shortly after it has emptied the young
+      // generation.
       allocated = Math.max(allocated, collected + young().used);
       return allocated;
     },

@@ -11,7 +11,7 @@ const queryTimeoutMs = 5000;
 const queryAttempts = 2;
 
 export interface SrvRecord {
-  /** Without the final dot. */
+  /** The target host name, without the trailing dot. */
   readonly target: string;
   readonly port: number;
   readonly priority: number;
@@ -50,7 +50,7 @@ export async function lookupSrv(
         found.map((r) => ({ target: r.name.replace(/\.$/, ''), port: r.port, priority: r.priority, weight: r.weight })),
       );
     } catch (error) {
-      // Report an unresponsive server rather than a missing name.
+      // If lookups failed in different ways, report an unresponsive DNS server in preference to "no such host".
       if (failure === undefined || reason(failure) === noSuchHost) failure = error;
     }
   }

@@ -15,7 +15,7 @@ export function startWorkerThread(name: string, given: WorkerOptions = {}): Work
     ? { ...given, resourceLimits: { codeRangeSizeMb, ...given.resourceLimits } }
     : given;
   const text = embeddedWorkerSources[name];
-  // Needed because options of the process could make Node treat the code as an ES module.
+  // Pass an empty `execArgv`, since inherited Node options could make the worker treat the code as an ES module.
   return text === undefined
     ? new Worker(workerFileUrl(name), options)
     : new Worker(text, { execArgv: [], ...options, eval: true });

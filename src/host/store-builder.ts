@@ -15,14 +15,17 @@ interface StoreBuilderOptions {
 }
 
 export interface StoreBuildJob {
-  /** A bbolt file; without it, `to` is a store whose index is missing. */
+  /** The bbolt file to import. If absent, `to` is an existing store whose missing index is rebuilt. */
   readonly from?: string | undefined;
   /** The store's directory. */
   readonly to: string;
   readonly unsafeNoFsync: boolean;
-  /** Sizes for a member with little memory, which also starts no further threads; absent: the store's defaults. */
+  /**
+   * Cache and buffer sizes for a member with little memory. If set, no helper threads are started. If absent, the
+   * store's defaults apply.
+   */
   readonly memory?: StoreMemory | undefined;
-  /** Set for a helper thread. */
+  /** Set only if this thread is a helper of the thread that runs the job. */
   readonly helper?: HelperThreadChannel;
 }
 

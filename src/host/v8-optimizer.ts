@@ -33,14 +33,14 @@ export interface V8OptimiserControl {
 }
 
 /**
- * Call this once the member serves. Its first requests would make V8 optimise hundreds of
- * functions, on the processors that the requests need. Delaying that halves the time of the slowest
- * percent of puts in Node 20, and saves a seventh of the CPU time for the first 30,000 requests of
- * 1,000 clients in Node 26.
+ * Delays V8's optimising compiler during warm-up. Call this once the member is serving. The first requests would
+ * otherwise make V8 optimise hundreds of functions, competing with the requests for CPU. The delay halves the latency
+ * of the slowest 1% of puts on Node 20. On Node 26, it saves a seventh of the CPU time for the first 30,000 requests
+ * from 1,000 clients.
  */
 export function deferV8Optimisation(clock: Clock, compiler: V8OptimiserControl = realOptimiserControl): void {
   const major = Number.parseInt(compiler.v8, 10);
-  // V8 12 (Node 22) counts calls by itself, and its fast compiler is disabled.
+  // Nothing is changed on V8 12 (Node 22), which counts calls by itself and has its fast mid-tier compiler disabled.
   const optimising = major === 11 ? interruptBudgetFlags : major >= 13 ? compilerTierFlags : undefined;
   if (optimising === undefined) return;
   const until = compiler.cpuMs() + warmUpCpuMs;

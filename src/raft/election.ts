@@ -27,8 +27,8 @@ export function startCampaign(r: Raft, kind: CampaignKind): void {
     return;
   }
   if (hasUnappliedConfChange(r)) {
-    // A transfer to a new voter often arrives together with the commit of the change that made it a
-    // voter.
+    // A leadership transfer to a new voter often arrives together with the commit of the change that made it a voter.
+    // Campaign once that change is applied.
     if (kind === 'transfer') r.campaignWhenApplied = true;
     else
       r.config.log.warn(

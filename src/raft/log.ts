@@ -26,9 +26,9 @@ interface PendingWrite {
   readonly token: number;
   /** The last entry that is durable when this write is done. */
   last: number;
-  /** The commit index in this write's hard state, or in the previous one. */
+  /** The commit index in this write's HardState, or in the last one written if this write has none. */
   readonly commit: number;
-  /** 0 if the write contains no snapshot. */
+  /** The index of the snapshot in this write; 0 if it has none. */
   readonly snapshotIndex: number;
 }
 
@@ -103,7 +103,7 @@ export class RaftLog {
     return this.#applied;
   }
 
-  /** Entries up to this index are the same in the WAL and here. */
+  /** The last index up to which the in-memory entries are known to match the WAL. */
   get stable(): number {
     return this.#stable;
   }
@@ -113,7 +113,7 @@ export class RaftLog {
     return this.#durableCommit;
   }
 
-  /** Undefined outside of [firstIndex − 1, lastIndex]. */
+  /** Returns the term of the entry at `index`; undefined outside [firstIndex − 1, lastIndex]. */
   termAt(index: number): number | undefined {
     if (index === this.#snapshotIndex) return this.#snapshotTerm;
     return this.#entries[index - this.#snapshotIndex - 1]?.Term;
@@ -158,11 +158,11 @@ export class RaftLog {
   }
 
   /**
-   * Adds a leader's entries. The entry before the first one is the same in both logs. Conflicting
-   * entries are replaced.
+   * Appends entries from the leader, replacing any conflicting ones. The caller has checked that the entry before the
+   * first one matches in both logs.
    *
-   * @param entries  contiguous, first index ≤ lastIndex + 1, without a conflict with a committed
-   * entry. They are kept
+   * @param entries  contiguous, first index ≤ lastIndex + 1, and not in conflict with a committed entry. They are
+   * retained, not copied
    */
   merge(entries: readonly Entry[]): void {
     let at = 0;
@@ -184,9 +184,8 @@ export class RaftLog {
   }
 
   /**
-   * The highest index at or below `index` whose term is at or below `term`. At later indexes, this
-   * log cannot agree with one whose entry at `index` has `term`. The returned term is 0 if the
-   * index is before our first entry.
+   * Finds the highest index at or below `index` whose term is at most `term`. Beyond that index, this log cannot match
+   * a log whose entry at `index` has `term`. The returned term is 0 if the index precedes our first entry.
    */
   lastWithTermUpTo(index: number, term: number): { readonly index: number; readonly term: number } {
     for (let i = Math.min(index, this.lastIndex); i > 0; i--) {

@@ -36,8 +36,9 @@ export interface RaftConfig {
    */
   readonly maxCommittedBytes: number;
   /**
-   * Send no response to a MsgApp that only raises the commit index, if the leader already knows this log's last index:
-   * the response would repeat the previous one. If the previous response was lost, the next heartbeat reveals that.
+   * If set, a follower does not respond to a MsgApp that only raises the commit index, provided that the leader already
+   * knows the follower's last index. Such a response would only repeat the previous one. If the previous one was lost,
+   * the next heartbeat reveals that.
    */
   readonly quietCommits?: boolean;
   readonly random: Random;
@@ -102,8 +103,8 @@ export interface Ready {
    */
   readonly committedEntries: readonly Entry[];
   /**
-   * Send these at once: the leader's MsgApps, which leave before its own sync, heartbeats, and
-   * read-index messages.
+   * Messages to send immediately, without waiting for the WAL sync: the leader's MsgApps, heartbeats and ReadIndex
+   * messages.
    */
   readonly messages: readonly Message[];
   /** Send these only after `appendDone(token)`, since they depend on this Ready being persisted. */
@@ -125,7 +126,7 @@ export interface ProgressStatus {
   readonly isLearner: boolean;
   readonly recentActive: boolean;
   readonly pendingSnapshot: number;
-  /** In the snapshot state: where the member's log probably ends. */
+  /** In the snapshot state: the estimated last index of the member's log. */
   readonly endsAt: number;
 }
 

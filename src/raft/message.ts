@@ -3,9 +3,8 @@ import { emptyBytes, bytesToLatin1, utf8Bytes } from '../base/bytes.ts';
 import { MessageType, noMemberId, type Entry, type MemberId, type Message } from './types.ts';
 
 /**
- * Number of bytes that each entry counts in addition to its data when a message or a Ready is
- * filled up to a limit. Otherwise, a million empty entries would fit. Type, Term, Index and the
- * framing take about as much on the wire.
+ * The overhead added to each entry's data size when filling a message or a Ready up to a size limit, in bytes. Without
+ * it, a million empty entries would fit. Type, Term, Index and the framing take about this much on the wire.
  */
 export const entryOverheadBytes = 16;
 

@@ -79,7 +79,7 @@ export class Raft {
    * durable.
    */
   selfVotePending = false;
-  /** The last index of this log that was reported to the leader of this term; 0 = none. */
+  /** The highest index that this follower has acknowledged to the leader of the current term; 0 if none. */
   notifiedIndex = 0;
 
   // Fields that only a leader uses:
@@ -93,9 +93,9 @@ export class Raft {
   /** No configuration change is accepted until the state machine has reached this index. */
   pendingConfIndex = 0;
   /**
-   * Index of a committed configuration change whose commit index is not durable here yet; 0 = none.
-   * Until then it is neither applied nor announced. Otherwise a removed member could stop, and a
-   * crash could restore the configuration in which its vote is needed.
+   * The index of a committed configuration change whose commit index is not yet durable on this member; 0 if none.
+   * Until it is durable, the change is neither applied nor announced as committed. Otherwise the removed member could
+   * shut down, and a crash here could then bring back the old configuration, which needs that member's vote.
    */
   heldChange = 0;
   readonly reads = new ReadIndexQueue();
@@ -141,7 +141,7 @@ export class Raft {
     return this.id.toString(16);
   }
 
-  /** The end of the log, for log lines about votes. */
+  /** The last term and index of the log, formatted for log lines about votes. */
   get logEnd(): string {
     return `[logterm: ${this.log.lastTerm}, index: ${this.log.lastIndex}]`;
   }
@@ -238,7 +238,8 @@ export class Raft {
           );
           return false;
         }
-        // A pre-vote concerns a term that no member has entered yet.
+        // Only a real vote request advances our term. A pre-vote refers to a future term that no member has entered
+        // yet.
         if (m.type === MessageType.MsgVote) this.#follow(m, noMemberId);
         return true;
       }
@@ -282,8 +283,8 @@ export class Raft {
       // in a higher term.
       this.sendAfterAppend(newRaftMessage(MessageType.MsgAppResp, m.from));
     } else if (m.type === MessageType.MsgPreVote) {
-      // Answer with a refusal, so that a candidate with an older term learns ours. Needed while
-      // members without pre-vote exist.
+      // Send a rejection, so that a candidate with an older term learns our term. This is needed while some members run
+      // without PreVote.
       this.config.log.info(`${this.#describeVote('rejected', m)} at term ${this.term}`);
       const answer = newRaftMessage(MessageType.MsgPreVoteResp, m.from);
       answer.reject = true;
@@ -292,7 +293,7 @@ export class Raft {
   }
 
   #handleVoteRequest(m: Message): void {
-    // A learner responds, too: it may have been promoted in a configuration change that it has not
+    // A learner also responds to vote requests: it may have been promoted by a configuration change that it has not
     // received yet.
     const isPre = m.type === MessageType.MsgPreVote;
     const free =
@@ -337,8 +338,8 @@ export class Raft {
   // --- roles -------------------------------------------------------------------------------------
 
   /**
-   * This is a method rather than a getter, so that the compiler expects a different result after
-   * each call.
+   * This is a method rather than a getter, so that TypeScript's type narrowing does not assume that the result stays
+   * the same between calls.
    */
   isLeader(): boolean {
     return this.state === StateType.Leader;
@@ -469,8 +470,8 @@ export class Raft {
       this.isLeaving = true;
       this.electionElapsed = 0;
     }
-    // With a smaller quorum, more entries may be committed now. A new member should get the log at
-    // once.
+    // If the quorum has shrunk, more entries may now be committed. Otherwise send appends, so that a new member gets
+    // the log immediately.
     if (maybeAdvanceCommit(this)) this.onCommitAdvanced();
     else for (const member of this.tracker.members) if (member.id !== this.id) sendAppendTo(this, member, false);
     if (this.leadTransferee !== noMemberId && !this.tracker.isVoter(this.leadTransferee))
@@ -499,7 +500,7 @@ export class Raft {
       return false;
     }
     if (this.log.matches(index, term)) {
-      // The log already contains all of it; only the commit index was behind.
+      // The log already contains every entry that the snapshot covers; only the commit index was behind.
       this.config.log.info(
         `${this.name} ${this.#describeLogState()} fast-forwarded commit to snapshot [index: ${index}, term: ${term}]`,
       );

@@ -119,8 +119,8 @@ export class RawNode implements RaftMachine {
     if (member?.state !== 'snapshot') return;
     if (!ok) member.pendingSnapshot = 0;
     member.becomeProbe();
-    // After a success, an acknowledgement follows. After a failure, wait for a heartbeat response
-    // before the next attempt.
+    // Pause replication to this follower. If the snapshot was delivered, wait for its acknowledgement; if not, wait for
+    // a heartbeat response before retrying.
     member.paused = true;
   }
 

@@ -62,10 +62,10 @@ export function sendAppendTo(r: Raft, to: Progress, evenEmpty: boolean): boolean
 }
 
 /**
- * With two voters: whether the other voter could end up with a longer log than this leader, if this leader fails now.
- * That must not happen while an unapplied entry in this leader's log may remove the other voter. The other voter could
- * then neither win an election nor vote for this member, whose log is shorter, so no leader could be elected. Once an
- * entry of this term is applied, no such entry exists.
+ * With two voters: whether the other voter could end up with a longer log than this leader if the leader crashed now.
+ * That must be avoided while an unapplied entry in the leader's log might remove the other voter. Once removed, the
+ * other voter could not win an election, and it would not vote for this member's shorter log, so no leader could be
+ * elected. After an entry of the current term is applied, no such entry remains.
  */
 function otherVoterMayGetAhead(r: Raft): boolean {
   return r.tracker.hasTwoVoters && r.log.termAt(r.log.applied) !== r.term;
@@ -132,7 +132,8 @@ export function handleAppendEntries(r: Raft, m: Message): void {
     if (isNotice && answer.index === r.notifiedIndex && r.config.quietCommits === true) return;
     r.notifiedIndex = answer.index;
   } else {
-    // With this hint the leader skips back a whole term at a time.
+    // Include a hint that lets the leader skip back a whole term at a time when it searches for the last matching
+    // entry.
     const hint = r.log.lastWithTermUpTo(m.index, m.logTerm);
     answer.index = m.index;
     answer.reject = true;
@@ -143,9 +144,9 @@ export function handleAppendEntries(r: Raft, m: Message): void {
 }
 
 export function handleHeartbeat(r: Raft, m: Message): StepResult {
-  // The commit index of a heartbeat never exceeds the entries that this member has acknowledged to
-  // the leader (`broadcastHeartbeat`). If they are missing here, the log has lost them. The commit
-  // index of a MsgApp may be higher, since that message can arrive early.
+  // A heartbeat's commit index never exceeds what this member has acknowledged to the leader (see
+  // `broadcastHeartbeat`). So if it is beyond the end of our log, the log has lost entries. The same check is not valid
+  // for a MsgApp, whose commit index may legitimately be higher.
   if (m.commit > r.log.lastIndex) {
     r.config.log.warn(
       `${r.name} has lost entries: ${m.from.toString(16)} knows of ${m.commit}, the log ends at ${r.log.lastIndex}`,

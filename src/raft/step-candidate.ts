@@ -23,8 +23,7 @@ export function stepCandidate(r: Raft, m: Message): StepResult {
       countVote(r, m.from, !m.reject);
       return 'ok';
     default:
-      // This includes proposals and reads, since there is no leader to which they could be
-      // forwarded.
+      // Drop all other messages, including proposals and reads, since there is no leader to forward them to.
       return 'dropped';
   }
 }

@@ -93,15 +93,15 @@ function isKnownType(type: number): boolean {
  */
 export function leaveJointIfDue(r: Raft): void {
   if (!r.isLeader() || !r.tracker.config.autoLeave || r.log.applied < r.pendingConfIndex) return;
-  // An empty ConfChangeV2 has no bytes at all.
+  // Leaving the joint configuration is an empty ConfChangeV2, which encodes to zero bytes.
   proposeEntries(r, [{ Type: EntryType.EntryConfChangeV2, Term: 0, Index: 0, Data: emptyBytes }]);
 }
 
 // --- responses to MsgApp -------------------------------------------------------------------------
 
 function handleAppendReject(r: Raft, member: Progress, m: Message): StepResult {
-  // The follower's hint skips its entries of too high a term, and ours skips entries above the
-  // hint's term. Together they need at most one round per term.
+  // The follower's hint already skips its entries whose term is too high. Now also skip our own entries with a term
+  // above the hint's. Finding the last matching entry then takes at most one round trip per term.
   const hint = m.logTerm > 0 ? r.log.lastWithTermUpTo(m.rejectHint, m.logTerm).index : m.rejectHint;
   if (!member.rejected(m.index, hint)) return 'ok';
   if (member.state === 'replicate') member.becomeProbe();
@@ -117,8 +117,8 @@ function handleAppendAck(r: Raft, member: Progress, m: Message): StepResult {
   if (!member.acknowledged(m.index) && !answersProbe) return 'ok';
   if (member.state === 'probe') member.becomeReplicate();
   else if (member.state === 'replicate') member.inflights.freeUpTo(m.index);
-  // In the snapshot state, any acknowledgement is sufficient if our log continues from its index.
-  // It may refer to this snapshot, to another one, or to entries.
+  // In the snapshot state, any acknowledgement lets replication resume, provided that our log still has the entries
+  // after the acknowledged index. It does not matter whether it acknowledges this snapshot, another one, or entries.
   else if (member.match + 1 >= r.log.firstIndex) member.becomeReplicate();
   if (maybeAdvanceCommit(r)) r.onCommitAdvanced();
   else if (member.canRaiseCommit(r.announceableCommit)) sendAppendTo(r, member, true);
@@ -135,8 +135,8 @@ function handleAppendAck(r: Raft, member: Progress, m: Message): StepResult {
 function handleHeartbeatResponse(r: Raft, member: Progress, m: Message): void {
   member.recentActive = true;
   member.paused = false;
-  // All unacknowledged messages may be lost, which an empty MsgApp reveals. A probe must be
-  // answered before more entries are sent.
+  // Send a MsgApp even if it is empty: all in-flight messages may have been lost, and the response reveals that. A
+  // member in the probe state also needs one, since it gets more entries only after it has responded to a probe.
   if (member.match < r.log.lastIndex || member.state === 'probe') sendAppendTo(r, member, true);
   if (m.context.length > 0 && r.reads.answered(member.id, m.context)) releaseConfirmedReads(r);
 }

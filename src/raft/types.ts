@@ -16,8 +16,8 @@ export interface Entry {
   Term: number;
   Index: number;
   /**
-   * Never changed after it was proposed, since log, WAL, peers and apply share it. Empty in the
-   * leader's first entry of a term.
+   * The entry's payload. It must not be modified once proposed, since the log, the WAL, the peer transport and apply
+   * all share it. Empty in a leader's first entry of a term.
    */
   Data: Uint8Array;
 }
@@ -25,7 +25,7 @@ export interface Entry {
 export interface ConfState {
   voters: MemberId[];
   learners: MemberId[];
-  /** Empty without a joint configuration. */
+  /** The voters of the outgoing half of a joint configuration; otherwise empty. */
   votersOutgoing: MemberId[];
   /** Voters of the outgoing half that become learners when the joint configuration ends. */
   learnersNext: MemberId[];

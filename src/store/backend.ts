@@ -14,7 +14,7 @@ import type { ConfState } from '../raft/types.ts';
 /** etcd's buckets besides `key`, in etcd's spelling. */
 export type BucketName =
   'alarm' | 'auth' | 'authRoles' | 'authUsers' | 'cluster' | 'lease' | 'members' | 'members_removed' | 'meta';
-/** In etcd's order. Their numbers on disk are in `bucket-numbers.ts`. */
+/** The bucket names, in etcd's order. Their on-disk numbers are defined in `bucket-numbers.ts`. */
 export const bucketNames: readonly BucketName[] = [
   'alarm',
   'auth',
@@ -57,8 +57,8 @@ export interface KeyIndexPosition extends Revision {
 /** A key's newest version, with the fields that the next version depends on. */
 export interface NewestVersion extends StoredVersion {
   /**
-   * Number of writes since the key was created. 0 = unknown: then read this and `createRevision`
-   * from the row.
+   * The number of writes since the key was created. 0 means that the index does not know it; `version` and
+   * `createRevision` must then be read from the stored row.
    */
   readonly version: number;
   readonly createRevision: number;
@@ -78,13 +78,13 @@ export interface KeyRange {
  * seeks to its position again.
  */
 export interface VersionCursor {
-  /** Returns false at the end, or when it pauses. */
+  /** Advances to the next key. Returns false at the end, or if the cursor has paused (see `isPaused`). */
   next(): boolean;
   /** Whether the last call paused instead of reaching the end. See `VersionCursorOptions.pauses`. */
   readonly isPaused?: boolean;
   /** The key at which `next` resumes after a pause. */
   readonly pausedAt?: Uint8Array | undefined;
-  /** A buffer view that is valid until the next call. */
+  /** The current key, as a buffer view that is valid only until the next call. */
   readonly key: Uint8Array;
   readonly version: StoredVersion;
   /**
@@ -107,8 +107,8 @@ export interface VersionCursorOptions {
 export interface RevisionRow extends Revision {
   readonly tombstone: boolean;
   /**
-   * `mvccpb.KeyValue` bytes; for a tombstone, they contain only the key. They never change, and are
-   * valid as long as they are referenced.
+   * The encoded `mvccpb.KeyValue`; for a tombstone, it contains only the key. The bytes never change, and stay valid
+   * for as long as they are referenced.
    */
   readonly value: Uint8Array;
 }
@@ -185,8 +185,8 @@ export interface Backend {
   /** Main revision of the newest row; 1 for an empty store. */
   readonly lastMain: number;
   /**
-   * Up to this revision no key has more than one version, and none is a tombstone. It may be lower
-   * than necessary.
+   * Up to this revision, no key has more than one version and there are no tombstones, so there is nothing to compact.
+   * This is a lower bound: the same may hold for later revisions.
    */
   readonly singleUpTo: number;
   /** Raft index up to which the content is durable. */
@@ -249,8 +249,9 @@ export interface Backend {
    */
   kill(key: Uint8Array, revision: Revision): void;
   /**
-   * Lists the rows below the revision of a finished compaction, as of the event loop turn in which the promise resolves
-   * or slightly earlier. Undefined if this way of listing them is currently unavailable.
+   * Lists the revisions of the rows that remain below a finished compaction's revision. The list reflects the event
+   * loop turn in which the promise resolves, or a slightly earlier one. Undefined if this fast listing is currently
+   * unavailable.
    */
   oldRows?(below: number): Promise<OldRevisionScan | undefined>;
 
@@ -317,8 +318,8 @@ export interface Backend {
    */
   defragment(): Promise<void>;
   /**
-   * The size that etcd's Status would report for this content: ten buckets in bbolt pages, at the high-water mark since
-   * the last defragmentation.
+   * The database size that etcd's Status would report for the same content: the size of a bbolt file with etcd's ten
+   * buckets, at its peak since the last defragmentation.
    */
   readonly sizeBytes: number;
   /** Number of open scans and views. */
@@ -365,7 +366,9 @@ export interface FileSizeAndCrc {
   readonly crc: number;
 }
 
-/** An open file, of which only the first `bytes` belong to the store; or all of a small file's content. */
+/**
+ * Either an open file, of which only the first `bytes` belong to the store, or the complete content of a small file.
+ */
 export type OpenedStoreFile = { readonly file: DiskFile; readonly bytes: number } | Uint8Array;
 
 /** One of the files that a store consists of. */
@@ -379,12 +382,12 @@ export interface StoreFile {
    */
   readonly indexLayout?: number;
   /**
-   * Set this after reading the whole file, so that the file can be recognised later. Ignored for the last segment file,
-   * which is still growing, and for index files.
+   * The file's size and checksum. The reader sets this after reading the whole file, so that the file can be recognised
+   * later. Ignored for index files and for the last segment file, which is still growing.
    */
   sum: FileSizeAndCrc | undefined;
   /**
-   * Opens the file for reading. The reader closes it; so does the release of the files.
+   * Opens the file for reading. It is closed by the reader, or at the latest by `StoreFiles.release`.
    * @throws StoreClosedError, DiskError
    */
   open(): OpenedStoreFile;
@@ -444,7 +447,10 @@ export class StoreCorruptError extends Error {
   readonly key: Uint8Array | undefined;
   /** Size of the corrupt record in bytes, if the index has it. */
   readonly size: number | undefined;
-  /** Length of the corrupt range, if it may hold records besides the named row; Infinity if its end is lost. */
+  /**
+   * The length of the corrupt byte range, if it may hold other records besides the named row; Infinity if the end of
+   * the range is unknown.
+   */
   readonly lostBytes: number | undefined;
 
   constructor(options: {
@@ -481,8 +487,8 @@ export interface BackendOptions {
   /** Log bytes after which the index is checkpointed, so that a restart reads little. */
   readonly checkpointBytes: number;
   /**
-   * Size at which the newest key tree of the index becomes a run (see `index/run.ts`). For tests: by default the index
-   * has runs only when it is much larger than its cache.
+   * For tests: the size at which the index's newest key tree is set aside as a run and a new tree is started (see
+   * `index/run.ts`). By default, the index is split into runs only when it is much larger than its cache.
    */
   readonly indexRunBytes?: number;
   /** Time after which an idle scan or view is closed; an hour by default. */

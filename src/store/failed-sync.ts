@@ -150,8 +150,8 @@ function rewriteInPlace(disk: Disk, from: DiskFile, to: PossiblyUnsyncedFile): v
   // `from` may be open only for reading, so open the file again.
   const file = disk.open(to.path, { write: true });
   try {
-    // The zeros after the content may also exist only in the page cache. Truncate them and extend the file again, which
-    // takes no space.
+    // The zero padding after the content may also exist only in the page cache. Recreate it by truncating and
+    // re-extending the file, which takes no disk space.
     file.truncate(to.bytes);
     file.truncate(to.length);
     copyFileBytes(from, file, to.bytes);

@@ -91,8 +91,8 @@ export interface BackgroundRemovalOptions {
   readonly disk: Disk;
   readonly dir: string;
   /**
-   * A name in the same parent directory, to which the directory is renamed immediately. A failure or a crash may leave
-   * files there.
+   * A temporary name in the same parent directory. The directory is renamed to it immediately, and deleted from there.
+   * A failure or a crash may leave files under this name.
    */
   readonly aside: string;
   readonly submit: SubmitDiskJob;

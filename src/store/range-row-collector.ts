@@ -23,7 +23,9 @@ export class RangeRowCollector {
   bytes = 0;
   #full: Uint8Array[] = [];
   #part: Buffer = Buffer.alloc(0);
-  /** Offsets in the current part: the end of the bytes that `take` has returned, and the end of those written. */
+  /**
+   * Offsets in the current buffer: the end of the bytes already returned by `take`, and the end of the bytes written.
+   */
   #taken = 0;
   #used = 0;
   #nextPartBytes = firstPartBytes;
@@ -76,7 +78,7 @@ export class RangeRowCollector {
       left -= here;
       const before = left === 0 ? undefined : this.#full.pop();
       if (before === undefined) return;
-      // The part is complete, so trim it to its content.
+      // The row began in the previous buffer, so make that buffer the current one again, limited to its content.
       this.#part = Buffer.from(before.buffer, before.byteOffset, before.length);
       this.#taken = 0;
       this.#used = before.length;

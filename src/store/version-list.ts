@@ -11,7 +11,7 @@ export class VersionList {
   /** The row's storage location; opaque outside the backend. Valid as long as `StoredVersion.position`. */
   readonly segment = new Uint32Array(versionBatchMax);
   readonly position = new Uint32Array(versionBatchMax);
-  /** Size of the stored record; the backend knows which part of it is the row. */
+  /** The size of the row's whole log record, including its header. */
   readonly size = new Uint32Array(versionBatchMax);
   count = 0;
 

@@ -23,7 +23,10 @@ export class TestClusterMember {
   readonly name: string;
   readonly disk: MemoryDisk;
   readonly snapDir: string;
-  /** `starting`: it talks to its peers, and serves clients once the cluster has a leader. */
+  /**
+   * The member's state. While `starting`, it communicates with its peers; it serves clients once the cluster has a
+   * leader.
+   */
   state: 'stopped' | 'starting' | 'serving' = 'stopped';
   isIsolated = false;
   server: RunningServer | undefined;
@@ -83,7 +86,8 @@ export class TestClusterMember {
     this.server = undefined;
     this.state = 'stopped';
     server?.dropConnections();
-    // Otherwise the calls that it has accepted on its port would wait for their timeouts.
+    // Stop the member right away, or the calls that it has already accepted on its port would hang until their
+    // timeouts.
     queueMicrotask(() => server?.member.stop());
     return server?.stop();
   }

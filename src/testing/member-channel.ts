@@ -15,7 +15,7 @@ export class TestMemberChannel implements Channel {
   readonly endpoint: string;
   readonly #reach: () => RunningServer | undefined;
   readonly #onClose: () => void;
-  /** Answers every call while the member cannot be reached. */
+  /** A channel that fails every call; used while the member is unreachable. */
   readonly #refusing: InProcessChannel;
   #open: InProcessChannel | undefined;
   #isClosed = false;

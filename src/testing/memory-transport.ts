@@ -40,7 +40,7 @@ export class MemoryTransport implements PeerTransport {
   }
 
   send(messages: readonly Message[]): void {
-    // Encoded at once: the sender may reuse the buffers of its entries.
+    // Encode the messages immediately, since the sender may reuse the buffers of their entries.
     const encoded = messages.map((message) => MessageCodec.encode(message));
     this.#options.clock.defer(() => {
       for (const bytes of encoded) this.#deliver(MessageCodec.decode(bytes));
@@ -86,7 +86,7 @@ export class MemoryTransport implements PeerTransport {
     }, done);
   }
 
-  /** Memory has no corrupt records to repair. */
+  /** Does nothing: in-memory disks have no corrupt rows to repair. */
   row(): void {}
 
   revisionTimes(id: MemberId, from: number, done: (times: Buffer | undefined) => void): void {

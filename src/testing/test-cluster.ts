@@ -20,7 +20,10 @@ import { TestMemberChannel } from './member-channel.ts';
 const membersMax = 9;
 /** Longest wait for the cluster to settle, ms. It takes milliseconds, unless the machine is overloaded. */
 const settleMsMax = 30_000;
-/** Turns of the event loop for each accelerated tick: enough for a message, a write to the log and the answer. */
+/**
+ * The number of event loop turns between two accelerated raft ticks: enough for a message, a WAL write and the
+ * response.
+ */
 const turnsPerTick = 8;
 
 /** The options of `startCluster`. */
@@ -63,11 +66,14 @@ export class TestCluster {
   readonly #channels = new Set<TestMemberChannel>();
   readonly #clock = new RealClock();
   readonly #leaseClock = new TestLeaseClock();
-  /** The members' own timers do not keep the process alive. */
+  /** Keeps the process alive while the cluster runs, since the members' own timers do not. */
   readonly #keepAlive: NodeJS.Timeout;
   /** Actions run one after another. */
   #queue: Promise<unknown> = Promise.resolve();
-  /** The commit index when the last action ended. The test's own writes may continue while the cluster settles. */
+  /**
+   * The commit index when the last action ended. Settling waits only for this index, since the test's own writes may
+   * continue meanwhile.
+   */
   #committed = 0;
   #closing: Promise<void> | undefined;
 
@@ -339,7 +345,7 @@ function proposeAsRoot(member: Member, request: RaftRequest): Promise<void> {
   });
 }
 
-/** A member must know its port before it listens, to advertise it. */
+/** Finds free ports in advance, since a member must know its port before it listens in order to advertise it. */
 async function findFreeUrls(count: number): Promise<string[]> {
   const servers = Array.from({ length: count }, () => createServer());
   await Promise.all(

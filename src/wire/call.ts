@@ -11,7 +11,8 @@ import type { Status } from '../api/status.ts';
 import type { CallSpan } from '../base/trace.ts';
 
 /**
- * Names are in lower case; a `-bin` value is bytes. Several values of one name keep their order.
+ * The gRPC metadata of a call. Names are in lower case, and the values of `-bin` names are bytes. Multiple values of
+ * one name keep their order.
  */
 export type CallMetadata = ReadonlyMap<string, readonly (string | Uint8Array)[]>;
 
@@ -23,7 +24,7 @@ export interface CallPeerInfo {
    * certificate.
    */
   readonly commonName: string | undefined;
-  /** True for calls from the JSON gateway: there, a certificate's name does not identify a user. */
+  /** True for calls from the JSON gateway. For these, a certificate's common name does not authenticate a user. */
   readonly viaGateway: boolean;
   /** The client certificate's common name on a call from the JSON gateway; for logging only. */
   readonly holder?: string | undefined;
@@ -31,9 +32,14 @@ export interface CallPeerInfo {
   readonly local?: string;
   /** Distinguishes the clients of a unix socket, which have no address. */
   readonly connection?: number | undefined;
-  /** Set on an internal call made by one of this member's services: the method that the service's client called. */
+  /**
+   * Set if one of this member's services makes this call internally: the method that the external client originally
+   * called.
+   */
   readonly within?: MethodDef | undefined;
-  /** With `within`: the user who made the client's call, whose token may have expired since. */
+  /**
+   * For an internal call (see `within`): the user who made the original call. That user's token may have expired since.
+   */
   readonly user?: string | undefined;
 }
 
@@ -103,7 +109,7 @@ export interface UnaryCall<Req = unknown, Res = unknown> extends CallBase {
   onDrain?: (() => void) | undefined;
   /** Holds the handler's own state, so that it needs no closure. */
   state: unknown;
-  /** Number of rows, for the slow request log. */
+  /** The number of returned and of matching keys, for the slow request log. */
   rows?: number;
   rowsInAll?: number;
   agreedMs?: number | undefined;
@@ -127,7 +133,9 @@ export interface StreamCall<Req = unknown, Res = unknown> extends CallBase {
   sendEncoded(parts: readonly Uint8Array[]): boolean;
   /** Bytes that wait to be handed to the socket. */
   readonly bufferedBytes: number;
-  /** Whether the buffered bytes are blocked only by the connection: the client would accept more on this stream. */
+  /**
+   * Whether the buffered bytes are waiting only for the connection: this stream's own flow-control window has space.
+   */
   readonly waitsForConnection?: boolean;
   /** Shared by all calls of one connection; undefined without a connection. */
   readonly connectionLoad?: ConnectionLoad | undefined;
@@ -153,8 +161,8 @@ export class GrpcHandlerTable {
   readonly streams = new Map<string, { method: MethodDef; handler: StreamHandler<unknown, unknown> }>();
 
   /**
-   * `short`: the responses are never much larger than the requests, so they need not wait while the connection is
-   * congested. A function decides this per request.
+   * Registers a unary handler. `short` declares that its responses are never much larger than its requests, so its
+   * calls need not wait while the connection is congested. Pass a function to decide this per request.
    */
   addUnary<Req, Res>(
     method: MethodDef<Req, Res>,

@@ -65,9 +65,9 @@ export interface ChannelOptions {
 }
 
 /**
- * Minimum ping interval, whatever the caller asks for; grpc-go has the same limit, and so does etcdctl with
- * `--keepalive-time=2s`. Servers close the connection of a client that pings too often (etcd: more than every 5 s)
- * during a quiet call, such as a watch, a lock or a long defragmentation.
+ * The minimum ping interval, whatever the caller asks for. grpc-go has the same minimum, so it also applies to `etcdctl
+ * --keepalive-time=2s`. Servers disconnect a client that pings too often (etcd: more than once per 5 s) during a call
+ * without traffic, such as a watch, a lock or a long defragmentation.
  */
 const keepaliveMinMs = 10_000;
 /** The longest time that Node's timers accept. */
@@ -115,7 +115,7 @@ export function expectedServerName(target: ChannelTarget): string {
   return name.includes(':') ? splitTcpAddress(name).host : 'localhost';
 }
 
-/** Errors that the caller itself causes, with grpc-go's texts. */
+/** The statuses for failures caused on the client side, with grpc-go's texts. */
 export const canceledStatus: Status = errors.contextCanceled;
 export const deadlineExceededStatus: Status = errors.contextDeadlineExceeded;
 export const channelClosedStatus: Status = { code: Code.Canceled, message: 'grpc: the client connection is closing' };

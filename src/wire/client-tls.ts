@@ -65,8 +65,8 @@ function isSamePem(a: Uint8Array | undefined, b: Uint8Array | undefined): boolea
 }
 
 /**
- * The last context without a client certificate. Parsing the system CAs takes 40 ms, and `doctor` opens a dozen
- * connections, which would time out meanwhile on a busy machine.
+ * The most recent TLS context without a client certificate, cached for reuse. Parsing the system CAs takes 40 ms, and
+ * `doctor` opens a dozen connections, which would time out on a busy machine if each had to parse them.
  */
 let cachedAnonymousContext:
   (Pick<SecureContextOptions, 'ca' | 'ciphers'> & { readonly context: SecureContext }) | undefined;

@@ -6,7 +6,8 @@
 import type { Clock, Timer } from '../base/clock.ts';
 
 /**
- * Width of a slot, ms. Clients enforce their own deadlines; the server's only ends useless work.
+ * The width of a timing wheel slot, in ms. Coarse precision is enough: clients enforce their own deadlines, and the
+ * server's deadline only stops useless work.
  */
 const slotMs = 10;
 const slotCount = 1024;
@@ -16,7 +17,7 @@ export interface DeadlineEntry {
   readonly deadline: number;
   deadlinePrev: DeadlineEntry | undefined;
   deadlineNext: DeadlineEntry | undefined;
-  /** Called once, when the deadline has passed; it is already cleared. */
+  /** Called once when the deadline has passed. The entry has already been removed from the wheel. */
   onDeadline(): void;
 }
 
@@ -47,7 +48,7 @@ export class DeadlineWheel {
       this.#tick = Math.floor(this.#clock.mono() / slotMs);
       this.#timer = this.#clock.every(slotMs, () => this.#turn());
     }
-    // Use the slot after the one that contains the deadline, so that it has passed when the slot is
+    // Use the slot after the one that contains the deadline, so that the deadline has certainly passed when the slot is
     // visited.
     const tick = Math.max(Math.floor(entry.deadline / slotMs) + 1, this.#tick + 1);
     const slot = this.#slots[tick % slotCount] as Slot;

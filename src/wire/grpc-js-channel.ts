@@ -63,8 +63,8 @@ const windowBytes = 1_048_576;
 const backoffMinMs = 50;
 const backoffMaxMs = 3_000;
 /**
- * Longest single wait for a connection, ms. The timer survives the client's `close`, and would keep
- * the process alive.
+ * The longest single wait for a change in connection state, in ms. It is short because grpc-js's timer for this wait
+ * outlives `close`, and keeps the process alive.
  */
 const waitMs = 200;
 /**
@@ -203,8 +203,8 @@ class GrpcJsChannel implements Channel {
   close(): void {
     if (!this.#open.end()) return;
     this.#client.close();
-    // grpc-js resolves an address one turn after it is asked to, even if it was closed meanwhile.
-    // It would then try to connect forever, so close it one turn later.
+    // Close the client one event loop turn later. grpc-js resolves an address one turn after the request, even if the
+    // client was closed in between, and would then try to connect forever.
     setImmediate(() => this.#client.close());
     this.#connections.close();
   }
@@ -337,8 +337,8 @@ class GrpcJsStream<Req, Res> implements ClientStream<Req, Res> {
         cancelCall(call);
       } else this.onMessage?.(message);
     });
-    // Errors also arrive as a status event, which is handled elsewhere. The end may come later,
-    // after all messages are read.
+    // Ignore `error` events, since the same errors arrive as a `status` event. The `end` event may come later, once all
+    // messages are read.
     call.on('error', () => {});
     call.on('status', (status: StatusObject) => {
       this.#status = statusOf(status, this.#canceled);
@@ -408,8 +408,8 @@ class GrpcJsStream<Req, Res> implements ClientStream<Req, Res> {
 }
 
 /**
- * Cancels a call, even in the same turn in which it was made. In that case grpc-js reports the end
- * but opens the stream a few microtasks later, and only a second cancellation ends it.
+ * Cancels a call, even in the event loop turn in which it was created. In that case, grpc-js reports the call as ended
+ * but still opens its stream a few microtasks later, so it must be cancelled a second time.
  */
 function cancelCall(call: { cancel(): void }): void {
   call.cancel();
@@ -525,7 +525,7 @@ function createChannelCredentials(
     tls?.insecureSkipVerify === true
       ? { rejectUnauthorized: false, checkServerIdentity: () => undefined }
       : { checkServerIdentity: (_host: string, cert: PeerCertificate) => verifyServerIdentity(name, cert) };
-  // An environment variable of grpc-js.
+  // Honour grpc-js's environment variable for cipher suites.
   const certificates = new ReloadingClientTls(tls, { ciphers: process.env['GRPC_SSL_CIPHER_SUITES'] });
   // Report unusable certificates now rather than at the first connection.
   certificates.current();
@@ -602,12 +602,12 @@ function localStatus(
   if (code === Code.Canceled && canceled) return canceledStatus;
   // Timers may fire a millisecond early.
   const isOver = Date.now() >= deadline - 2;
-  // The server knows the deadline, too, and may reset the stream first.
+  // The server also enforces the deadline, and may reset the stream before our own timer fires.
   if (isOver && (code === Code.DeadlineExceeded || resetMessages[status.details] === Http2ErrorCode.cancel))
     return deadlineExceededStatus;
-  // grpc-js reports this error when it began a call on a connection that it closed in the same
-  // turn. No server sent it, and only its text shows that. Without this case, the client would not
-  // fail over.
+  // grpc-js reports Internal if it started a call on a connection that it closed in the same event loop turn. Only the
+  // error text shows that this did not come from a server. Report it as a lost connection, so that the client fails
+  // over.
   if (code === Code.Internal && (status.details.startsWith(abandonedText) || status.details.includes(brokenText)))
     return lostStatus;
   // The member died during the call. Return the same error as etcd's client, whichever transport carried the call.
@@ -621,7 +621,7 @@ function localStatus(
 
 /** Replaces grpc-js's messages about an invalid response with grpc-go's, which `http2-channel.ts` also uses. */
 function toGrpcGoStatus({ code, details }: Partial<Pick<StatusObject, 'code' | 'details'>>): Status {
-  // grpc-js gives an error without a status here.
+  // For an unsupported compression, grpc-js reports an error that has no status.
   if (code === undefined || details === undefined) return unexpectedCompressionStatus;
   const tooLarge = /^Received message larger than max \((\d+) vs (\d+)\)$/.exec(details);
   if (tooLarge !== null) return receiveTooLargeStatus(Number(tooLarge[1]), Number(tooLarge[2]));

@@ -32,9 +32,8 @@ export interface HttpRequest {
    */
   onAbort: (() => void) | undefined;
   /**
-   * Set by a handler that may wait for other clients, for example for a lock. If the client then
-   * closes its sending side, it counts as disconnected, since it must not get a lock that it can no
-   * longer use.
+   * Set by a handler that may wait for other clients, for example for a lock. A client that half-closes such a request
+   * counts as disconnected, so that it is not granted a lock that it can no longer use.
    */
   waits?: boolean;
   pause(): void;
@@ -124,7 +123,7 @@ export function buildHeaderMap(fields: readonly HeaderField[]): ReadonlyMap<stri
   return out;
 }
 
-/** Headers that exist only in HTTP/1.1 are omitted. */
+/** Connection-specific HTTP/1.1 headers, which are omitted from responses. */
 const hopHeaders = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade']);
 
 export function lowercaseHeaderNames(headers: HttpHeaders): Record<string, string | string[]> {

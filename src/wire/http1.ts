@@ -59,17 +59,18 @@ export class Http1Binding {
     this.#server = createServer({
       maxHeaderSize: options.limits.headerListBytesMax,
       headersTimeout: options.limits.headersMs,
-      // No limit, since streams stay open: handlers limit the time for a body. Node's check for
-      // slow headers needs its interval.
+      // No request timeout, since streaming requests stay open; handlers limit the time for a body themselves. Node
+      // still needs `connectionsCheckingInterval` below to detect slow headers.
       requestTimeout: 0,
-      // Idle connections of clients stay open, as with etcd. Otherwise a client might send a request just as
-      // its connection is closed.
+      // Keep idle client connections open, as etcd does. Otherwise a client might send a request just as its connection
+      // is being closed.
       keepAliveTimeout: 0,
       connectionsCheckingInterval: Math.min(5_000, Math.ceil(options.limits.headersMs / 4)),
     });
-    // Node would silently drop headers beyond its limit; our own check refuses the request.
+    // Disable Node's header count limit, which silently drops the excess headers. Our own check rejects such a request.
     this.#server.maxHeadersCount = 0;
-    // Missing in Node's types: lets responses continue after the client has closed its sending side.
+    // `httpAllowHalfOpen` lets a response continue after the client has closed its sending side. It is missing from
+    // Node's type declarations.
     (this.#server as Server & { httpAllowHalfOpen: boolean }).httpAllowHalfOpen = true;
     this.#server.on('request', (req: IncomingMessage, res: ServerResponse) => this.#request(req, res));
     this.#server.on('upgrade', (req: IncomingMessage, socket: Duplex, head: Buffer) =>
@@ -165,7 +166,7 @@ export class Http1Binding {
     res.on('close', () => {
       if (!res.writableFinished) request.abort();
       line.response = undefined;
-      // A request that can no longer be answered must not take effect.
+      // Drop the pipelined requests: they can no longer be answered, so they must not take effect.
       if (socket.destroyed || response.isLast) line.waiting.length = 0;
       const next = line.waiting.shift();
       if (next === undefined) {
@@ -198,7 +199,9 @@ export class Http1Binding {
     return undefined;
   }
 
-  /** After each request without a body, Node resumes reading by itself, so pause after that. */
+  /**
+   * Pauses the socket. The pause is deferred, since Node resumes reading by itself after each request without a body.
+   */
   #stopReading(socket: Duplex, line: ConnectionState): void {
     if (line.stopping) return;
     line.stopping = true;
@@ -224,9 +227,8 @@ export class Http1Binding {
   }
 
   /**
-   * Continues with HTTP/1.1 when the client offers a protocol that is not supported here, as
-   * `curl --http2` offers h2c. Node has already detached the connection, so it is started again
-   * with the same request.
+   * Continues with HTTP/1.1 when the client offers an unsupported protocol upgrade, such as h2c from `curl --http2`.
+   * Node has already detached the socket, so it is handed back to the server with the same request replayed.
    */
   #declineUpgrade(req: IncomingMessage, socket: Duplex, head: Buffer): void {
     let text = `${req.method} ${req.url} HTTP/${req.httpVersion}\r\n`;
@@ -368,7 +370,8 @@ class Http1Response implements HttpResponse {
     this.headSent = true;
     this.#res.statusCode = status;
     for (const [name, value] of Object.entries(headers)) this.#res.setHeader(name, value as string | string[]);
-    // Write later in this turn, so that an `end` that follows can still set the length.
+    // Delay flushing the headers until the next tick, so that an immediately following `end` can still set
+    // `content-length`.
     process.nextTick(() => {
       if (!this.#res.headersSent && !this.#res.destroyed) this.#res.flushHeaders();
     });
@@ -381,10 +384,11 @@ class Http1Response implements HttpResponse {
   }
 
   /**
-   * Writes a short chunk immediately, as one buffer. Node would send four buffers, and defer them, which cost a newly
-   * started cluster a tenth of its put throughput in peer traffic.
+   * Writes a short chunk directly to the socket, as one buffer. Node would write four buffers and defer them; on peer
+   * traffic, that cost a newly started cluster a tenth of its put throughput.
    *
-   * @returns false if Node has to send the chunk: with the headers, after other chunks, or in another encoding
+   * @returns false if Node must send the chunk instead: because the headers or earlier chunks are still pending, or the
+   * response uses another encoding
    */
   #writeDirect(chunk: Uint8Array | string): boolean {
     const res = this.#res;

@@ -48,8 +48,8 @@ export function connectHttp2(target: ChannelTarget, options: ChannelOptions): Ch
 const backoffMinMs = 50;
 const backoffMaxMs = 1_000;
 /**
- * When a name has several addresses, Node tries each for a limited time. Its default of 250 ms is
- * too short for a distant member. We allow half of the connect timeout, but at least this, in ms.
+ * The minimum time allowed for connecting to each address of a host name, in ms. Node's default of 250 ms is too short
+ * for a distant member, so we allow half of the connect timeout if that is longer.
  */
 const familyMsMin = 250;
 /** Receive windows in bytes, per stream and per connection. */
@@ -203,7 +203,7 @@ class Http2Channel implements Channel {
         this.#lastConnectError = undefined;
         return session;
       } catch (error) {
-        // An aborted attempt is less informative than the error before it.
+        // If we aborted this attempt ourselves, report the previous error, which is more informative.
         const problem = error instanceof ConnectAbortedError ? (this.#lastConnectError ?? error) : error;
         this.#lastConnectError = problem;
         const left = giveUp - performance.now();
@@ -294,7 +294,7 @@ class Http2Channel implements Channel {
         // An IP address must not be sent as server name, but the certificate is still checked
         // against it.
         ...(isIP(name) === 0 ? { servername: name } : {}),
-        // The certificate is checked below, since etcd's clients have other rules than Node.
+        // Disable Node's verification. The certificate is verified below instead, by the rules that etcd's clients use.
         rejectUnauthorized: false,
         checkServerIdentity: () => undefined,
       });
@@ -536,7 +536,7 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
   #statusOfReset(reset: Http2ErrorCode, lost: boolean): Status {
     if (lost) return { code: Code.Unavailable, message: 'error reading from server: EOF' };
     if (reset === Http2ErrorCode.refusedStream) this.unsent = true;
-    // The server knows the deadline, too, and its timer may fire first. Same rule as grpc-go's
+    // The server also enforces the deadline, and its timer may fire before ours. This is the same rule as in grpc-go's
     // `http2Client.handleRSTStream`.
     if (reset === Http2ErrorCode.cancel && performance.now() >= this.#deadline) return deadlineExceededStatus;
     return rstStreamToGrpcStatus(reset);

@@ -37,7 +37,7 @@ export class InProcessChannel implements Channel {
   readonly ready = true;
   readonly #server: GrpcServer;
   readonly #peer: CallPeerInfo;
-  /** The heads of calls without metadata, by path; they are reused. */
+  /** Cached request headers for calls without metadata, by method path. */
   readonly #heads = new Map<string, GrpcRequestHead>();
   readonly #open = new HandleList<ClientEnd>();
   /** Once closed: the status of every call. */
@@ -76,7 +76,10 @@ export class InProcessChannel implements Channel {
     for (const end of this.#open.items()) end.leave(status);
   }
 
-  /** There is no connection, so open calls need not be awaited. */
+  /**
+   * Refuses new calls and calls `done` immediately. There is no connection to close, so it need not wait for open
+   * calls.
+   */
   drain(done: () => void): void {
     this.#closed = channelClosedStatus;
     done();
@@ -230,7 +233,10 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
     return this.#onEnd;
   }
 
-  /** May be set after the end, by a client that gets the stream in a promise. */
+  /**
+   * This may be set after the stream has already ended, by a client that receives the stream through a promise. The
+   * callback still runs.
+   */
   set onEnd(onEnd: ((status: Status) => void) | undefined) {
     this.#onEnd = onEnd;
     this.#schedule();

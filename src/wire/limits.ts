@@ -1,9 +1,9 @@
 /** All limits of the server's connections, with unit and reason. No per-client state may grow without a limit. */
 
 export interface WireLimits {
-  /** Bytes of one decoded request message. etcd: max-request-bytes + 512 KiB. */
+  /** The maximum size of a decoded request message, in bytes. In etcd, this is `--max-request-bytes` + 512 KiB. */
   readonly recvMessageBytesMax: number;
-  /** Bytes of one response message. etcd: 2^31 − 1. */
+  /** The maximum size of a response message, in bytes. In etcd, this is 2^31 − 1. */
   readonly sendMessageBytesMax: number;
   /**
    * Open streams of one connection; further ones are refused. etcd's default is 2^32 − 1, which
@@ -17,7 +17,10 @@ export interface WireLimits {
    */
   readonly streamsMax: number;
   readonly concurrentStreamsWhenFull: number;
-  /** Connections of all kinds, on all ports that share a count; further ones are closed at once. */
+  /**
+   * The maximum number of connections across all ports that share this limit. Further connections are closed
+   * immediately.
+   */
   readonly connectionsMax: number;
   /** Unfinished TLS handshakes, in total and per address: they use memory before the client is authenticated. */
   readonly handshakesMax: number;
@@ -63,8 +66,8 @@ export interface WireLimits {
   /** Bytes of queued output per connection above which its new calls and large reads wait: about one large response. */
   readonly connectionHighWaterBytes: number;
   /**
-   * Bytes of queued output on all connections together. Above it, each connection's limit drops to
-   * that of one stream.
+   * The limit for queued output across all connections, in bytes. Above it, each connection may queue only
+   * `streamHighWaterBytes`.
    */
   readonly queuedHighWaterBytes: number;
   /** Calls of one connection that may wait because of queued output; further ones are refused. */
@@ -90,8 +93,8 @@ export interface WireLimits {
   readonly resetsBurst: number;
   readonly resetsPerSecond: number;
   /**
-   * WINDOW_UPDATE frames, and RST_STREAM for streams that have ended: allowed burst and rate. Each
-   * DATA frame that we send allows four more.
+   * The allowed burst and rate of WINDOW_UPDATE frames, and of RST_STREAM frames for streams that have ended. Each DATA
+   * frame that we send allows four more.
    */
   readonly windowUpdatesBurst: number;
   readonly windowUpdatesPerSecond: number;
@@ -149,8 +152,8 @@ export interface WireLimitFlags {
 }
 
 /**
- * The limits set by the flags of a member or gRPC proxy. 0 disables a limit. For streams, 0 is also etcd's default;
- * here the finite default above applies unless the flag is given.
+ * Derives the limits from the flags of a member or gRPC proxy. A value of 0 disables a limit. etcd's default for
+ * concurrent streams is unlimited; here, the finite default above applies unless the flag is given.
  */
 export function wireLimitsFromFlags(flags: WireLimitFlags): WireLimits {
   const unbounded = flags.concurrentStreams === 0 || flags.concurrentStreams === 4294967295;

@@ -69,7 +69,10 @@ export interface ClientListenerOptions {
   readonly shareMax?: number | undefined;
 }
 
-/** Enough to serve probes and metrics while clients use up the limit. */
+/**
+ * The default number of connections reserved per port: enough for health probes and metrics when clients have used up
+ * the shared limit.
+ */
 const ownConnectionsDefault = 8;
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
@@ -176,8 +179,8 @@ export class ClientListener {
   }
 
   /**
-   * Serves a connection that was accepted elsewhere, with `noDelay` and `pauseOnConnect`: its port
-   * was bound before it was served.
+   * Serves a connection that was accepted by a `BoundPort`, which may have been bound before this listener existed. The
+   * socket must have been accepted with `noDelay` and `pauseOnConnect`.
    */
   accept(socket: Socket): void {
     const { limits, clock } = this.#options.grpc;
@@ -246,8 +249,8 @@ export class ClientListener {
   }
 
   /**
-   * The accepted socket below a TLS socket. Node has no public property for it; without it, the
-   * address is compared.
+   * Finds the raw TCP socket underneath a TLS socket. Node has no public property for it, so this uses `_parent`, and
+   * falls back to matching by address.
    */
   #underlyingSocket(socket: TLSSocket): Socket | undefined {
     const parent = (socket as unknown as { _parent?: Socket })._parent;
@@ -343,8 +346,8 @@ export class ClientListener {
   }
 
   #rejected(socket: TLSSocket, error: string, names: Readonly<Record<string, readonly string[]>>): void {
-    // Load balancers and Kubernetes check a port by connecting every few seconds without sending
-    // anything.
+    // Log EOF only at debug level: load balancers and Kubernetes probe a port by connecting every few seconds without
+    // sending anything.
     const level = error === 'EOF' ? 'debug' : 'warn';
     this.#log[level](`rejected connection on ${this.#options.endpoint ?? 'client'} endpoint`, {
       'remote-addr': socketRemoteAddress(socket),
@@ -399,8 +402,8 @@ export class ClientListener {
  */
 function hasBareLineFeeds(seen: Buffer): boolean {
   const end = seen.indexOf(lineFeed);
-  // Other protocols may contain a line feed, too. A client that speaks TLS here should get an error
-  // at once.
+  // Also require something like an HTTP request line. Other protocols may contain a line feed too, and a client that
+  // speaks TLS to this port should get an error immediately.
   return end > 0 && seen[end - 1] !== carriageReturn && /^[A-Z]+ [!-~]/.test(seen.latin1Slice(0, end));
 }
 
@@ -430,8 +433,8 @@ const alertMs = 1_000;
 const alertSecrets = new WeakMap<TLSSocket, Buffer>();
 
 /**
- * Connections whose client certificate, if any, passed the listener's own checks. OpenSSL's result
- * may differ.
+ * The connections whose client certificate, if any, passed the listener's own verification. That result may differ from
+ * OpenSSL's `authorized` flag.
  */
 const verifiedSockets = new WeakSet<Duplex>();
 

@@ -123,7 +123,7 @@ export class GrpcMessageReader {
     }
   }
 
-  /** The prefix is incomplete: keep its few bytes rather than the chunks that contain them. */
+  /** Copies the few bytes of an incomplete length prefix, so that the larger chunks that contain them can be freed. */
   #compactPrefix(): void {
     if (this.#chunks.length === 0 || (this.#chunks.length === 1 && this.#pos === 0)) return;
     const bytes = Buffer.allocUnsafeSlow(this.#available);

@@ -25,8 +25,8 @@ export interface CompletedCallInfo {
   readonly rows?: number;
   readonly rowsInAll?: number;
   /**
-   * Monotonic times, ms: when a linearizable read was confirmed, and when the main work was done
-   * (rows of a large range read, a compaction applied).
+   * Monotonic timestamps in ms. `agreedMs`: when a linearizable read was confirmed. `workedMs`: when the main work was
+   * done, such as reading a large range or applying a compaction.
    */
   readonly agreedMs?: number | undefined;
   readonly workedMs?: number | undefined;

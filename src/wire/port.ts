@@ -30,18 +30,21 @@ export interface SharedConnectionCount {
   open: number;
 }
 
-/** Limits the connections that wait until a port is served; further ones are closed. */
+/** Limits for the connections that arrive before a port is being served. Connections beyond the limits are closed. */
 export interface PendingConnectionLimits {
-  /** Waiting connections count here, since they hold descriptors as served ones do. */
+  /**
+   * The shared connection count. Waiting connections count towards it, since they hold file descriptors just as served
+   * ones do.
+   */
   readonly shared: SharedConnectionCount;
   readonly sharedMax: number;
-  /** Connections that may wait although other ports have used up the limit. */
+  /** The number of connections that may wait on this port even if other ports have used up the shared limit. */
   readonly own: number;
 }
 
 export class BoundPort {
   readonly #server: Server;
-  /** Set this before the first connection arrives. */
+  /** The limits for waiting connections. Set this before the first connection arrives. */
   room: PendingConnectionLimits = { shared: { open: 0 }, sharedMax: waitingMax, own: 0 };
   /** Waiting sockets, each with a function that ends its wait and pushes back the bytes that were read. */
   readonly #waiting = new Map<Socket, () => void>();
@@ -66,7 +69,8 @@ export class BoundPort {
   }
 
   /**
-   * Holds a connection until the port is served or its client disconnects, which only reading the socket can detect.
+   * Holds a connection until the port is being served or the client disconnects. The socket is read meanwhile, since
+   * that is the only way to detect a disconnect.
    */
   #wait(socket: Socket): void {
     const { shared } = this.room;
@@ -128,7 +132,10 @@ export class BoundPort {
     return sockets;
   }
 
-  /** Accepts no more connections. Existing ones belong to their server. */
+  /**
+   * Stops accepting connections, and closes the waiting ones. Connections that are already being served are left to
+   * their listener.
+   */
   close(): void {
     for (const socket of this.#takeWaiting()) socket.destroy();
     this.#server.close();

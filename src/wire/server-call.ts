@@ -68,8 +68,8 @@ export interface GrpcMethodEntry {
   readonly stream: StreamHandler<unknown, unknown> | undefined;
   readonly observer: MethodObserver;
   /**
-   * Whether the call must wait while its connection is congested, because its response may be large. Streaming calls
-   * check their own output.
+   * Whether the call must wait while its connection is congested, because its response may be large. Streaming calls do
+   * not wait, since they apply backpressure themselves.
    */
   readonly waits: boolean;
   /** Identifies requests that need not wait, since their responses are short. */
@@ -342,8 +342,8 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
   #firstParts: readonly Uint8Array[] | undefined = undefined;
 
   /**
-   * `head.entry` must be set, since refused requests get no call. `nowMs` is the monotonic time of
-   * arrival. `timeoutMs` is not in the head, so that requests that differ only in it can share one.
+   * `head.entry` must be set, since no call is created for a rejected request. `nowMs` is the monotonic time of
+   * arrival. `timeoutMs` is passed separately, so that requests that differ only in their timeout can share one `head`.
    */
   constructor(
     server: GrpcServer,
@@ -411,7 +411,10 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     this.begin();
   }
 
-  /** Starts the streaming handler. For a binding that calls `onDeadline` itself. */
+  /**
+   * Starts the streaming handler without a deadline timer. For transports that enforce the deadline by calling
+   * `onDeadline` themselves.
+   */
   begin(): void {
     const handler = this.#entry.stream;
     if (handler === undefined) return;
@@ -449,7 +452,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     this.#pump();
   }
 
-  /** Handles a whole message, from a binding that does not split them. */
+  /** Handles a complete message, for transports that deliver whole messages rather than a byte stream. */
   message(body: Uint8Array): void {
     if (!this.done) this.#deliver(body);
   }
@@ -508,7 +511,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
       this.#sendBody([this.#entry.method.response.encode(response as never)], true);
       return;
     }
-    // Set before using the transport, which may report that the stream has ended.
+    // Set `done` before calling the transport, which may synchronously report that the stream has ended.
     this.done = true;
     const bytes = this.#transport.sendMessage(this.#entry.method.response as ProtoCodec<unknown>, response, true);
     this.#entry.observer.sent(bytes);
@@ -766,8 +769,8 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     if (this.done) return;
     const held = this.#reader?.heldBytes ?? 0;
     const unary = this.#entry.unary !== undefined;
-    // As in grpc-go: an incomplete message is "unexpected EOF" (13 on streams); an incomplete
-    // prefix is ignored.
+    // As in grpc-go, a truncated message fails with "unexpected EOF" (code Internal on streams), and a truncated length
+    // prefix counts as a plain end of input.
     if (held > 0 && unary) {
       if (this.#messages === 0) this.refuse({ code: Code.Unknown, message: held < 5 ? 'EOF' : 'unexpected EOF' });
       return;

@@ -8,15 +8,15 @@
 import type { OnReadOpts, Socket } from 'node:net';
 
 /**
- * The socket is read when about this many bytes are expected to have arrived. The minimum is below any receive window,
- * so that a pause does not slow down a fast sender. Windows grow, and their size cannot be queried. So a pause that
- * yields the expected bytes lengthens the next one, and one that falls short cuts the next to half of the observed
- * window.
+ * The socket is paused until about this many bytes are expected to have arrived. The minimum is smaller than any TCP
+ * receive window, so that a pause does not slow down a fast sender. Receive windows grow, but their size cannot be
+ * queried, so the amount adapts: it is raised after a pause that yields the expected bytes, and otherwise cut to half
+ * of what arrived.
  */
 const pauseBytesMin = 32 * 1024;
 const pauseBytesMax = 192 * 1024;
 const pauseGrowth = 1.125;
-/** Fraction of the expected bytes below which the receive window may have been full. */
+/** If a pause yields less than this fraction of the expected bytes, the receive window may have been full. */
 const enoughShare = 0.8;
 /** Once this many bytes are batched, they are processed immediately, and the event loop then gets a turn. */
 const gatheredBytesMax = 256 * 1024;
@@ -32,7 +32,7 @@ export class SocketReadBatcher {
       this.#used += bytes;
       this.#newBytes += bytes;
       this.#scheduleCheck();
-      // False pauses the socket. Over TLS, everything that is already decrypted still follows.
+      // Returning false pauses the socket. Over TLS, data that is already decrypted is still delivered.
       return this.#newBytes < gatheredBytesMax;
     },
   };

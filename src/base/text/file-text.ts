@@ -26,7 +26,8 @@ export function decodeTextFile(bytes: Uint8Array): string {
 }
 
 /**
- * The line of the first invalid byte, counted from 1. Newlines are never part of another character.
+ * Returns the 1-based number of the first line that is not valid UTF-8. Splitting at newline bytes is safe, since they
+ * never occur inside a multi-byte character.
  */
 export function findInvalidUtf8Line(bytes: Uint8Array): number {
   let line = 1;

@@ -55,7 +55,10 @@ export function matchesGlob(tokens: readonly GlobToken[], text: string): boolean
   return positions.has(tokens.length);
 }
 
-/** Adds the positions after `*` and `**`, which may also match nothing. */
+/**
+ * For each pattern position at `*` or `**`, also adds the next position, since these wildcards can match the empty
+ * string.
+ */
 function expandWildcards(tokens: readonly GlobToken[], positions: Set<number>): Set<number> {
   for (const position of positions) if (tokens[position]?.kind === 'many') positions.add(position + 1);
   return positions;

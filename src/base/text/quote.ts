@@ -69,9 +69,9 @@ export function bytesToArgument(bytes: Uint8Array): string {
 }
 
 /**
- * Matches control characters except tab and newline, DEL, and the C1 controls in UTF-8. The capture group matches other
- * multi-byte characters, so that their bytes in the C1 range are left alone; on its own, such a byte is a control
- * character.
+ * Matches control characters (except tab and newline), DEL, and UTF-8 encoded C1 controls. The capture group matches
+ * other multi-byte characters so that they can be left unchanged: their continuation bytes may lie in the C1 range, and
+ * would otherwise be escaped as control characters.
  */
 const controls =
   /[\0-\x08\x0b-\x1f\x7f-\x9f]|\xc2[\x80-\x9f]|([\xc3-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3})/g;

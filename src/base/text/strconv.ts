@@ -1,6 +1,6 @@
 /** Reads integers and booleans like Go's strconv. */
 
-/** Underscores may separate digits, also from the prefix of their base. */
+/** Matches an underscore between two digits, or between a base prefix such as `0x` and the first digit. */
 const separator = /(?<=[\da-f]|^0[xbo])_(?=[\da-f])/gi;
 
 /**
@@ -10,7 +10,7 @@ const separator = /(?<=[\da-f]|^0[xbo])_(?=[\da-f])/gi;
 export function parseGoUint(text: string, base = 0): bigint | undefined {
   if (base === 16) return /^[\da-f]+$/i.test(text) ? BigInt(`0x${text}`) : undefined;
   if (base === 10) return /^\d+$/.test(text) ? BigInt(text) : undefined;
-  // Without its underscore, `0_b1` would have a prefix.
+  // Reject `0_b1`: removing the underscore would turn it into the valid binary literal `0b1`.
   if (/^0_b/i.test(text)) return undefined;
   const plain = text.replace(separator, '');
   if (/^(?:0x[\da-f]+|0b[01]+|0o[0-7]+|0|[1-9]\d*)$/i.test(plain)) return BigInt(plain);

@@ -1,4 +1,4 @@
-/** Time zones as people and programs write them after a time of day. */
+/** Parses the time zone that follows a time of day, in the forms that people and programs write. */
 
 /** Returns how far the zone's clocks are ahead of UTC at an instant, ms. */
 export type TimeZone = (epochMs: number) => number;
@@ -53,7 +53,7 @@ export function parseTimeZone(text: string, nearMs: number): TimeZone | undefine
   if (sign !== undefined) return () => (sign === '-' ? -1 : 1) * (Number(hours) * hourMs + Number(minutes) * minuteMs);
   if (text.includes('/')) return namedZone(text);
   const local = [localTimeZone(nearMs - dayMs), localTimeZone(nearMs + dayMs)];
-  // Manila's clocks show PST, too.
+  // PST also stands for Philippine Standard Time.
   if (/^PST$/i.test(text) && Intl.DateTimeFormat().resolvedOptions().timeZone === 'Asia/Manila') return localTimeZone;
   const offsets = abbreviations
     .filter(([, names]) => names.split(' ').includes(text.toUpperCase()))

@@ -24,7 +24,7 @@ export class TimeParseError extends Error {
 }
 
 const dayMs = 86_400_000;
-/** No valid format is longer. Bounds the cost of the regular expressions. */
+/** The maximum input length. No valid format is longer, and the limit bounds the cost of the regular expressions. */
 const textCharsMax = 200;
 /** The 29th of February recurs within this many years. */
 const yearsBackMax = 8;
@@ -44,7 +44,7 @@ export function parseTime(given: string, nowMs: number): PointInTime {
   );
   const fields = splitFields(text);
   const date = fields === undefined ? undefined : parseDate(fields.date);
-  // Programs disagree on whether `yesterday` alone is midnight or 24 hours ago.
+  // Reject `yesterday` without a time of day: programs disagree on whether it means midnight or 24 hours ago.
   if (fields === undefined || date === undefined || (date.daysAgo !== undefined && fields.clockMs === undefined))
     throw invalid;
   const zone = parseTimeZone(
@@ -68,7 +68,8 @@ export function parseTime(given: string, nowMs: number): PointInTime {
   }
   const [first, second] = instants;
   const byOldOffset = day + (fields.clockMs ?? 0) - zone(day - dayMs);
-  // Where daylight saving time starts at midnight, the day starts with the change.
+  // A date alone means the start of the day. If daylight saving time skips midnight, the day starts at the moment of
+  // the clock change.
   if (fields.clockMs === undefined) return { epochMs: first ?? byOldOffset };
   if (first !== undefined && second === undefined) return { epochMs: first };
   const code = first === undefined ? 'skipped' : 'repeated';
@@ -84,7 +85,7 @@ function normalize(text: string): string {
       .trim()
       .replace(/[,;]$/, '')
       .replace(/^["'[](.*)["'\]]$/, '$1')
-      // Go's monotonic clock, and JavaScript's name of the zone after its offset.
+      // Strip Go's monotonic clock reading (`m=+1.5`), and the zone name that JavaScript prints after the offset.
       .replace(/ m=[+-][\d.]+$|(?<=[+-]\d\d:?\d\d) \([^()]*\)$/, '')
       .replace(/ \((\w+(?:[+-][\d:]+)?)\)$/, ' $1')
       // ISO 8601's basic format, as in the names of backups.
@@ -97,7 +98,10 @@ function normalize(text: string): string {
   );
 }
 
-/** Seconds since 1970, or ms, µs or ns. Without `@`, only numbers that are too long for a year or a date. */
+/**
+ * Parses a Unix timestamp in seconds, ms, µs or ns. Without a leading `@`, accepts only numbers that are too long to be
+ * a year or a date.
+ */
 function parseUnixTime(text: string): number | undefined {
   const [, whole = '', fraction = ''] =
     /^@(\d{1,10})(?:\.(\d+))?$/.exec(text) ?? /^@?(1\d{9}|2\d{9})(?:\.|(?=(?:\d{3}){0,3}$))(\d*)$/.exec(text) ?? [];
@@ -124,7 +128,7 @@ function parseAge(text: string): number | undefined {
 
 interface Fields {
   readonly date: string;
-  /** Since midnight; undefined without a time of day. */
+  /** The time of day in ms since midnight; undefined if the text has none. */
   readonly clockMs: number | undefined;
   readonly zone: string;
 }
@@ -150,7 +154,7 @@ function splitFields(text: string): Fields | undefined {
 
 interface DateFields {
   readonly year?: number;
-  /** From 1. */
+  /** The month, from 1 to 12. */
   readonly month?: number;
   readonly day?: number;
   readonly daysAgo?: number;
@@ -177,7 +181,7 @@ function parseDate(given: string): DateFields | undefined {
 /** The days that a date may mean, each as its midnight read as UTC. Empty if there is no such day. */
 function candidateDays({ year, month, day, daysAgo }: DateFields, zone: TimeZone, nowMs: number): number[] {
   const today = Math.floor((nowMs + zone(nowMs)) / dayMs) * dayMs;
-  // Two days back, since yesterday may have skipped the time.
+  // Look up to two days back, since a daylight saving change may have skipped this time of day yesterday.
   if (month === undefined) return (daysAgo === undefined ? [0, 1, 2] : [daysAgo]).map((n) => today - n * dayMs);
   const thisYear = new Date(today).getUTCFullYear();
   const years = year === undefined ? Array.from({ length: yearsBackMax + 1 }, (_, n) => thisYear - n) : [year];

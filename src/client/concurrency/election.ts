@@ -148,7 +148,7 @@ export class Election {
         .if(compare.createRevision(key, '=', revision))
         .then(op.delete(key))
         .commit(call);
-    // This object may become a candidate again meanwhile.
+    // `campaign` may be called again on this object before the deletion completes.
     const isSame = (): boolean => this.#revision === revision;
     try {
       await (this.#held?.giveUp(() => remove(options)) ?? remove(options));

@@ -43,7 +43,8 @@ async function deleteIfWrittenLate(session: Session, key: Uint8Array): Promise<v
   try {
     for await (const { events } of client.watch(key, { noDelete: true, signal }))
       for (const { kv } of events) {
-        // Most keys that appear belong to later owners, which soon delete them.
+        // Check that the key still exists: most of these events come from later lock holders, which soon delete the key
+        // themselves.
         if (
           kv === undefined ||
           (await client.getOne(key, { keysOnly: true, signal }))?.createRevision !== kv.createRevision

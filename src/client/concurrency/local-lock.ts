@@ -10,7 +10,7 @@ import { deleteAbandonedKey, awaitKeyDeletionBriefly } from './wait-queue.ts';
 
 interface LocalLock {
   readonly owner: object;
-  /** Undefined until the store has granted the lock. */
+  /** The monitor of the lock's key; undefined until the cluster has granted the lock. */
   held: LockKeyMonitor | undefined;
   /** Called when the local lock is released or the cluster grants the lock, so that waiting owners check again. */
   readonly waiting: Set<() => void>;
@@ -62,7 +62,7 @@ export async function acquireLocalLock(
   const all = sessionLocalLocks(session);
   const name = localLockName(key);
   for (let turn = all.get(name); turn !== undefined && turn.owner !== owner; turn = all.get(name)) {
-    // An owner that lost its lock must not block others, even if it has not noticed yet.
+    // An owner that has lost its cluster lock must not block others, even if it has not noticed the loss yet.
     if (turn.held?.isDeleted === true) {
       releaseLocalLock(session, key, turn.owner);
       continue;
@@ -74,8 +74,9 @@ export async function acquireLocalLock(
 }
 
 /**
- * Waits for the local lock in order to delete a key that a late write created at `revision`. Returns false if an owner
- * with this session has acquired the lock with that key, since that owner deletes the key itself.
+ * Acquires the local lock in order to delete a key that was created at `revision` by a late write (one applied after
+ * its caller gave up). Returns false if an owner with this session now holds the lock through that key, since that
+ * owner will delete the key itself.
  * @throws the signal's reason
  */
 export async function acquireLocalLockForCleanup(

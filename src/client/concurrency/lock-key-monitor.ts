@@ -35,7 +35,7 @@ export class LockKeyMonitor {
 
   /** Fires when the key is deleted, for whatever reason. */
   get lost(): AbortSignal {
-    // Reading the session's signal checks its deadline, which a paused process may have missed.
+    // Reading `session.lost` checks the lease's deadline, which may have passed unnoticed while the process was paused.
     if (this.#session.lost.aborted && !this.isDeleted) this.#lose();
     return this.#lost.signal;
   }
@@ -111,7 +111,7 @@ export class LockKeyMonitor {
         // The client was closed; the session reports that too.
         return;
       } catch (error) {
-        // The session's TTL decides how long the lock survives an outage.
+        // Keep retrying during an outage: the lock counts as lost only when the session's TTL runs out.
         if (isUnreachableError(error)) continue;
         if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) {
           this.#end(new LeaseExpiredError("the lock's key can no longer be watched", { cause: error }));

@@ -32,8 +32,8 @@ import {
 } from './wait-queue.ts';
 
 /**
- * Matches the part of this lock's keys after the prefix. The keys of a lock `jobs/nightly` are also under the prefix of
- * the lock `jobs`, but must not block it.
+ * Matches a waiter's key after the lock's prefix. The keys of a lock named `jobs/nightly` also lie under the prefix of
+ * the lock `jobs`, but must not count as its waiters.
  */
 const waiterSuffixPattern = /^[0-9a-f]+$/;
 
@@ -109,8 +109,8 @@ export class Mutex {
       }
       this.#own(revision);
     } catch (error) {
-      // It is unknown whether the key was written. If it stays, it blocks everybody for as long as
-      // the session lives.
+      // The key may or may not have been written. Delete it, or it would block all other waiters for as long as the
+      // session lives.
       if (this.#held === undefined) await this.#leave();
       signal.throwIfAborted();
       throw error;
@@ -155,7 +155,7 @@ export class Mutex {
 
   /** Returns a transaction condition that is true only while this lock is held. */
   isOwner(): ReturnType<typeof compare.createRevision> {
-    // Without the lock, compare with a revision that no key has. 0 would match a missing key.
+    // If the lock is not held, compare with -1, which is never true. Comparing with 0 would be true for a missing key.
     return compare.createRevision(this.key, '=', this.#held?.revision ?? -1);
   }
 
@@ -200,7 +200,9 @@ export class Mutex {
     return this.unlock();
   }
 
-  /** Forgets the held lock if its create revision differs from this one, which means that it was lost. */
+  /**
+   * Forgets the held lock if its key has a create revision other than `revision`, which means that the lock was lost.
+   */
   #forget(revision: number): void {
     if (this.#held?.revision !== revision) this.#held = undefined;
   }

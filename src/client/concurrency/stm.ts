@@ -45,11 +45,11 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
     // Both maps are indexed by the key's bytes as latin1.
     const reads = new Map<string, { readonly key: Uint8Array; readonly kv: KeyValue | undefined }>();
     const writes = new Map<string, { readonly key: Uint8Array; readonly value: Uint8Array | undefined }>();
-    // Values that are not UTF-8, by the text that `get` returned for them; undefined where several
-    // values have the same text.
+    // The original bytes of values that are not valid UTF-8, indexed by the string that `get` returned for them. An
+    // entry is undefined if several values decode to the same string.
     const garbled = new Map<string, Uint8Array | undefined>();
     let revision = 0;
-    // The revision of this run was compacted: run again at a newer one.
+    // Set if this attempt's read revision was compacted; the transaction is then retried at a newer revision.
     let compacted = false;
     const nameOf = (key: Uint8Array): string => asBuffer(key).toString('latin1');
     const getBytes = async (wanted: Bytes): Promise<Uint8Array | undefined> => {

@@ -181,8 +181,8 @@ export async function findPrecedingWaiter(
     const last = older.kvs.at(-1);
     if (waiterKey !== undefined || last === undefined || older.kvs.length < limit)
       return { waiterKey, asOf: responseRevision(older) };
-    // Further keys may share the last create revision, so read it again: with a larger limit if it
-    // filled the page.
+    // More keys may share the create revision of the page's last key, so the next page starts at that revision again.
+    // If that revision filled the whole page, double the limit.
     limit = Math.max(pageKeys, last.createRevision === newest ? 2 * limit : 0);
     newest = last.createRevision;
   }
@@ -204,7 +204,7 @@ export async function waitForEarlierWaiters(
     try {
       await retryWhileUnreachable(() => waitForKeyDeletion(client, waiterKey.key, asOf, options), options.signal);
     } catch (error) {
-      // Compacted during a disconnect: read whether the key still exists.
+      // If the watch's revision was compacted during a disconnect, read again to see whether the key still exists.
       if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
     }
   }

@@ -43,7 +43,8 @@ export async function withLock<T>(
   // Revoking the lease deletes the lock's key. If no member responds, the lease expires instead.
   const close = (session: Session): Promise<void> =>
     session.close({ timeoutMs: ttlSeconds * 1000 }).catch(() => undefined);
-  // Only the first call fails for an unreachable cluster, so that a wrong endpoint is reported.
+  // Only this first session fails if the cluster is unreachable, so that a wrong endpoint is reported. Later sessions
+  // wait out the outage.
   let session: Session | undefined = await Session.create(client, { ttlSeconds, signal });
   for (;;) {
     let lock: Mutex;

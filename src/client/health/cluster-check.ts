@@ -32,8 +32,8 @@ const graceMs = 500;
 /** How long two disconnected members are given to reconnect, ms. */
 const reconnectMs = 1_000;
 /**
- * Interval between the two metrics scrapes that show whether the leader receives data from a member, ms: a few
- * heartbeats.
+ * The interval between two scrapes of the leader's metrics, in ms. Comparing them shows whether the leader receives
+ * data from each member, so the interval spans a few heartbeats.
  */
 const metricsSampleGapMs = 250;
 /** Maximum number of addresses that are checked; a longer list is a mistake. */

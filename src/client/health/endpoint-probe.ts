@@ -34,11 +34,11 @@ export interface ProbeFailure {
   readonly text: string;
   /** An endpoint that would work instead. */
   readonly instead?: string | undefined;
-  /** It accepts connections but never answers: the process hangs. */
+  /** Set if the endpoint accepts connections but never responds, which means that the process hangs. */
   readonly hangs?: boolean | undefined;
   /**
-   * An HTTP request got a response, but a gRPC call did not. Behind a load balancer, they may have reached different
-   * members.
+   * Set if an HTTP request got a response but a gRPC call did not. Behind a load balancer, the two may have reached
+   * different members.
    */
   readonly isCallUnanswered?: boolean | undefined;
 }
@@ -70,7 +70,7 @@ export interface EndpointProbe {
   readonly metrics?: ScrapedMetrics | undefined;
   /** How long the member that sent the metrics has been running, by its own clock, ms. */
   readonly upMs?: number | undefined;
-  /** The ids in its member list. Fetched only from leaders, and only if several members claim leadership. */
+  /** The ids in this member's member list. Fetched only from leaders, and only if several members claim leadership. */
   readonly knownMembers?: readonly bigint[] | undefined;
 }
 
@@ -110,11 +110,11 @@ export async function probeEndpoint(
   const stop = new AbortController();
   const status = fetchStatus(endpoint, probeOptions, stop.signal);
   const first = await probeHttp(target, '/metrics', probeOptions);
-  // Nothing listens there. Without this, the call would retry until its timeout.
+  // The connection was refused, so abort the status call, which would otherwise retry until its timeout.
   if (first.failure?.kind === 'refused') stop.abort();
   const answer = await status;
-  // A member that has just lost its peers blocks calls, and the metrics scraped earlier do not show that yet. Scrape
-  // them again.
+  // Calls hang on a member that has just lost its peers, and the metrics scraped before the call do not show that loss
+  // yet. So if the status call timed out, scrape the metrics again.
   const isOld = first.code === 200 && answer instanceof RpcError && answer.code === Code.DeadlineExceeded;
   const http = isOld ? await probeHttp(target, '/metrics', probeOptions) : first;
   const { certificate, clockAheadMs } = http;
@@ -232,7 +232,7 @@ export function probeHttp(
     request.on('socket', (socket) => {
       socket.once('connect', () => (isConnected = true));
       socket.once('secureConnect', () => {
-        // The legacy form of the certificate: Node returns the X509Certificate only once.
+        // Use the legacy certificate object, since Node returns a socket's X509Certificate only once.
         const shown = (socket as TLSSocket).getPeerCertificate();
         certificate = { fromMs: Date.parse(shown.valid_from), untilMs: Date.parse(shown.valid_to) };
         const problem =
@@ -270,8 +270,8 @@ async function readText(response: IncomingMessage): Promise<string> {
 }
 
 /**
- * The `Date` header has a resolution of one second, and was written at some time between request and response. Returns
- * only the part of the skew that is certain.
+ * Estimates the member's clock skew from the `Date` header. The header has a resolution of one second and was written
+ * at an unknown time between request and response, so this returns the smallest skew that is consistent with it.
  */
 function estimateClockSkewMs({ headers }: IncomingMessage, beganMs: number, endedMs: number): number | undefined {
   const date = Date.parse(headers.date ?? '');

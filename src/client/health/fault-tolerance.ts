@@ -16,10 +16,10 @@ export interface VoterConnectivity {
   readonly apartFrom?: readonly (bigint | string)[] | undefined;
 }
 
-/** What is known of a member that counts, or will count, towards a majority. */
+/** The known state of a voter, or of a learner that may be promoted, for quorum calculations. */
 export interface QuorumParticipant extends VoterConnectivity {
   readonly learner: boolean;
-  /** Undefined when unknown. */
+  /** Whether the member currently participates in the cluster; undefined if unknown. */
   readonly takesPart: boolean | undefined;
 }
 
@@ -54,7 +54,8 @@ function canLoseQuorum(voters: readonly VoterConnectivity[], majority: number, f
   const able = voters.map(reachOf).filter((reach) => reach.length >= majority);
   const [first] = able;
   if (first === undefined) return true;
-  // Each failure removes at most one of these candidates, and one connection from each of the others.
+  // Shortcut: each failure removes at most one voter that can be elected, and one connection from each remaining voter.
+  // So if more than `failures` voters have `failures` connections beyond a majority, one of them can still be elected.
   if (able.filter((reach) => reach.length >= majority + failures).length > failures) return false;
   return first.some((lost) =>
     canLoseQuorum(

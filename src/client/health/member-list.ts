@@ -23,8 +23,9 @@ export const isGrpcProxyMemberList = (members: readonly Pick<Member, 'ID'>[]): b
   members.length > 0 && members.every((m) => m.ID === 0n);
 
 /**
- * The list of a proxy is returned only if no member answers.
- * @throws RpcError the first failure, when no endpoint answers
+ * Fetches the member list. A gRPC proxy's list, which contains only the proxy, is returned only if no real member
+ * responds.
+ * @throws RpcError the first failure, if no endpoint responds
  */
 export async function fetchMemberList(options: ClientOptions, timeoutMs: number): Promise<ClusterMemberList> {
   const { endpoints } = options;

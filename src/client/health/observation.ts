@@ -7,17 +7,23 @@ export type Observation = Pick<
   'endpoint' | 'address' | 'status' | 'metrics' | 'failure' | 'upMs' | 'knownMembers'
 >;
 
-/** Failures without any response. All other failures were reported by a running member. */
+/** The kinds of probe failure in which nothing responded. Any other kind proves that a member is running. */
 const noResponseKinds: ReadonlySet<string> = new Set(['refused', 'silent', 'unknown-name']);
 export const didEndpointRespond = ({ status, failure }: Pick<EndpointProbe, 'status' | 'failure'>): boolean =>
   status !== undefined || (failure !== undefined && !noResponseKinds.has(failure.kind));
 
-/** The id of the member at an endpoint. Its metrics show it even when the login is refused. */
+/**
+ * Returns the id of the member at an endpoint. If there is no status, for example because the login was rejected, the
+ * id is taken from the metrics.
+ */
 export function observedMemberId({ status, metrics }: Pick<EndpointProbe, 'status' | 'metrics'>): bigint | undefined {
   return status?.header === undefined ? memberIdFromMetrics(metrics) : status.header.memberId;
 }
 
-/** The member that the metrics come from. Behind a load balancer, another one may have sent the status. */
+/**
+ * Returns the id of the member that served the metrics. Behind a load balancer, this may differ from the member that
+ * sent the status.
+ */
 export function memberIdFromMetrics(metrics: ScrapedMetrics | undefined): bigint | undefined {
   const [, id] = /server_id="([0-9a-f]+)"/.exec(metrics?.all('etcd_server_id')[0]?.labels ?? '') ?? [];
   return id === undefined ? undefined : BigInt(`0x${id}`);
@@ -27,7 +33,7 @@ export function memberIdFromMetrics(metrics: ScrapedMetrics | undefined): bigint
 export const claimsLeadership = ({ status }: Pick<EndpointProbe, 'status'>): boolean =>
   status !== undefined && status.leader !== 0n && status.leader === status.header?.memberId;
 
-/** Undefined if neither the status nor the metrics show it. */
+/** Whether the member reports that it has a leader; undefined if neither its status nor its metrics show that. */
 export function reportsHavingLeader({ status, metrics }: Pick<Observation, 'status' | 'metrics'>): boolean | undefined {
   if (status !== undefined) return status.leader !== 0n;
   const leader = metrics?.sum('etcd_server_has_leader');

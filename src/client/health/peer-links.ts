@@ -26,8 +26,9 @@ function reportsConnection(
 }
 
 /**
- * Whether two members are disconnected. A connection that only one side can open serves both, and only that side
- * reports it as active. So they count as disconnected only if neither reports a connection.
+ * Whether two members are disconnected. If only one of them can open a connection, it carries traffic in both
+ * directions, but only the member that opened it reports it as active. So the pair counts as disconnected only if
+ * neither reports a connection.
  */
 function areDisconnected(a: bigint, b: bigint, observations: readonly Observation[]): boolean {
   // A member that has a leader is receiving messages from it.
@@ -49,7 +50,7 @@ function areDisconnected(a: bigint, b: bigint, observations: readonly Observatio
 export function clearStaleLearnerLeaders(observations: readonly Observation[]): readonly Observation[] {
   const hasLost = (learner: bigint, leader: bigint): boolean => {
     if (observations.some((s) => observedMemberId(s) === leader && s.status?.leader === 0n)) return true;
-    // The leader may have opened the only connection, which only its own metrics show.
+    // If the leader opened the only connection to the learner, that connection appears only in the leader's metrics.
     const connections = peerConnectionSamples(observationsWithMetrics(learner, observations));
     return (
       connections.length > 0 &&

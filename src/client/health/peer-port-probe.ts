@@ -36,8 +36,8 @@ const inconclusiveErrorCodes: Readonly<Record<string, string>> = {
 };
 
 /**
- * Interprets a connection error. If a name has several addresses and this machine has no network for some of them, the
- * other addresses decide.
+ * Derives the port's state from a connection error. If the host name has several addresses, those for which this
+ * machine has no network are ignored.
  */
 export function portStateFromError(error: NodeJS.ErrnoException): Pick<PeerPortProbe, 'portState' | 'why'> {
   const errors = error instanceof AggregateError ? (error.errors as NodeJS.ErrnoException[]) : [error];
@@ -74,14 +74,14 @@ export async function probePeerPort(url: string, probeOptions: ProbeOptions): Pr
     );
     const socket = target.secure
       ? connectTls({ ...where, rejectUnauthorized: false, ...probeTlsContext(probeOptions) }, () => {
-          // The legacy form of the certificate: Node returns the X509Certificate only once.
+          // Use the legacy certificate object, since Node returns a socket's X509Certificate only once.
           const shown = (socket as ReturnType<typeof connectTls>).getPeerCertificate();
           certificate = { fromMs: Date.parse(shown.valid_from), untilMs: Date.parse(shown.valid_to) };
           finish('open', '');
         })
       : connectTcp(where);
-    // `connect` comes before the TLS handshake: a member that rejects our certificate is running,
-    // too.
+    // Treat the port as open on `connect`, before the TLS handshake: even a member that rejects our certificate is
+    // running.
     socket.on('connect', () => {
       isOpen = true;
       if (!target.secure) finish('open', '');

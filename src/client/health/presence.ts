@@ -63,7 +63,8 @@ export interface MemberHealth {
 function isConnectedToPeers(id: bigint, observations: readonly Observation[]): boolean | undefined {
   const views = observations.flatMap((s) => {
     const source = memberIdFromMetrics(s.metrics) ?? observedMemberId(s);
-    // Status and metrics may come from different members, of which only one is partitioned.
+    // Behind a load balancer, status and metrics may come from different members, and only one of them may be
+    // partitioned.
     const leads = reportsHavingLeader(metricsIfSameMember(s) === undefined ? { metrics: s.metrics } : s) === true;
     if (source === id) return observedMemberId(s) === id ? [] : [{ active: leads, leads }];
     const series =
@@ -94,8 +95,10 @@ function hasDiverged(leader: Observation, members: readonly Member[], observatio
 }
 
 /**
- * @param later  observations made a moment later. A connection counts as lost only if it is still missing then, since a
- * member that has just started has none yet. They also show whether the leader receives data from a member
+ * Determines the state of each member.
+ * @param later  a second round of observations, made a moment later. A connection counts as lost only if it is still
+ * missing then, since a member that has just started has no connections yet. The second round also shows whether the
+ * leader receives data from each member
  */
 export function classifyMembers(
   members: readonly Member[],
@@ -154,7 +157,7 @@ interface PeerPortEvidence {
   readonly peerProbes: readonly PeerPortProbe[];
   /** The members run on several machines. */
   readonly isSpread: boolean;
-  /** False if its peers report no connection with it; undefined if they report nothing. */
+  /** False if the member's peers report no connection to it; undefined if they report nothing. */
   readonly seen: false | undefined;
   readonly clientFailure: string | undefined;
 }
@@ -166,8 +169,7 @@ function classifyByPeerPort(
   as: (presence: MemberState, takesPart: boolean | undefined, why: string) => MemberHealth,
 ): MemberHealth {
   const doors = peerProbes.filter((k) => m.peerURLs.includes(k.url));
-  // When the members run on several machines, a loopback address leads to this machine, and says
-  // nothing about the member.
+  // If the members run on several machines, ignore loopback URLs: they lead to this machine, not to the member's.
   const tried = doors.filter((k) => !(isSpread && isLoopback(urlHostname(k.url))));
   const open = tried.find((k) => k.portState === 'open');
   if (open !== undefined) {
@@ -183,15 +185,15 @@ function classifyByPeerPort(
   if (seen === false) return as('gone', false, why);
   const silent = tried.find((k) => k.portState === 'silent');
   if (silent === undefined && tried.some((k) => k.portState === 'closed')) return as('gone', false, why);
-  // The member may serve on the other side of a broken network.
+  // A probe without a response is inconclusive: the member may be running on the other side of a network partition.
   if (silent !== undefined)
     return as('unknown', undefined, `${silent.url}: ${silent.why}; its machine is off, or cannot be reached from here`);
   return as('unknown', undefined, `it cannot be asked from here: ${doors.find((k) => k.why !== '')?.why ?? why}`);
 }
 
 /**
- * Whether it is safe to promote this learner, or to remove another member in favour of this one. It is not if this
- * member is down, partitioned or hung, since the quorum would then depend on it.
+ * Whether the quorum can safely depend on this member, as it would after promoting it or removing another member. False
+ * if it is down, partitioned or hung.
  */
 export const canCountOnForQuorum = (m: MemberHealth | undefined): boolean =>
   m?.takesPart !== false && m?.hangs !== true;

@@ -59,8 +59,8 @@ export function findSuspectedSilentMembers(
 }
 
 /**
- * Returns the suspected members, but only if the leader received data from others meanwhile. Otherwise no heartbeat may
- * have been due.
+ * Returns the members that the leader received nothing from, but only if it received data from other members in the
+ * same period. Otherwise the period may simply have contained no heartbeat.
  */
 export function findSilentMembers(
   members: readonly Member[],

@@ -35,8 +35,8 @@ export interface CallLayer {
   /** Logs in now rather than with the first call. @throws EtcdError */
   login(timeoutMs: number): Promise<void>;
   /**
-   * Discards the token, so that the next call or stream logs in again. Returns false without
-   * credentials, when a retry would fail the same way.
+   * Discards the token, so that the next call or stream logs in again. Returns false if the client has no credentials,
+   * in which case a retry would fail the same way.
    */
   forgetToken(): boolean;
   /** How long a new call or watch waits for a reachable member, in ms. Default: forever. */

@@ -58,8 +58,8 @@ interface OwnedKey {
   /** Undefined: the key does not exist. */
   kv: KeyValue | undefined;
   /**
-   * The number of this client's unfinished writes to the key. Until they end, its content is
-   * unknown.
+   * The number of this client's writes to the key that are in progress. Until they complete, the cached value cannot be
+   * used.
    */
   changing: number;
   /** A write by this client had an unknown outcome, so the key must be read again. */
@@ -148,7 +148,8 @@ export class LeasingLayer extends PassThroughLayer {
     const { key } = r;
     if (key === undefined || key.length === 0 || !isPlainGet(r)) return undefined;
     const id = bytesToLatin1(key);
-    // After the process was paused, a read may run before the timers notice that the session has expired.
+    // Check the session on every read: after the process was paused, a read may run before the timer that detects the
+    // session's expiry.
     const owned = this.#owner?.lost.aborted === false ? this.#owned.get(id) : undefined;
     if (owned !== undefined && owned.changing === 0 && !owned.stale) return this.#responseFromCache(owned, r);
     if (r.serializable === true || this.#released || owned?.changing) return undefined;
@@ -303,7 +304,10 @@ export class LeasingLayer extends PassThroughLayer {
       for (const t of this.#acquiring) if (spans.some((s) => isKeyInSpan(t.id, s))) t.spoiled = true;
       let outcome: TxnResponse;
       let certain = false;
-      /** Cached values that only this write may have changed. */
+      /**
+       * The cached keys that no concurrent write can have changed, so that they can be updated from this write's
+       * result.
+       */
       const known: [string, OwnedKey][] = [];
       try {
         outcome = await this.below.call(
@@ -336,8 +340,9 @@ export class LeasingLayer extends PassThroughLayer {
   }
 
   /**
-   * The condition that guards a write. For one key: no other client has acquired it since this client did. For a range:
-   * no client owns a key in it, not even this one, since a comparison cannot distinguish owners.
+   * Builds the transaction condition that guards a write. For one key, it checks that no other client owns the key. For
+   * a range, it checks that no client at all owns a key in it, not even this client, since a range comparison cannot
+   * distinguish owners.
    */
   #unownedCondition({ key, end }: KeySpan): MessageInit<Compare> {
     const owned = end.length === 0 ? this.#owned.get(bytesToLatin1(key)) : undefined;
@@ -422,12 +427,12 @@ export class LeasingLayer extends PassThroughLayer {
     revision: number,
   ): void {
     if (lease !== 0n) {
-      // The key has a lease, and could be deleted without notice.
+      // The write attached a lease to the key, so it could expire without notice: stop caching it.
       this.#lose(id, owned);
       this.#releaseKey(key, revision + 1);
     } else if (kept.ignoreValue !== true && kept.ignoreLease !== true) {
-      // Only a complete pair can be cached. If the write kept the old value or lease, read the key
-      // again.
+      // Update the cache only if the put specifies both value and lease. After `ignoreValue` or `ignoreLease`, the key
+      // must be read again.
       const { createRevision = revision, version = 0 } = owned.kv ?? {};
       owned.kv = {
         key: copyBytes(key),
@@ -452,7 +457,10 @@ export class LeasingLayer extends PassThroughLayer {
     return Buffer.concat([this.#prefix, key]);
   }
 
-  /** The leasing keys for a span. An open end becomes the end of the prefix. */
+  /**
+   * Maps a key range to the range of its leasing (ownership) keys. An unbounded range ends at the end of the leasing
+   * prefix.
+   */
   #leasingSpan({ key, end }: KeySpan): { key: Uint8Array; rangeEnd: Uint8Array } {
     let rangeEnd: Uint8Array = emptyBytes;
     if (isUnboundedRangeEnd(end)) rangeEnd = Buffer.concat([this.#prefix, new Uint8Array(64).fill(0xff)]);
@@ -508,11 +516,11 @@ function awaitWithTimeout<T>(shared: Promise<T>, { timeoutMs, signal }: CallOpti
 
 interface KeySpan {
   readonly key: Uint8Array;
-  /** Empty for a single key. */
+  /** The range end; empty for a single key. */
   readonly end: Uint8Array;
 }
 
-/** Whether a key, as latin1, lies in a span. */
+/** Whether a key, given as a latin1 string, lies in the key range. */
 function isKeyInSpan(id: string, { key, end }: KeySpan): boolean {
   const from = bytesToLatin1(key);
   if (end.length === 0) return id === from;
@@ -527,7 +535,7 @@ function isPlainGet(r: MessageInit<RangeRequest>): boolean {
   );
 }
 
-/** The spans that a transaction may write, in either branch. */
+/** Returns the key ranges that a transaction may write, in either branch. */
 function txnWriteSpans(txn: MessageInit<TxnRequest>): KeySpan[] {
   const out: KeySpan[] = [];
   const walk = (o: MessageInit<RequestOp>): void => {

@@ -111,13 +111,16 @@ export class NamespaceTranslator {
     on(rpc.Election.observe, { request: name, response: (r: LeaderResponse) => this.#stripKv(r.kv) });
   }
 
-  /** @throws EtcdError when the key is empty: with the prefix, the server would accept it */
+  /**
+   * Adds the prefix to a request's keys.
+   * @throws EtcdError if the key is empty, which the server would not notice once the prefix is added
+   */
   request<Req>(method: MethodDef<Req, never> | { readonly path: string }, request: MessageInit<Req>): MessageInit<Req> {
     const fn = this.#byPath.get(method.path)?.request;
     return fn === undefined ? request : (fn(request as never) as MessageInit<Req>);
   }
 
-  /** Changes the answer in place. */
+  /** Removes the prefix from the keys of a response, in place. */
   response<Res>(method: { readonly path: string }, response: Res): Res {
     this.#byPath.get(method.path)?.response?.(response as never);
     return response;
@@ -127,7 +130,7 @@ export class NamespaceTranslator {
     return key === undefined || key.length === 0 ? this.prefix : Buffer.concat([this.prefix, key]);
   }
 
-  /** The range `[key, end)` under the prefix; an open end is the end of the prefix. */
+  /** Adds the prefix to a range end. An unbounded range ends at the end of the prefix. */
   end(end: Uint8Array | undefined): Uint8Array {
     if (end === undefined || end.length === 0) return emptyBytes;
     return isUnboundedRangeEnd(end) ? this.#end : Buffer.concat([this.prefix, end]);

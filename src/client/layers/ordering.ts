@@ -53,7 +53,8 @@ export class OrderingLayer extends PassThroughLayer {
         left === Infinity ? options : { ...options, timeoutMs: Math.max(1, left) },
       );
       const revision = responseRevision(answer as { readonly header?: ResponseHeader });
-      // Only reads can be stale. A transaction that wrote something cannot be, so it is never retried.
+      // Only reads can be stale. A transaction that wrote something always has the latest revision, so it is never
+      // retried.
       if (revision >= mustReach || !orderCheckedPaths.has(method.path)) {
         this.#seen = Math.max(this.#seen, revision);
         return answer;

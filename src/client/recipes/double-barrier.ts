@@ -86,13 +86,13 @@ export class DoubleBarrier {
   async #untilReady(key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
     for (;;) {
       const { waiters, ready, revision: at } = await this.#readWaiters(signal);
-      // An older key was left by an earlier round.
+      // Ignore a `ready` key that is older than our own key: it was left by an earlier use of the barrier.
       if (ready !== undefined && ready.modRevision > revision) return;
       const position = waiters.findIndex((kv) => equalBytes(kv.key, key));
       if (position < 0) throw new LeaseExpiredError('barrier: session is expired');
       if (position >= this.#count) throw new BarrierFullError('barrier: enough have entered');
       if (waiters.length >= this.#count) {
-        // Every process writes the key, since the last one to arrive may have died before it could.
+        // Every process writes the `ready` key, since the last process to arrive may crash before writing it.
         await this.#session.client.put(this.#ready, '', { signal });
         return;
       }
@@ -129,7 +129,7 @@ export class DoubleBarrier {
         await client.txn().then(op.delete(this.#ready), op.delete(key)).commit({ signal });
         return;
       }
-      // The first process keeps its key until the others have left; they wait for that.
+      // The first process keeps its key until all others have left, and the others wait for that key to be deleted.
       if (!isFirst) await client.delete(key, { signal });
       await waitForKeyEvent(client, [{ key: isFirst ? last.key : first.key, type: 'delete' }], revision, { signal });
     }

@@ -31,7 +31,8 @@ export interface GrpcModule {
   readonly Metadata: new () => unknown;
   /** The object with `registerResolver`. */
   readonly experimental: {
-    // `never`, since grpc-js's own types change between releases. Tests check that the call fits.
+    // The parameter is typed `never` because grpc-js's own types change between releases. Tests check that the resolver
+    // is compatible.
     registerResolver(scheme: string, resolver: never): void;
   };
 }
@@ -66,7 +67,10 @@ export function registerGrpcResolver(grpc: GrpcModule, client: Client, scheme = 
       return target.path.replace(/^\//, '');
     }
 
-    /** grpc-js asks for an update here. Nothing to do: the watch delivers them anyway. */
+    /**
+     * Called by grpc-js to request an update. The first call starts the watch; later calls do nothing, since the watch
+     * delivers all updates.
+     */
     updateResolution(): void {
       if (this.#running !== undefined) return;
       this.#running = new AbortController();

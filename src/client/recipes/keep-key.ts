@@ -44,7 +44,8 @@ export async function recreateKeyWhenDeleted(
     } catch (error) {
       // The lease was revoked, which the session would not notice until its next renewal.
       if (error instanceof LeaseExpiredError) session.orphan();
-      // A user who may only write the key cannot watch it. Each attempt is logged by the member.
+      // A user with only write permission cannot watch the key. Wait longer in that case, since the member logs every
+      // rejected attempt.
       await sleep(clientClock, error instanceof WatchCanceledError ? watchRefusedDelayMs : retryMs, signal);
     }
   }

@@ -68,8 +68,8 @@ export async function withAbortReason<T>(signal: AbortSignal | undefined, run: (
 }
 
 /**
- * Retries a write until it is acknowledged. If a member fails during a write, the outcome is unknown: `write` is then
- * called with `again` set, and must be idempotent.
+ * Retries a write until it is acknowledged. If a member fails during the write, its outcome is unknown. `write` is then
+ * called again with `again` set to true, so it must be idempotent.
  * @throws other errors of `write`; the signal's reason
  */
 export function retryWriteUntilAcked<T>(write: (again: boolean) => Promise<T>, signal: AbortSignal): Promise<T> {

@@ -52,14 +52,16 @@ export async function runAsLeader(
     await election.campaign(value, { signal: options.signal });
     const ended = new AbortController();
     const { signal } = combineAbortSignals(election.lost, options.signal, ended.signal);
-    // Reading `lost` again checks the lease's deadline, which a paused process may have missed.
+    // Reading `election.lost` checks the lease's deadline, which may have passed unnoticed while the process was
+    // paused.
     const isOver = (): boolean => election.lost.aborted || signal.aborted;
     try {
       if (!isOver()) await job(signal, election.revision);
       return isOver() ? 'again' : 'done';
     } catch (error) {
       if (isOver()) return 'again';
-      // `runSessionLoop` pauses, so that a job that fails at once does not flood the cluster with campaigns.
+      // Rethrow outage errors so that `runSessionLoop` pauses before retrying. Otherwise a job that fails immediately
+      // would flood the cluster with campaigns.
       if (isClusterOutageError(error)) throw error;
       return { error };
     } finally {

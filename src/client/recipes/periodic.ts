@@ -95,12 +95,12 @@ async function runWhileHeld(
     const last = await client.getOne(key, { signal });
     const now = Date.now();
     const next = last === undefined ? now : Number(utf8Text(last.value)) + everyMs;
-    // Clocks differ between machines, and one that is ahead must not delay the task by more than an
-    // interval. A run that is late by a whole interval is due now.
+    // The last run may have been recorded by a machine whose clock is ahead, so never wait longer than one interval. If
+    // the run is overdue by a whole interval, schedule it for now.
     const due = Number.isNaN(next) || next < now - everyMs ? now : Math.min(next, now + everyMs);
     for (let left = due - now; left > 0; left = due - Date.now())
       await sleepOrCancel(Math.min(left, sleepMsMax), signal);
-    // Retried if the response is lost. Otherwise the next process might assume that the run took place.
+    // This write is retried if its response is lost. Giving up could leave the run recorded although it never started.
     const begin = (): Promise<{ readonly succeeded: boolean }> =>
       client
         .txn()

@@ -77,7 +77,7 @@ export abstract class QueueConsumer {
     validateOptions(options, waitOptionSchema, 'dequeue');
     for (;;) {
       const kv = await withAbortReason(options.signal, () => this.#first(options, false));
-      // Without the signal: once an item is deleted, the caller must receive it.
+      // Do not pass the abort signal: once the item is deleted, the caller must receive it.
       if (await deleteIfUnchanged(this.client, kv)) return new Message(kv.value, kv.modRevision);
     }
   }
@@ -95,8 +95,8 @@ export abstract class QueueConsumer {
       const kv = await withAbortReason(signal, () => this.#first({ signal }, true)).finally(release);
       const name = kv.key.subarray(this.prefix.length);
       const [taken, taker] = [Buffer.concat([this.#taken, name]), Buffer.concat([this.#taker, name])];
-      // A unique token, by which a retry recognises its own earlier write whose response was lost. Otherwise this
-      // session would keep the item without ever processing it.
+      // A unique token lets a retry recognise that its earlier attempt succeeded although the response was lost.
+      // Without it, this session would hold the item without ever processing it.
       const mark = `${uniqueTimestampName()}-${Math.random()}`;
       const move = (): Promise<ClientTxnResponse> =>
         this.client
@@ -129,9 +129,9 @@ export abstract class QueueConsumer {
   }
 
   /**
-   * Waits until there is an item.
-   * @param withTaken  also returns abandoned items to the queue; `dequeue` must work without
-   * permission for those keys
+   * Waits until the queue has an item.
+   * @param withTaken  also requeues items whose consumer has died. `dequeue` does not set this, since it must work
+   * without permission for the `__NAME/` keys
    */
   async #first(options: WaitOptions, withTaken: boolean): Promise<KeyValue> {
     const aside = withTaken
@@ -151,7 +151,7 @@ export abstract class QueueConsumer {
     }
   }
 
-  /** Returns the items of readers that died to the queue. */
+  /** Requeues the items whose consumers have died. */
   async #putBack(taken: readonly KeyValue[], takers: readonly KeyValue[]): Promise<boolean> {
     const alive = new Set(takers.map((kv) => bytesToLatin1(kv.key.subarray(this.#taker.length))));
     const left = taken.filter((kv) => !alive.has(bytesToLatin1(kv.key.subarray(this.#taken.length))));

@@ -185,7 +185,10 @@ export async function discoverService(client: Client, service: string, options: 
   };
 }
 
-/** A key with an invalid value yields no endpoint, rather than its last valid one. */
+/**
+ * Creates a live view of a service's endpoints. A key with an invalid value yields no endpoint, rather than its last
+ * valid one.
+ */
 function viewService(
   client: Client,
   service: string,

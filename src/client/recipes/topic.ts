@@ -119,7 +119,8 @@ export class Topic {
         if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
       }
       if (position === undefined) continue;
-      // The position is compacted. Read the stored messages, then watch from there on.
+      // The subscriber's position has been compacted. Read the stored messages instead, then resume watching from the
+      // revision of that read.
       const kept = await this.#kept(position.revision, signal);
       yield* deliver(kept.kvs, position, signal);
       position.revision = kept.header?.revision ?? position.revision;
@@ -163,8 +164,8 @@ export class Topic {
   }
 
   /**
-   * Takes over the subscriber's position. A new subscriber gets one now, so that it misses no later
-   * message.
+   * Takes over the subscriber's stored position. For a new subscriber, stores a position immediately, so that it misses
+   * no later message.
    */
   async #position(subscriber: string, from: 'now' | 'oldest', signal: AbortSignal): Promise<SubscriberPosition> {
     const key = toBytes(keyWithPrefix(this.#positions, subscriber));
@@ -179,8 +180,8 @@ export class Topic {
 }
 
 /**
- * Yields messages, and moves the position past each one that was processed. Restored or copied
- * messages can share a revision: the position passes it only after the last of them.
+ * Yields messages, and advances the subscriber's position after each one is processed. Restored or copied messages can
+ * share a revision; the position then advances only after the last of them.
  */
 async function* deliver(
   kvs: readonly KeyValue[],
@@ -220,7 +221,7 @@ class SubscriberPosition {
         .else(op.get(this.#key))
         .commit();
       if (succeeded) return responseRevision({ header });
-      // An earlier attempt whose answer was lost may have written it.
+      // The position may have been written by an earlier attempt of this call whose response was lost.
       const now = responses[0]?.responseRange?.kvs[0];
       return again && now !== undefined && utf8Text(now.value) === value ? now.modRevision : undefined;
     };

@@ -45,7 +45,10 @@ export class ViewContents<T> {
     return (this.#sorted ??= [...this.values].sort(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  /** Undefined if the key already has these bytes. Never throws or rejects. */
+  /**
+   * Parses a key's new value into an update. Returns undefined if the stored bytes are unchanged. Never throws or
+   * rejects.
+   */
   parse(key: string, bytes: Buffer): ViewKeyUpdate<T> | Promise<ViewKeyUpdate<T>> | undefined {
     const stored = bytes.toString('latin1');
     if (this.stored.get(key) === stored) return undefined;

@@ -23,7 +23,7 @@ type SchemaResult<T> = { readonly value: T; readonly issues?: undefined } | { re
 interface SchemaIssue {
   /** The reason in words. */
   readonly message: string;
-  /** The field that it is about. */
+  /** The path of the field that the issue refers to. */
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
@@ -60,7 +60,7 @@ export function createSchemaParser<T>(schema: StandardSchema<T>): ParseValue<T> 
   };
 }
 
-/** `instanceof` fails in test runners, which give programs their own Promise class. */
+/** Whether a value is a promise. `instanceof` would fail under test runners that have their own Promise class. */
 export const isPromise = <T>(value: T | Promise<T>): value is Promise<T> =>
   typeof (value as Partial<Promise<T>> | null)?.then === 'function';
 

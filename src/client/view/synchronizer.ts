@@ -30,8 +30,8 @@ const pageKeys = 1000;
 const pauseMs = 10;
 const pauseMsMax = 1000;
 /**
- * If the watch has not delivered a change in the store after this long, it is assumed that it never will (as after a
- * restore), ms.
+ * How long to wait for the watch to deliver a change that is already in the store, in ms. After that, assume that the
+ * change will never arrive, as happens after a restore.
  */
 const watchLagMsMax = 5000;
 /** With this metadata, a member without a leader rejects the read immediately, and the next member is tried. */
@@ -49,10 +49,10 @@ export interface ViewSource {
 }
 
 export interface ViewSyncCallbacks<T> {
-  /** Applies the updates, which lead to `revision`. Without updates, only the revision moves. */
+  /** Applies the updates that bring the view to `revision`. With no updates, only the view's revision advances. */
   advance(updates: readonly ViewKeyUpdate<T>[], revision: number): void;
   setStale(stale: boolean, cause?: Error): void;
-  /** Whether somebody waits for a later revision. */
+  /** Whether a caller is waiting for the view to reach a later revision. */
   isAwaited(): boolean;
 }
 
@@ -63,11 +63,14 @@ export class ViewSynchronizer<T> {
   readonly #contents: ViewContents<T>;
   readonly #events: ViewSyncCallbacks<T>;
   readonly #signal: AbortSignal;
-  /** Undefined while the prefix is read. */
+  /** The current watch; undefined while the prefix is being loaded. */
   #watcher: Watcher | undefined;
   /** The mod revision of each key. */
   #modRevisions = new Map<string, number>();
-  /** The view is stale until it reaches this revision. Infinity from the loss of the watch until the store's revision is known. */
+  /**
+   * The view is stale until it reaches this revision. After the watch is lost, this is Infinity until the store's
+   * revision is known.
+   */
   #currentAt = 0;
   #isChecking = false;
 
@@ -99,7 +102,7 @@ export class ViewSynchronizer<T> {
     }
   }
 
-  /** Call this after `load`. Resolves when the signal fires or the client is closed. */
+  /** Keeps the view up to date; call this after `load`. Resolves when the signal fires or the client is closed. */
   async follow(): Promise<void> {
     let pause = pauseMs;
     let next: 'watch' | 'resume' | 'load' = 'watch';
@@ -125,7 +128,7 @@ export class ViewSynchronizer<T> {
     this.#isChecking = true;
     let lag = { revision: -1, sinceMs: 0 };
     for (let pause = pauseMs; this.#needsCheck; pause = Math.min(2 * pause, pauseMsMax)) {
-      // The watch usually delivers an awaited write within this pause.
+      // Pause before querying the store: the watch usually delivers the awaited write in the meantime.
       await sleep(clientClock, pause, this.#signal);
       const watcher = this.#watcher;
       if (!this.#needsCheck || watcher === undefined) break;
@@ -214,7 +217,10 @@ export class ViewSynchronizer<T> {
     ) as Promise<ClientGetResponse>;
   }
 
-  /** Resolves when the watch is cancelled, or has lost its stream. @throws why it failed */
+  /**
+   * Opens a watch and applies its events. Resolves when the watch is cancelled or loses its stream.
+   * @throws the watch's error
+   */
   async #applyWatch(): Promise<'cancelled' | 'interrupted'> {
     const watcher = this.#source.watchRange(this.#range, { startRevision: this.revision + 1, signal: this.#signal });
     watcher.onInterrupted = () => {
@@ -244,7 +250,8 @@ export class ViewSynchronizer<T> {
         type === EventType.DELETE ? ({ kind: 'delete', key } as const) : this.#contents.parse(key, kv.value);
       if (update !== undefined) updates.push(isPromise(update) ? await update : update);
       if (events[i + 1]?.kv.modRevision === kv.modRevision) continue;
-      // `check` may have advanced past this revision, if the key created here had been deleted again by then.
+      // `check` may already have advanced the view past this revision, if the key that this revision created was
+      // deleted again before the check.
       if (kv.modRevision > this.revision) this.#advance(updates, kv.modRevision);
       updates = [];
     }

@@ -59,7 +59,10 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
   readonly #synchronizer: ViewSynchronizer<T>;
   readonly #closed = new AbortController();
   readonly #releaseSignal: () => void;
-  /** Called after each advance and at the close: one for each waiting call and each iteration. */
+  /**
+   * Callbacks that run whenever the view advances, and when it is closed. There is one for each pending `waitFor` call
+   * and each async iterator.
+   */
   readonly #subscribers = new Set<(changes: readonly KeyChange<T>[]) => void>();
   #waiters = 0;
   #isLoaded = false;

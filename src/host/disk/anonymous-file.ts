@@ -4,7 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Disk, DiskFile } from '../../base/disk.ts';
 
-/** Not in a directory of its own, which Windows would not remove while the file is open. */
+/**
+ * The file is created directly in the temp directory, since Windows could not remove a dedicated subdirectory while the
+ * file is open.
+ */
 const temporaryPath = (name: string): string => join(tmpdir(), `tsetcd-${crypto.randomUUID()}-${name}`);
 
 /** Returns a descriptor for reading and writing; the file's name is already deleted. */

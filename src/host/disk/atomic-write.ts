@@ -25,13 +25,16 @@ export function writeFileAtomically(
     rmSync(temporary, { force: true });
     replaceFile(userFiles(mode), path, typeof content === 'string' ? Buffer.from(content) : content, { temporary });
   } catch (error) {
-    // The temporary file may contain part of a key, and takes space on a full disk.
+    // Remove the temporary file: it may contain part of a private key, and wastes space on a full disk.
     rmSync(temporary, { force: true });
     throw error;
   }
 }
 
-/** Syncs a directory of the user's choice. Some network file systems do not support that, and do not need it. */
+/**
+ * Syncs a directory chosen by the user, if its file system supports that. Some network file systems neither support nor
+ * need it.
+ */
 export function syncDirectoryIfSupported(path: string): void {
   try {
     syncDirectory(path);

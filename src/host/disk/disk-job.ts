@@ -1,4 +1,4 @@
-/** Shared by both kinds of disk thread: jobs, and the handles through which they are submitted. */
+/** Disk jobs, and the handles through which they are submitted. Shared by `SharedDiskThread` and `PooledDiskThread`. */
 import { getSystemErrorName } from 'node:util';
 import type { DiskError, DiskFile, DiskOp, DiskThread } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
@@ -19,14 +19,17 @@ export interface DiskJob {
   readonly ops: readonly DiskOp[];
   readonly done: JobDone;
   readonly owner: DiskThreadHandle;
-  /** The index of the first operation that is not fully submitted, and how many of its bytes are. */
+  /**
+   * `next` is the index of the first operation that is not fully submitted; `written` is the number of its bytes
+   * already submitted.
+   */
   next: number;
   written: number;
   error: DiskError | undefined;
   syncMs: number;
 }
 
-/** The parts of a thread that a handle uses. */
+/** The interface of a disk thread, as used by a `DiskThreadHandle`. */
 export interface DiskJobQueue {
   readonly name: string;
   submit(job: DiskJob, brief: boolean): void;

@@ -12,7 +12,10 @@ import { UncachedIo } from './uncached-io.ts';
 /** Zeros written at a time when space is reserved, in bytes. */
 const allocateStepBytes = 1 << 20;
 
-/** Never modified. Allocating a buffer for each megabyte of the WAL would trigger more garbage collections. */
+/**
+ * A shared buffer of zeros, never modified. Allocating a new one for each megabyte of the WAL would trigger more
+ * garbage collections.
+ */
 let sharedZeros: Uint8Array | undefined;
 
 type Done = (error: NodeJS.ErrnoException | null) => void;

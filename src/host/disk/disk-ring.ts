@@ -9,8 +9,8 @@
  */
 
 /**
- * Maximum number of operations in the ring; others wait on the event loop. A WAL has at most ten in
- * progress.
+ * The maximum number of operations in the ring; further ones are queued on the event loop's side. A WAL has at most ten
+ * operations in progress.
  */
 export const ringOpSlotCount = 256;
 /**
@@ -19,14 +19,14 @@ export const ringOpSlotCount = 256;
  */
 export const ringBufferSlotCount = 64;
 
-/** Positions in `control`. */
+/** Indexes into the shared `control` array. */
 export const submittedCounterIndex = 0;
 export const completedCounterIndex = 1;
 /** 1 while a wake-up message to the event loop is in flight. Jobs that finish meanwhile need no further message. */
 export const wakePendingFlagIndex = 2;
 const controlInts = 16;
 
-/** Each operation has this many integers in `ops`; their positions follow. */
+/** The number of integers that each operation occupies in `ops`. The constants below are the offsets of its fields. */
 export const intsPerRingOp = 8;
 export const opCodeField = 0;
 export const opFdField = 1;

@@ -16,9 +16,9 @@ import { startWorkerThread } from '../start-worker.ts';
 /** Size of one shared staging buffer, in bytes: about what a busy WAL writes at a time. */
 const stagingBytes = 1 << 18;
 /**
- * Maximum number of staging buffers per thread: 4 MiB. They are allocated on demand and reused until the thread exits;
- * when none is free, jobs wait. They are never freed earlier: the worker creates no other garbage, so its collector
- * would release them only after gigabytes.
+ * The maximum number of staging buffers per disk thread (4 MiB in total). They are allocated on demand and reused until
+ * the thread exits; when none is free, jobs wait. They are never freed earlier, because the worker creates no other
+ * garbage, so its garbage collector would run only after gigabytes of them had accumulated.
  */
 const stagingBuffersMax = 16;
 /**
@@ -33,7 +33,7 @@ const partBytesMax = 1 << 20;
  * as the sync itself. A device counts as fast until a sync is slow.
  */
 export const inlineSyncMsDefault = 0.5;
-/** Number of jobs in the average. */
+/** The number of recent jobs over which the sync time is averaged. */
 const syncsAveraged = 32;
 const slowSyncMsMin = 5;
 /**
@@ -107,7 +107,7 @@ export class SharedDiskThread {
   #stagingUsed = 0;
   readonly #stagingFree: StagingBuffer[] = [];
   #stagingBufferCount = 0;
-  /** Parts in the ring. */
+  /** The job parts that are currently in the ring buffer. */
   #running: JobPart[] = [];
   #runningFrom = 0;
   /** The operation in each slot of the ring. */
@@ -239,7 +239,7 @@ export class SharedDiskThread {
   /** Returns whether this was the job's last part; undefined when there is no space. */
   #startPart(job: DiskJob): boolean | undefined {
     if (this.#running.length === this.#runningFrom) this.#stagingUsed = 0;
-    // One slot is reserved for ending the thread.
+    // One slot is reserved for the operation that stops the thread.
     const free = ring.ringOpSlotCount - 1 - ((this.#submitted - this.#completed) | 0);
     const staged: StagingBuffer[] = [];
     const first = this.#submitted;
@@ -372,7 +372,7 @@ export class SharedDiskThread {
     let staging = this.#staging;
     if (staging === undefined || from + bytes.length > stagingBytes) {
       if (staging === undefined || staging.parts > 0) {
-        // Pending writes still use the previous buffer.
+        // Take another staging buffer, since pending writes still use the previous one.
         staging = this.#takeStaging();
         if (staging === undefined) return undefined;
         this.#staging = staging;
@@ -455,7 +455,7 @@ export class SharedDiskThread {
   }
 
   #failAll(): void {
-    // A long job may be in several parts, some of them still waiting.
+    // Deduplicate: a long job may have several parts in the ring, and also be in the waiting list.
     const jobs = new Set([
       ...this.#running.slice(this.#runningFrom).map((part) => part.job),
       ...this.#waiting.splice(0),
@@ -469,7 +469,10 @@ export class SharedDiskThread {
   }
 }
 
-/** A worker cannot start without free file descriptors. Node reports that error code only in the message. */
+/**
+ * Extracts the error code from a worker's failure. A worker cannot start without free file descriptors, and Node
+ * reports EMFILE or ENFILE only in the message.
+ */
 function failureCode(cause: unknown): string {
   return /\bE[MN]FILE\b/.exec(cause instanceof Error ? cause.message : '')?.[0] ?? 'EIO';
 }

@@ -112,7 +112,10 @@ export class DiskWorker {
     this.#ring.durations[slot] = performance.now() - start;
   }
 
-  /** Never has to wait: the event loop sends a message before the operation that needs it. */
+  /**
+   * Returns the next message from the event loop. Never has to wait, since each message is sent before the operation
+   * that needs it.
+   */
   #nextMessage(): ring.DiskRingMessage {
     for (;;) {
       const received = receiveMessageOnPort(this.#port) as { message: ring.DiskRingMessage } | undefined;

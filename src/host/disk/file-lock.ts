@@ -8,7 +8,7 @@ import { readEmbeddedAsset } from '../single-executable.ts';
 
 /** Takes an exclusive lock on a file; returns false when another holder has it. */
 type TryLock = (fd: number) => boolean;
-/** Loaded with the first lock, since client commands never need native code. */
+/** The native lock function. Loaded on first use, since client commands never need native code. */
 let loaded: TryLock | undefined;
 
 /** There is no native code to lock a file on this system, so a member can only run in memory. */
@@ -45,8 +45,9 @@ export interface RangeLocks {
 const windowsLockOffset = 2 ** 52;
 
 /**
- * Locks on Windows are mandatory: locked bytes cannot be read through another handle, even in the same process. So lock
- * a byte beyond the end of any file. etcd locks the first byte, which is only probed here.
+ * Locks on Windows are mandatory: locked bytes cannot be read through another handle, even in the same process. So this
+ * locks a byte beyond the end of any file. etcd locks the first byte instead, so that byte is also tested, but not kept
+ * locked.
  */
 export function createWindowsFileLock(locks: RangeLocks): TryLock {
   return (fd) => {
@@ -80,9 +81,9 @@ interface LockAddon {
 }
 
 /**
- * Loads the binary of fs-native-extensions directly. The package's own loader takes 12 ms, and on Alpine it looks for a
- * musl binary, which does not exist; musl loads the one for glibc. That loader is still tried when the binary is
- * elsewhere, as in some bundles.
+ * Loads the native binary of fs-native-extensions directly. The package's own loader takes 12 ms, and on Alpine it
+ * looks for a musl build that does not exist, although the glibc build works there. The package's loader is used as a
+ * fallback if the binary is elsewhere, as in some bundles.
  * @throws UnsupportedPlatformError
  */
 export function loadNativeLocks(load = requirePackage, target = `${process.platform}-${process.arch}`): RangeLocks {
@@ -153,8 +154,8 @@ export interface FcntlFfi {
 }
 
 /**
- * Makes the same system call without a native package, which would need a file of its own. The
- * single executable has Node's foreign function interface instead.
+ * Locks files by calling `fcntl` through Node's foreign function interface. Used in the single executable, where the
+ * native package would need a separate file.
  */
 export function createFfiFileLock(ffi = process.getBuiltinModule('node:ffi') as unknown as FcntlFfi): TryLock {
   const { fcntl } = ffi.dlopen(null, { fcntl: { return: 'int32', arguments: ['int32', 'int32', 'buffer'] } }).functions;

@@ -11,7 +11,7 @@ export class FileOwner {
   readonly #like: string;
 
   /**
-   * @param like  the directory whose owner gets the new files; while it does not exist, they get the owner of their
+   * @param like  new files get the same owner as this directory; while it does not exist, they get the owner of their
    * parent directory
    */
   constructor(like: string) {

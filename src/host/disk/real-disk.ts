@@ -142,7 +142,7 @@ class RealFile implements DiskThreadFile {
   readonly fd: number;
   readonly #isWritable: boolean;
   readonly #skipSyncs: boolean;
-  /** Null if the system does not support it. */
+  /** The descriptor for direct I/O; null if the system does not support direct I/O. */
   #uncachedFd: number | null | undefined;
   #users = 0;
   #closed = false;
@@ -179,7 +179,8 @@ class RealFile implements DiskThreadFile {
 
   onePass<T>(pass: (read: DiskFile['read']) => T): T {
     const ahead = new UncachedReadAhead();
-    // The file may stay open for long, and should not keep a second descriptor.
+    // Open a direct I/O descriptor for this pass only: the file may stay open for a long time, and should not keep a
+    // second descriptor.
     let fd = openUncached(this.#open(), false);
     try {
       return pass((into, position) => {

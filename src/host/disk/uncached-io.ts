@@ -8,17 +8,17 @@ import * as fs from 'node:fs';
 
 /** Direct I/O requires offsets, lengths and addresses that are multiples of the sector size. */
 const blockBytes = 4096;
-/** Longest read or write. */
+/** The maximum size of one read or write, in bytes. */
 const bytesMax = 1024 * 1024;
 
-/** The constructor with its second argument, which the types of ES2023 lack. */
+/** The ArrayBuffer constructor with its `options` argument, which the ES2023 type declarations lack. */
 type ResizableBuffer = new (bytes: number, options: { readonly maxByteLength: number }) => ArrayBuffer;
 
 /** Opens a second, direct I/O descriptor for an open file. Undefined if the OS or file system does not support that. */
 export function openUncached(fd: number, write: boolean): number | undefined {
   if (process.platform !== 'linux') return undefined;
   try {
-    // The file may have been renamed or removed.
+    // Reopen through /proc rather than by path, since the file may have been renamed or deleted.
     return fs.openSync(
       `/proc/self/fd/${fd}`,
       (write ? fs.constants.O_RDWR : fs.constants.O_RDONLY) | fs.constants.O_DIRECT,
@@ -28,9 +28,12 @@ export function openUncached(fd: number, write: boolean): number | undefined {
   }
 }
 
-/** Runs one operation at a time. Each calls `done` with the number of leading bytes transferred. */
+/**
+ * Direct reads and writes, one at a time. Each calls `done` with the number of bytes transferred from the start of the
+ * buffer, which may be fewer than requested.
+ */
 export class UncachedIo {
-  /** Null if the allocation failed. */
+  /** The aligned buffer for direct I/O; null if its allocation failed. */
   #memory: Uint8Array | null | undefined;
 
   read(fd: number | undefined, into: Uint8Array, position: number, done: (bytes: number) => void): void {
@@ -49,7 +52,10 @@ export class UncachedIo {
     fs.write(fd, blocks, 0, blocks.length, position, (error, written) => done(error === null ? written : 0));
   }
 
-  /** Memory for the whole blocks at the beginning of these bytes. */
+  /**
+   * Returns an aligned buffer for as many whole blocks as fit in the given length; undefined if direct I/O cannot be
+   * used.
+   */
   #blocksFor({ length }: Uint8Array, position: number): Uint8Array | undefined {
     if (length < blockBytes || position % blockBytes !== 0) return undefined;
     if (this.#memory === undefined) this.#memory = alignedMemory();
@@ -60,11 +66,11 @@ export class UncachedIo {
 /** Reads a file in large blocks, and serves small reads from them. */
 export class UncachedReadAhead {
   readonly #memory = alignedMemory();
-  /** The part of the file that is in the memory. */
+  /** The range of file offsets that is currently buffered. */
   #from = 0;
   #to = 0;
 
-  /** @returns the number of leading bytes that it has read */
+  /** @returns the number of bytes read into the start of `into`, which may be fewer than requested */
   read(fd: number | undefined, into: Uint8Array, position: number): number {
     const memory = this.#memory;
     if (fd === undefined || memory === null) return 0;
@@ -90,8 +96,8 @@ export class UncachedReadAhead {
 }
 
 /**
- * A resizable buffer is allocated in whole pages, so it is page-aligned. WebAssembly memory is too, but V8 reserves 10
- * GB of address space for it, which the member may not have under `ulimit -v`.
+ * Allocates a page-aligned buffer. A resizable ArrayBuffer is allocated in whole pages, so it is aligned. WebAssembly
+ * memory would be too, but V8 reserves 10 GB of address space for it, which may not be available under `ulimit -v`.
  */
 function alignedMemory(): Uint8Array | null {
   try {

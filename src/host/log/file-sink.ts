@@ -40,7 +40,7 @@ export class FileLogSink implements LogSink {
   readonly #options: FileLogSinkOptions;
   #lines: string[] = [];
   #heldBytes = 0;
-  /** Number of dropped lines that the file does not mention yet, and the reason. */
+  /** The number of dropped lines not yet reported in the log file, and the reason why they were dropped. */
   #dropped = 0;
   #dropReason = '';
   /** Number of lines dropped since the last successful write. */
@@ -190,7 +190,8 @@ export class FileLogSink implements LogSink {
     this.#heldBytes = 0;
     const reported = lost.map(parseDroppedLineCount).filter((count) => count > 0);
     if (lost.length > reported.length) this.#drop(lost.length - reported.length, why);
-    // These lines were counted before, but the file still does not mention them.
+    // Some of the lost lines were themselves reports of dropped lines. Add their counts back, so that they are reported
+    // again.
     for (const count of reported) this.#dropped += count;
   }
 
@@ -202,7 +203,7 @@ export class FileLogSink implements LogSink {
 
   flush(): void {
     if (this.#closed) return;
-    // The pending write continues in its own thread while this one waits, for a limited time.
+    // A pending write is still running on another thread. Wait a limited time for it to finish.
     const end = Date.now() + flushMs;
     while (this.#writing && fstatSync(this.#fd).size < this.#sizeAfter && Date.now() < end) sleepBlocking(1);
     this.#reportLoss();
@@ -229,7 +230,10 @@ export class FileLogSink implements LogSink {
   }
 }
 
-/** Some network file systems always report zero links, so also check the path. */
+/**
+ * Whether the open file was deleted. Some network file systems always report a link count of zero, so this also checks
+ * the path.
+ */
 function isDeleted(fd: number, path: string): boolean {
   const { nlink, ino } = fstatSync(fd);
   if (nlink > 0) return false;

@@ -23,7 +23,7 @@ const droppedLinesPrefix = 'dropped log lines: ';
 export const formatDroppedLinesNotice = (why: string, dropped: number): string =>
   `{"level":"warn","ts":"${formatLogTimestamp()}","caller":"host/log/log.ts","msg":${JSON.stringify(droppedLinesPrefix + why)},"dropped":${dropped}}\n`;
 
-/** The number of missing lines that a line reports; 0 for any other line. */
+/** If a log line reports dropped lines, returns their number; otherwise 0. */
 export function parseDroppedLineCount(line: string): number {
   return line.includes(`"msg":"${droppedLinesPrefix}`) ? (JSON.parse(line) as { dropped: number }).dropped : 0;
 }

@@ -163,7 +163,7 @@ export class PipeLogSink implements LogSink {
       } catch (error) {
         const code = (error as NodeJS.ErrnoException).code;
         if (code === 'EAGAIN') return at;
-        // EPIPE or EIO: the reader has ended. The member continues.
+        // EPIPE or EIO: the reader of the log has exited. The member keeps running without this output.
         this.#isBroken = true;
         this.#backlog = [];
         this.#backlogBytes = 0;
@@ -201,10 +201,11 @@ export class SocketLogSink implements LogSink {
 
   constructor(stream: NodeJS.WriteStream) {
     this.#stream = stream;
-    // Missing in the type declarations: switches the handle from waiting for the reader to
-    // queueing.
+    // `setBlocking(false)` makes the handle queue output instead of waiting for the reader. It is missing from Node's
+    // type declarations.
     (this.#stream as unknown as { _handle?: { setBlocking?(on: boolean): void } })._handle?.setBlocking?.(false);
-    // All sinks of a stream share one listener, which stays with the stream.
+    // Add the error listener only once per stream, since several sinks may share the stream and the listener is never
+    // removed.
     if (!this.#stream.listeners('error').includes(ignoreBrokenPipe)) this.#stream.on('error', ignoreBrokenPipe);
   }
 
@@ -236,7 +237,10 @@ class LogSampler {
     return true;
   }
 
-  /** Counts the line only if it will be dropped; otherwise `admits` counts it. */
+  /**
+   * Whether sampling would drop this line. Only a dropped line is counted here; a line that is written is counted by
+   * `admits`.
+   */
   drops(level: LogLevel, message: string): boolean {
     const second = Math.floor(Date.now() / 1000);
     if (second !== this.#second) {

@@ -52,8 +52,9 @@ export class RotatingLogFile {
   }
 
   /**
-   * The current time, or just after the newest file's timestamp if that is not earlier: the clock may have been set
-   * back (as at the end of daylight saving time), or two files may be rotated within one millisecond.
+   * Returns the timestamp for a rotated file's name: the current time, but always later than the newest existing
+   * file's. The clock may have been set back (as at the end of daylight saving time), or two files may be rotated
+   * within one millisecond.
    */
   #stamp(): string {
     const now = this.#now();
@@ -71,7 +72,7 @@ export class RotatingLogFile {
     this.#tidying = this.#tidying.then(() => this.#removeAndCompress()).catch(() => undefined);
   }
 
-  /** Sorted, newest first. */
+  /** Lists the rotated files, newest first. */
   #oldFiles(): OldFile[] {
     const found: OldFile[] = [];
     for (const name of readdirSync(dirname(this.#path))) {
@@ -109,7 +110,7 @@ export class RotatingLogFile {
       try {
         await pipeline(createReadStream(file.path), createGzip(), createWriteStream(to, { mode: 0o600 }));
       } catch (error) {
-        // Delete an incomplete file: it would count as a complete one, and take space on a full disk.
+        // Delete the partly written archive: it would be mistaken for a complete one, and wastes space on a full disk.
         await rm(to, { force: true });
         throw error;
       }

@@ -15,7 +15,7 @@ export interface SpawnArguments {
 }
 
 export const defaultEditor = isWindows ? 'notepad' : 'vi';
-/** Empty where the system has no pager that reads UTF-8. */
+/** The default pager; empty on Windows, which has no pager that reads UTF-8. */
 export const defaultPager = isWindows ? '' : 'less';
 
 /** Runs a command line in the system's shell. `words` are appended as arguments, and the shell does not interpret them. */
@@ -68,7 +68,10 @@ export function windowsProgramCommand(
   return /\.(bat|cmd)[. ]*$/i.test(file) ? cmdCommand('', env, [file, ...args]) : { file, args, options: { env } };
 }
 
-/** cmd.exe expands `%NAME%` even in quotes, and has no escape for that. It does not expand the result again. */
+/**
+ * An environment variable that holds a literal `%`. cmd.exe expands `%NAME%` even inside quotes and has no escape for
+ * it, but it does not expand the result of an expansion again.
+ */
 const percentVariable = 'PERCENT_SIGN';
 
 function cmdCommand(line: string, env: NodeJS.ProcessEnv, words: readonly string[]): SpawnArguments {
@@ -88,7 +91,7 @@ function quoteForCmd(word: string): string {
   if (/[\r\n]/.test(word))
     throw Object.assign(new Error('cmd.exe cannot pass on an argument that contains a line break'), { code: 'EINVAL' });
   if (/^[\w.:/\\@+-]+$/.test(word)) return word;
-  // Programs read backslashes before a quote in pairs.
+  // Double the backslashes that precede a quote, since Windows programs treat them as escape characters.
   const escaped = word.replace(/\\+/g, (run, at: number) => ((word[at + run.length] ?? '"') === '"' ? run + run : run));
   return `"${escaped.replaceAll('"', '""').replaceAll('%', `%${percentVariable}%`)}"`;
 }

@@ -11,12 +11,16 @@ import { isWindows } from './os.ts';
 
 type Done = (error: NodeJS.ErrnoException | null) => void;
 
-/** Windows, which has no `O_DIRECTORY`, flushes only a handle with write access. Other systems refuse to open one. */
+/**
+ * The flags for opening a directory in order to sync it. Windows (which has no `O_DIRECTORY`) can flush only a handle
+ * with write access, while other systems refuse to open a directory for writing.
+ */
 const directorySyncFlags = 'O_DIRECTORY' in fs.constants ? 'r' : 'r+';
 
 /**
- * Windows lets users create a directory in `C:\`, but not open `C:\` for writing. NTFS journals all directory changes
- * in order, so the next sync within the new directory also makes its entry durable.
+ * Whether a failed directory sync can be ignored. Windows lets users create a directory in `C:\`, but not open `C:\`
+ * for writing. NTFS journals all directory changes in order, so the next sync inside the new directory also makes its
+ * creation durable.
  */
 const isUnsyncableParent = (error: unknown): boolean => isWindows && errorCode(error) === 'EPERM';
 

@@ -7,8 +7,8 @@ export const hostsFilePath = isWindows
   : '/etc/hosts';
 
 /**
- * Undefined on Windows, which has no such file, and on macOS, whose resolver configuration is not fully reflected in
- * it.
+ * The path of the resolver configuration. Undefined on Windows, which has no such file, and on macOS, where the file
+ * does not reflect the whole configuration.
  */
 export const resolvConfPath = isLinux ? '/etc/resolv.conf' : undefined;
 

@@ -42,14 +42,14 @@ function readProcStrings(file: 'cmdline' | 'environ'): string[] {
 const foreign = /[\udc80-\udcff]+/;
 
 /**
- * A command line and variables that Node can pass on. For bytes that are not UTF-8, a shell builds
- * the exact values.
+ * Returns a command line and environment that Node can pass to a child process without altering any bytes. If they
+ * contain bytes that are not valid UTF-8, the command is wrapped in a shell that reconstructs the exact values.
  */
 export function byteExactCommand(
   words: readonly string[],
   env: NodeJS.ProcessEnv,
 ): { readonly words: readonly string[]; readonly env: NodeJS.ProcessEnv } {
-  // Shells cannot set variables with other names.
+  // Only variables whose names are valid shell identifiers can be set by the shell.
   const variables = Object.entries(env).filter(
     ([name, value]) => value !== undefined && foreign.test(value) && /^\w+$/.test(name),
   );

@@ -8,7 +8,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { isLinux } from './os.ts';
 
-/** The first existing file is used: Debian, Fedora, openSUSE, OpenELEC, RHEL 7, Alpine. */
+/** The CA bundle paths of Debian, Fedora, openSUSE, OpenELEC, RHEL 7 and Alpine. The first one that exists is used. */
 const bundles = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/tls/certs/ca-bundle.crt',

@@ -62,7 +62,7 @@ function sendViaChildSocket(program: string, args: readonly string[], state: str
   });
 }
 
-/** Writes to the descriptor of a link in /proc. */
+/** Finds the open descriptor whose entry in /proc/self/fd links to `link`, and writes the state to it. */
 function send(link: string, state: string): boolean {
   for (const fd of readdirSync('/proc/self/fd')) {
     try {
@@ -70,7 +70,7 @@ function send(link: string, state: string): boolean {
       writeSync(Number(fd), `${state}\nMAINPID=${process.pid}\n`);
       return true;
     } catch {
-      // The descriptor has been closed since, like the one used to list the directory.
+      // The descriptor was closed after the directory was listed, as the one used for the listing always is.
     }
   }
   return false;

@@ -8,7 +8,7 @@ export const endOfInputKeys = isWindows ? 'Ctrl-Z and Enter on a new line' : 'Ct
 
 /** Opens the terminal for reading keys. Destroying the stream leaves standard input open. */
 export function openTerminalInput(): ReadStream {
-  // For descriptor 0, libuv duplicates the console's handle.
+  // On Windows, descriptor 0 is safe to use, since libuv duplicates the console's handle for it.
   return new ReadStream(!isWindows ? openSync('/dev/tty', 'r') : isatty(0) ? 0 : openSync('\\\\.\\CONIN$', 'r+'));
 }
 

@@ -36,8 +36,8 @@ import { TlsFilesError } from './tls-files-error.ts';
 import { crlBytesMax, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 
 /**
- * A file that changed less than this long ago, ms, is read again next time, since another change
- * might leave the same timestamp. File systems have a resolution of 4 ms or more.
+ * A file modified less than this many ms ago is read again at the next check, since a second change might leave its
+ * timestamp unchanged. File system timestamps have a resolution of 4 ms or more.
  */
 const racyMs = 100;
 /** Maximum size of a certificate, key or CA file. A system's complete CA bundle has 250 KB. */
@@ -190,7 +190,7 @@ export class TlsFiles {
     return this.#material;
   }
 
-  /** Returns `former` when the content has not changed. */
+  /** Reads the TLS files. Returns the previously loaded object if their content has not changed. */
   #read(former?: LoadedTlsFiles): LoadedTlsFiles {
     const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, ciphers, minVersion, maxVersion } =
       this.#options;
@@ -219,8 +219,8 @@ export class TlsFiles {
       cert,
       key,
       honorCipherOrder: true,
-      // A resumed session would skip the verification, although the CAs may have changed or a certificate may have
-      // expired.
+      // Disable session tickets: a resumed session would skip certificate verification, although the CAs may have
+      // changed or the certificate may have expired.
       ...(this.#requiresClientCert ? { secureOptions: constants.SSL_OP_NO_TICKET } : {}),
     };
     const dial: SecureContextOptions = { ...common, cert: clientCert, key: clientKey };
@@ -411,8 +411,8 @@ async function sanMismatch(
   const plain = hosts.filter((h) => !h.startsWith('*.'));
   const suffixes = hosts.filter((h) => h.startsWith('*.')).map((h) => h.slice(1));
   const allowed = (name: string): boolean => plain.includes(name) || suffixes.some((s) => name.endsWith(s));
-  // Search the hosts file here first: c-ares omits the first name of each line, which often is the
-  // only one.
+  // Search the hosts file directly first: a reverse lookup through c-ares omits the first name on each line, which is
+  // often the only one.
   if (findNamesInHostsFile(readHostsFile(), address).some(allowed)) return undefined;
   let failure = '';
   try {

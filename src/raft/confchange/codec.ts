@@ -94,7 +94,7 @@ function readSingle(r: Reader): ConfChangeSingle | undefined {
   return r.failed ? undefined : single;
 }
 
-/** Reading never throws: the first invalid byte sets `failed` and ends the input. */
+/** A protobuf reader that never throws: the first invalid byte sets `failed` and ends the input. */
 class Reader {
   readonly #data: Uint8Array;
   #pos = 0;

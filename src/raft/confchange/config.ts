@@ -7,7 +7,7 @@ import type { ConfState, MemberId } from '../types.ts';
 export interface MembershipConfig {
   /** The voters; in a joint configuration, those of the incoming half. */
   readonly voters: ReadonlySet<MemberId>;
-  /** Empty without a joint configuration. */
+  /** The voters of the outgoing half of a joint configuration; otherwise empty. */
   readonly votersOutgoing: ReadonlySet<MemberId>;
   /** Learners are never voters of either half. */
   readonly learners: ReadonlySet<MemberId>;

@@ -26,11 +26,11 @@ export class Progress {
   state: ProgressState = 'probe';
   /** Index of the snapshot in flight; 0 in other states. */
   pendingSnapshot = 0;
-  /** In the snapshot state: where the member's log probably ends. */
+  /** In the snapshot state: the estimated last index of the member's log. */
   endsAt = 0;
   /** Whether the member has responded since the last CheckQuorum round. */
   recentActive = true;
-  /** Whether to send no MsgApp until a response to it or to a heartbeat arrives. */
+  /** If set, no MsgApp is sent until the member responds to the previous one or to a heartbeat. */
   paused = false;
   isLearner: boolean;
   /** The member's vote in the current election. */
@@ -53,8 +53,8 @@ export class Progress {
   }
 
   becomeProbe(): void {
-    // If the snapshot arrived, the follower's log ends at its index, so continue after it. If not,
-    // the follower's rejection corrects that.
+    // If the snapshot arrived, the follower's log ends at the snapshot's index, so probe from there. If it did not, the
+    // follower rejects the probe and `next` is lowered again.
     const pending = this.state === 'snapshot' ? this.pendingSnapshot : 0;
     this.#enter('probe');
     this.#setNext(Math.max(this.match, pending) + 1);

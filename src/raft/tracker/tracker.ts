@@ -31,7 +31,7 @@ export class ProgressTracker {
     return this.#config;
   }
 
-  /** In ascending order of ids, so that messages are sent in the same order on every run. */
+  /** The progress of all members, sorted by id, so that messages are sent in a deterministic order. */
   get members(): readonly Progress[] {
     return this.#all;
   }

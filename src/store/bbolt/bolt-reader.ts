@@ -53,8 +53,7 @@ export interface BoltCursor {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /**
-   * The buffer that contains the key at `keyAt`, followed by the value, for callers that do not
-   * need views.
+   * The underlying buffer, with the key at `keyAt` and the value directly after it. Lets callers avoid creating views.
    */
   readonly bytes: Buffer;
   readonly keyAt: number;
@@ -220,7 +219,7 @@ class TreeCursor implements BoltCursor {
   readonly #seen: Uint8Array;
   bytes: Buffer = Buffer.alloc(0);
   keyAt = 0;
-  /** −1 before the first entry. */
+  /** The length of the current key; −1 before the first entry. */
   #keyBytes = -1;
   valueBytes = 0;
 
@@ -308,8 +307,9 @@ class TreeCursor implements BoltCursor {
   }
 
   /**
-   * Whether this key, rather than the next one, is out of order: the next key is lower than this one but still greater
-   * than the previous one. Without this check, one key that is too high would exclude all keys after it.
+   * Whether this key, rather than the next one, is the one out of order: the next key is lower than this one, but still
+   * greater than the previous one. Without this check, one corrupt key that sorts too high would cause all following
+   * keys to be skipped.
    */
   #isOutOfOrder({ run, index, count }: Frame, start: number, keyBytes: number): boolean {
     if (index >= count) return false;

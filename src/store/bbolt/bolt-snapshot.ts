@@ -19,8 +19,8 @@ import { revisionKeyBytes, tombstoneKeyBytes, writeRevisionKey } from './revisio
 import { BoltTreeWriter, type BoltBucketRoot, type BoltPageSink } from './tree-writer.ts';
 
 /**
- * A time slice on the event loop lasts this fraction of the time that other work took since the last slice, within the
- * limits below. Requests therefore take at most 50% longer.
+ * The length of a time slice, as a fraction of the time that other work took on the event loop since the previous
+ * slice, clamped to the limits below. The snapshot therefore slows requests by at most 50%.
  */
 const sliceShare = 0.5;
 const sliceMinMs = 0.25;
@@ -29,7 +29,7 @@ const sliceMaxMs = 2;
 const bytesPerClockCheck = 16 * 1024;
 /** Rows counted between two clock checks: about the same time, or one block read from disk. */
 const rowsPerClockCheck = 128;
-/** Bytes of a small bucket's entries that are read at a time. */
+/** The number of bytes read at a time from a bucket other than `key`. */
 const entriesBytesMax = 8 * 1024;
 /** Fixed cost per entry, added to its size, so that many small entries also end a time slice. */
 const entryCostBytes = 512;
@@ -43,7 +43,7 @@ const readyBytesMax = 512 * 1024;
  */
 const pooledChunksMax = 8;
 /**
- * Transaction ids of the two meta pages, relative to a given one. bbolt uses the page with the
+ * The transaction ids of the two meta pages, as offsets from the `transaction` option. bbolt uses the page with the
  * higher id.
  */
 const txids = [2n, 1n] as const;

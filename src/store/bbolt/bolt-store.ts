@@ -27,7 +27,7 @@ export class BoltStore implements StoreContent {
     return this.reader.path;
   }
 
-  /** Buckets that etcd's store does not have; nothing reads them. */
+  /** The buckets in the file that are not part of etcd's schema. They are ignored. */
   get unknownBuckets(): string[] {
     const known: readonly string[] = ['key', ...bucketNames];
     return this.reader.buckets.filter((name) => !known.includes(name));

@@ -91,7 +91,7 @@ export function writeU64(b: Buffer, at: number, value: number): void {
   b.writeUInt32LE(Math.floor(value / 0x100000000), at + 4);
 }
 
-/** Inexact beyond 2^53, which no real page number reaches. */
+/** Reads a little-endian u64. Inexact beyond 2^53, which no real page number reaches. */
 export function readU64(b: Buffer, at: number): number {
   return b.readUInt32LE(at) + b.readUInt32LE(at + 4) * 0x100000000;
 }

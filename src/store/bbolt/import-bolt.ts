@@ -12,7 +12,7 @@ import type { StoreContent } from './bolt-store.ts';
 const sliceMs = 2;
 /** Rows between two checks of the clock: about 0.2 ms. */
 const rowsPerClockCheck = 32;
-/** A large row counts as one row per this many bytes. */
+/** For scheduling clock checks, a large row counts as one row per this many bytes. */
 const bytesPerRow = 2048;
 
 export interface BoltImportOptions {

@@ -60,7 +60,7 @@ export class BoltTreeWriter {
   readonly #keySizes: number[] = [];
   readonly #valueSizes: number[] = [];
   #firstKey: Buffer = Buffer.alloc(0);
-  /** False if pages are only counted. */
+  /** Whether page contents are written; false in the pass that only counts pages. */
   readonly #copying: boolean;
 
   constructor(out: BoltPageSink, options: { readonly copying: boolean }) {
@@ -99,7 +99,7 @@ export class BoltTreeWriter {
 
   #fits(size: number): boolean {
     const before = boltPageHeaderBytes + boltElementHeaderBytes * this.#count + this.#used;
-    // A large element takes several pages; the following elements fill the last of them.
+    // A large element spans several pages; later elements may fill the rest of its last page.
     const capacity = Math.ceil(before / boltPageBytes) * boltPageBytes;
     return before + boltElementHeaderBytes + size <= capacity;
   }
@@ -124,7 +124,8 @@ export class BoltTreeWriter {
         invariant(i === this.#levels.length - 1, 'a single page is the root');
         return { page: level.pages[0] as number };
       }
-      // The last page would have a single child: leave it a second one.
+      // The last branch page would get only one child. Write this page with one child fewer, so that the last page gets
+      // two.
       if (level.fit < level.pages.length) this.#endBranch(i, level.fit - 1);
       this.#endBranch(i, level.pages.length);
     }
@@ -166,7 +167,8 @@ export class BoltTreeWriter {
     level.keys.push(key);
     level.pages.push(page);
     countFittingChildren(level);
-    // Two more children are pending than fit in a page, so the next page has its minimum of two, whatever follows.
+    // Write a full branch page only when two further children are pending, so that the next page is sure to get its
+    // minimum of two.
     if (level.pages.length - level.fit >= 2) this.#endBranch(depth, level.fit);
   }
 

@@ -9,7 +9,7 @@ import type { IndexBTree } from './tree.ts';
 import { type IndexVersion, readCellVersion } from './version-cell.ts';
 
 /**
- * Number of cells of one key that a cursor skips before it searches instead. A search costs about
+ * The number of versions of one key that a cursor steps over before it searches the tree instead. A search costs about
  * as much as ten steps.
  */
 const stepsMax = 10;
@@ -70,7 +70,7 @@ export class KeyRangeCursor implements VersionCursor {
   #from = mainRevisionSentinel;
   #leaf = 0;
   #cell = 0;
-  /** Value of `mutations` when the position was found; −1 = the position is unknown. */
+  /** The tree's `mutations` counter when the cursor was positioned; −1 if the position is unknown. */
   #mutations = -1;
   readonly #path = new Int32Array(32);
   #depth = 0;
@@ -111,7 +111,10 @@ export class KeyRangeCursor implements VersionCursor {
     return true;
   }
 
-  /** Can be retried after an error, since the cursor's state changes only in the last step. */
+  /**
+   * Fills the list with the next versions. Safe to retry after an error, since the cursor's state changes only in the
+   * last step.
+   */
   fill(list: VersionList, max: number): void {
     list.count = 0;
     this.#begin();
@@ -139,7 +142,7 @@ export class KeyRangeCursor implements VersionCursor {
     this.isPaused = false;
   }
 
-  /** Called when no version was found. `at`: the next key, if there is one. */
+  /** Ends or pauses the cursor after no version was found. `at` is positioned at the next key, if there is one. */
   #endOrPause(at: IndexBTree | IndexLeafReader): void {
     this.isPaused = this.#scanBudget.left < 0;
     this.#done = !this.isPaused;
@@ -148,7 +151,10 @@ export class KeyRangeCursor implements VersionCursor {
     this.#mutations = -1;
   }
 
-  /** Called when fewer versions were found than wanted. `at`: the next key, if there is one. */
+  /**
+   * Ends or pauses `fill` after it found fewer versions than requested. `at` is positioned at the next key, if there is
+   * one.
+   */
   #endFill(list: VersionList, at: IndexBTree | IndexLeafReader): void {
     if (this.#scanBudget.left >= 0 || list.count === 0) {
       this.#endOrPause(at);

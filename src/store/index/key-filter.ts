@@ -12,8 +12,8 @@ import { inlineKeyBytesMax, indexPageBytes, indexPageType } from './page-format.
 import { cacheFrameOffset, cacheFrameChunk, type IndexPageStore } from './page-store.ts';
 
 /**
- * With 12 bits per key and 7 set for each, the false positive rate is 1 in 240. With 20 bits it is 1 in 3,000, so a
- * filter gets 20 if it is small compared with the cache.
+ * Bloom filter sizing. With 12 bits per key and 7 hash functions, the false positive rate is 1 in 240; with 20 bits it
+ * is 1 in 3,000. A filter gets 20 bits per key if it is small compared with the cache.
  */
 const bitsPerKeyMin = 12;
 const bitsPerKeyMax = 20;
@@ -42,7 +42,7 @@ export class KeyBloomFilter {
   readonly #partKeys: number;
   readonly #partPages: number;
   readonly #bounds: string[] = [];
-  /** The bytes of all bounds, and where each one begins and ends in them. */
+  /** The lower bounds of all partitions, concatenated, and the offsets at which they start and end. */
   #boundBytes: Buffer;
   readonly #boundsAt = [0];
   /** Number of keys that were added. */
@@ -108,7 +108,7 @@ export class KeyBloomFilter {
     }
   }
 
-  /** False only if the tree does not have the key. */
+  /** Whether the tree may contain the key. False means that it certainly does not. */
   has(key: Uint8Array, hash: number): boolean {
     const page = this.pageForKey(key, hash);
     if (page === 0) return false;
@@ -121,7 +121,7 @@ export class KeyBloomFilter {
     return this.#pages[this.#bitPosition(this.#findPartition(key), hash)] as number;
   }
 
-  /** Called when the tree no longer has keys below this one. */
+  /** Frees the filter partitions that lie entirely below `key`. Called when the tree no longer has keys below it. */
   freeBefore(key: Uint8Array): void {
     this.#freePages(this.#findPartition(key) * this.#partPages);
   }
@@ -140,7 +140,10 @@ export class KeyBloomFilter {
     this.#boundsAt.push((this.#boundsAt.at(-1) as number) + bound.length);
   }
 
-  /** Counts the bounds at or before a key. Comparisons skip what the key shares with the bounds on both sides. */
+  /**
+   * Finds a key's partition by binary search over the partition bounds. Comparisons skip the prefix that the key is
+   * known to share with both enclosing bounds.
+   */
   #findPartition(key: Uint8Array): number {
     const b = this.#boundBytes;
     let low = 0;
@@ -176,7 +179,10 @@ export class KeyBloomFilter {
  */
 export class BloomFilterBatchLookup {
   readonly #store: IndexPageStore;
-  /** Per tree, reused by each step: first its filter page, then that page's frame, finally 1 if it may have the key. */
+  /**
+   * Scratch space with one entry per tree. In successive steps it holds the number of the filter page, then that page's
+   * cache frame, and finally 1 if the tree may contain the key.
+   */
   readonly #positions: number[] = [];
   /** Keeps the compiler from optimising away the reads that only prefetch blocks. */
   loaded = 0;
@@ -209,7 +215,7 @@ export class BloomFilterBatchLookup {
   }
 }
 
-/** Whether all bits of a key are set in the page that a frame holds. */
+/** Whether all of a key's Bloom filter bits are set in the filter page held by the given cache frame. */
 function hasBits(store: IndexPageStore, frame: number, hash: number): boolean {
   const b = store.chunks[cacheFrameChunk(frame)] as Buffer;
   const block = cacheFrameOffset(frame) + blockOffset(hash);

@@ -85,7 +85,10 @@ export class KeyIndex {
   /** Incremented on each change to the key trees, which invalidates positions that span several trees. */
   #changes = 0;
   readonly #merged = new MergedCellCursor();
-  /** The cursor that left `#merged` positioned at its last key, and the value of `#changes` at that time. */
+  /**
+   * The cursor that used `#merged` last and left it at its own last key, and the value of `#changes` at that time. That
+   * cursor can continue without a new seek.
+   */
   #mergedFor: VersionCursor | undefined;
   #mergedAt = -1;
 
@@ -206,7 +209,7 @@ export class KeyIndex {
       sum += end.length === 0 ? tree.total() : tree.rank(end);
       if (key.length > 0) sum -= tree.rank(key);
     }
-    // Each tree counts modulo 2^32.
+    // The key counts of the trees are kept modulo 2^32, so reduce their sum in the same way.
     return sum >>> 0;
   }
 
@@ -239,7 +242,10 @@ export class KeyIndex {
   ): void {
     this.#beforeAdding(key);
     const t = this.#keys;
-    /** The superseded cell's contribution to the live key count, if not yet subtracted for its page. */
+    /**
+     * How much the superseded version contributes to the live key count, unless that was already subtracted from its
+     * page's count.
+     */
     let counted = 0;
     let formerLease = 0n;
     let olderLive = 0;
@@ -254,8 +260,8 @@ export class KeyIndex {
         this.#supersede(t, flags, 0);
       } else isNew = true;
     } else if (t.step() && t.compareKey(key) === 0) {
-      // The previous newest version is the first cell of the next page, because a replay has
-      // removed all newer ones from this page.
+      // The key's previous newest version is the first cell of the next page. This happens when a log replay has
+      // removed all newer versions from this page.
       const flags = t.flags;
       invariant((flags & indexCellFlag.newest) !== 0 && isOlder(t, main, sub), 'revisions of a key go up', { main });
       if (flags & indexCellFlag.lease) formerLease = readCellLease(t);
@@ -298,7 +304,7 @@ export class KeyIndex {
     }
   }
 
-  /** Called before a version is added, since the newest tree may have to be replaced. */
+  /** Called before a version is added. The newest key tree may be full, and is then replaced by a new one. */
   #beforeAdding(key: Uint8Array): void {
     this.#changes++;
     this.#levels.maintainLevels(key.length);
@@ -343,7 +349,8 @@ export class KeyIndex {
     version = 0,
     createRevision = 0,
   ): void {
-    // Versions of a key stay in one tree, since the newest comes first.
+    // Start a new tree only at a key's newest version, which is loaded first, so that all versions of a key end up in
+    // the same tree.
     if (newest) this.#beforeAdding(key);
     const now = tombstone ? 0n : lease;
     const count = newest ? version : 0;
@@ -375,7 +382,7 @@ export class KeyIndex {
     const newest: number[] = [];
     for (let i = 0, at = 0; i < count; at += sizes[i++] as number)
       if ((cells[at] as number) & indexCellFlag.newest) newest.push(at);
-    // Versions of a key stay in one tree.
+    // Start a new tree only if the batch begins with a new key, so that all versions of a key end up in the same tree.
     if (newest[0] === 0) {
       for (const at of newest) this.#levels.maintainLevels(cells.readUInt16LE(at + inlineKeyLengthOffset));
       this.#keys = this.#levels.youngest;
@@ -393,9 +400,9 @@ export class KeyIndex {
   }
 
   /**
-   * Removes a superseded version or a tombstone. With a tombstone that is the newest version, all
-   * older versions are removed too, since the key would seem to exist again. @returns the removed
-   * versions; empty if the version does not exist
+   * Removes a superseded version or a tombstone. If the tombstone is the key's newest version, all older versions are
+   * removed too; otherwise the key would appear to exist again.
+   * @returns the removed versions; empty if the version does not exist
    */
   kill(key: Uint8Array, revision: Revision): IndexVersion[] {
     const position = this.#locate(key, revision);
@@ -419,9 +426,9 @@ export class KeyIndex {
   }
 
   /**
-   * Removes exactly this version, even if it is the newest. For a replay of the log, where a
-   * rewrite may have removed the versions around it. The newest remaining version takes its place,
-   * with its own lease. @returns undefined if the version does not exist
+   * Removes exactly this version, even if it is the newest. Used during log replay, where a segment rewrite may have
+   * removed the neighbouring versions. The newest remaining version becomes the current one, with its own lease.
+   * @returns undefined if the version does not exist
    */
   forget(key: Uint8Array, revision: Revision): IndexVersion | undefined {
     const position = this.#locate(key, revision);
@@ -476,7 +483,7 @@ export class KeyIndex {
     return keys;
   }
 
-  // Small buckets.
+  // Buckets other than `key` (leases, auth, members, …).
 
   get(bucket: BucketName, key: Uint8Array): Uint8Array | undefined {
     const t = this.#buckets;

@@ -18,11 +18,13 @@ import {
 import type { IndexBTree } from './tree.ts';
 
 /**
- * Number of cells of one key that are skipped before a search begins. A search costs about as much
- * as ten steps.
+ * The number of versions of one key that the reader steps over before it searches the tree instead. A search costs
+ * about as much as ten steps.
  */
 const stepsMax = 10;
-/** Common prefixes are counted only up to this length, which every cell of a longer key stores inline. */
+/**
+ * Common prefixes are measured only up to this length, since that many key bytes are always stored inline in the cell.
+ */
 const commonMax = sharedKeyInlineBytes;
 
 export class IndexLeafReader extends LeafCellView {
@@ -40,9 +42,12 @@ export class IndexLeafReader extends LeafCellView {
    * the length shared with the compared key.
    */
   common = -1;
-  /** Length of the prefix shared with the key of the previous reader in key order. */
+  /**
+   * The length of the prefix that this reader's key shares with the preceding reader's key, when the readers of all
+   * trees are sorted by key.
+   */
   shared = 0;
-  /** Whether the previous reader in that order has the same key. */
+  /** Whether the preceding reader in key order is at the same key. */
   isTied = false;
   /** Whether all cells of the leaf lie in the range that is read; undefined = not known. */
   #isLeafInside: boolean | undefined;
@@ -156,7 +161,10 @@ export class IndexLeafReader extends LeafCellView {
       : this.seek(this.#currentTree, this.key(), main - 1, subRevisionSentinel);
   }
 
-  /** `isThere`: whether the tree is at a cell. */
+  /**
+   * Copies the tree's current leaf and moves to the tree's position in it. The last argument is false if the tree is
+   * past its last cell.
+   */
   #enterLeaf(tree: IndexBTree, isThere: boolean): boolean {
     this.isAtEnd = !isThere;
     if (!isThere) return false;

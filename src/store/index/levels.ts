@@ -19,22 +19,25 @@ import { IndexRunMerger } from './run-merge.ts';
 import { planRunMerge } from './run-plan.ts';
 import { IndexBTree } from './tree.ts';
 
-/** The single tree becomes a run when the index reaches this multiple of the cache size, and … */
+/**
+ * The index switches from a single key tree to several (runs) when it reaches this multiple of the cache size, provided
+ * that writes are also scattered (see `writesPerPage`).
+ */
 const singleTreeCacheRatio = 1.5;
 /**
- * … one write in four dirties another page. With sequential keys the rate is one in forty at any size, and a single
- * tree is best.
+ * Writes count as scattered if one in this many dirties another page. With sequential keys, only one write in forty
+ * does, at any index size, and a single tree is best.
  */
 const writesPerPage = 4;
 /** Number of writes over which dirtied pages are counted; large enough to span a few checkpoints. */
 const writeSampleSize = 64 * 1024;
-/** Smallest size at which the newest tree becomes a run, in bytes. */
+/** The minimum size at which the newest key tree is set aside as a run and a new one is started, in bytes. */
 const runBytesMin = 256 * 1024;
 /** Size of a version's cell without its key, in bytes. */
 const versionBytes = cellSlotBytes + leafCellHeaderBytes + 12;
 /**
- * Bytes merged per byte written, per run. A faster pace leaves fewer runs to read, but slows writes while the largest
- * runs are merged. Cells are moved equally often at any pace.
+ * The merge rate: bytes merged per byte written, for each run (older key tree). A higher rate leaves fewer runs to
+ * search, but slows writes while the largest runs are merged. The total merge work is the same at any rate.
  */
 const mergePace = 0.6;
 /** Maximum bytes of cells moved in one merge step, which takes about 0.1 ms. */
@@ -42,19 +45,22 @@ const sliceBytesMax = 16 * 1024;
 
 export class KeyIndexLevels {
   readonly #store: IndexPageStore;
-  /** Newest first. The first run receives all new versions. */
+  /** All key trees (runs), newest first. The first one receives all new versions. */
   readonly runs: IndexRun[];
-  /** The newest version in older runs of the key that was looked up last. */
+  /** For the most recently looked-up key, caches its newest version in the older key trees. */
   readonly former = new PreviousVersionCache();
   readonly #filters: BloomFilterBatchLookup;
   readonly #runBytes: number;
   readonly #sliceBytes: number;
-  /** Whether the single tree becomes a run as soon as it reaches the run size. */
+  /**
+   * Whether to switch to several key trees as soon as the single tree reaches the run size, even if it still fits in
+   * the cache.
+   */
   readonly #isEager: boolean;
   #merge: IndexRunMerger | undefined;
   /** Merge budget: bytes that may currently be moved between runs. */
   #credit = 0;
-  /** Number of writes since the changed pages were last counted, and their number at that time. */
+  /** The number of writes in the current sample, and the page store's count of dirtied pages when the sample began. */
   #writes = 0;
   #changedPages = 0;
 
@@ -93,7 +99,10 @@ export class KeyIndexLevels {
   get trees(): IndexBTree[] {
     return this.runs.map((run) => run.tree);
   }
-  /** Undefined for a single tree, whose root is enough. */
+  /**
+   * The state of each key tree, for a checkpoint. Undefined if there is only one tree, since its root page is then
+   * sufficient.
+   */
   get states(): readonly IndexRunState[] | undefined {
     if (this.isSingle) return undefined;
     return this.runs.map(({ tree, filter, bytes, inputs }) => ({
@@ -170,7 +179,8 @@ export class KeyIndexLevels {
   #addTop(): void {
     const store = this.#store;
     store.layout = Math.max(store.layout, indexPageLayout.runs);
-    // `bytes` does not include versions added before the store was opened.
+    // Estimate the tree's size from the page count, since `bytes` does not include versions added before the store was
+    // opened.
     if (this.isSingle && !this.#isEager) this.#top.bytes = store.livePages * indexPageBytes;
     this.former.forget();
     this.runs.unshift({
@@ -183,7 +193,10 @@ export class KeyIndexLevels {
     this.#beginMerge();
   }
 
-  /** Advances the newest merge by one step, so that small runs do not pile up in front of the large ones. */
+  /**
+   * Advances the merge of the newest key trees by one step. That merge has priority, so that small trees do not pile up
+   * while large ones are being merged.
+   */
   #mergeSlice(): void {
     const at = this.runs.findIndex((run) => run.inputs > 0);
     const output = this.runs[at];

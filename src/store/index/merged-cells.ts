@@ -18,7 +18,7 @@ export interface KeyScanBudget {
 }
 
 export class MergedCellCursor {
-  /** One reader for each tree; kept for the next search. */
+  /** One leaf reader per tree, reused across searches. */
   readonly #readers: IndexLeafReader[] = [];
   /** The readers that are not exhausted, sorted by key; for equal keys, newest tree first. */
   readonly #order: IndexLeafReader[] = [];
@@ -98,7 +98,7 @@ export class MergedCellCursor {
     return false;
   }
 
-  /** Called when the first reader has left the current key. */
+  /** Restores the order of the readers after the first one has moved past the current key. */
   #leaveKey(reader: IndexLeafReader): void {
     this.#ties--;
     if (reader.isAtEnd) this.#order.shift();

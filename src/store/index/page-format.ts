@@ -86,7 +86,7 @@ export const overflowUsedOffset = 6;
 export const overflowRefCountOffset = 8;
 export const overflowNextOffset = 12;
 
-/** Field offsets in a cell; the last three apply only to leaf cells or only to branch cells. */
+/** The offsets of a cell's fields. Each of the last three exists only in leaf cells or only in branch cells. */
 export const inlineKeyLengthOffset = 1;
 export const mainRevHighOffset = 3;
 export const mainRevLowOffset = 5;
@@ -111,9 +111,9 @@ export const branchCellHeaderBytes = 21;
 /** Longer keys use overflow pages, so that at least eight cells fit in a page. */
 export const inlineKeyBytesMax = 400;
 /**
- * Number of inline bytes of a long key whose overflow pages are shared with another version, so
- * that the size of a version does not grow with the key. The head in the slot needs four bytes
- * after the shared prefix, so the prefix of such a page is at most this long.
+ * The number of bytes of a long key that a cell stores inline if it shares the key's overflow pages with another
+ * version. This keeps the size of a version independent of the key length. A page with such cells has a common prefix
+ * of at most `sharedPrefixMax` bytes, because each slot stores the four key bytes that follow the prefix.
  */
 export const sharedKeyInlineBytes = 64;
 export const sharedPrefixMax = sharedKeyInlineBytes - 4;
@@ -126,7 +126,9 @@ export const inlinePayloadBytesMax = 512;
  */
 export const indexPageLayout = { plain: 3, sharedKeys: 4, runs: 6 } as const;
 
-/** Sorts before every revision of a key; no stored revision reaches it. */
+/**
+ * A revision higher than any stored one. Versions are ordered newest first, so it sorts before all versions of a key.
+ */
 export const mainRevisionSentinel = 2 ** 48 - 1;
 export const subRevisionSentinel = 0xffffffff;
 

@@ -18,7 +18,7 @@ import {
   indexPageType,
 } from './page-format.ts';
 
-/** Frames per allocation: 1 MiB. Memory is allocated when it is needed. */
+/** The number of cache frames (page buffers) allocated at a time: 1 MiB. Memory is allocated on demand. */
 const chunkFrames = 256;
 const chunkShift = 8;
 /** Number of pages per staging buffer, and so the longest single write of a checkpoint: 512 KiB. */
@@ -29,11 +29,14 @@ const stagingPages = 128;
  */
 const pooledStagingMax = 4;
 /**
- * Maximum frames examined per eviction. If nearly all are dirty, the cache grows instead of scanning all frames each
- * time.
+ * The maximum number of cached pages examined to find one to evict. If nearly all are dirty, the cache grows instead of
+ * being scanned completely each time.
  */
 const sweepMax = 512;
-/** Number of pages that one checkpoint moves from the end of a mostly empty file to its beginning: about 2 ms. */
+/**
+ * The number of pages that one checkpoint relocates from the end of a mostly empty index file to its start, so that the
+ * file can shrink. This takes about 2 ms.
+ */
 const movedPagesMax = 256;
 /** The file is truncated only if it has more free slots than this (1 MiB). */
 const freeSlotsKept = 256;
@@ -57,18 +60,18 @@ const held = 4;
 export interface IndexPageTable {
   /** All page numbers in use are below this; number 0 is never used. */
   readonly pageCount: number;
-  /** For each page number, its slot + 1; 0 if the number is free. */
+  /** For each page number, its slot in the file plus 1; 0 if the page number is unused. */
   readonly slots: Uint32Array;
   readonly crcs: Uint32Array;
   readonly slotCount: number;
-  /** The oldest layout that can express all pages: one of `indexPageLayout`. */
+  /** The oldest format version (a value of `indexPageLayout`) that can represent all pages. */
   readonly layout: number;
 }
 
 interface RunningCheckpoint {
   readonly frames: Int32Array;
   next: number;
-  /** Number of frames whose copies are in the file. */
+  /** The number of this checkpoint's pages that have been written to the file. */
   written: number;
   readonly table: { pageCount: number; slots: Uint32Array; crcs: Uint32Array; layout: number };
   /** Slots that are free when this checkpoint is durable. */
@@ -89,18 +92,18 @@ export class IndexPageStore {
    */
   spill: boolean;
   /**
-   * Maps the error for a corrupt page to the error thrown to the caller that needed the page; undefined while the store
-   * is opening.
+   * Converts a corrupt-page error into the error that is thrown to the caller that needed the page. Undefined while the
+   * store is opening.
    */
   onCorruption: ((error: IndexPageError) => Error) | undefined;
-  /** See `IndexPageTable`. Never decreases. */
+  /** The format version that the pages require (see `IndexPageTable.layout`). Never decreases. */
   layout: number = indexPageLayout.plain;
   /** Incremented whenever a page becomes dirty; a page counts once per checkpoint. */
   changedPages = 0;
   /** Whether the file contains a checkpoint that is durable. */
   isCheckpointed = false;
   #pins = 0;
-  /** Slots that only pinned checkpoints use. */
+  /** File slots that are used only by pinned checkpoints, and become free after `unpin`. */
   #pinnedSlots: number[] = [];
 
   #frameOf = new Int32Array(1024).fill(-1);
@@ -113,7 +116,10 @@ export class IndexPageStore {
   #state = new Uint8Array(0);
   #recent = new Uint8Array(0);
   #stamp = new Uint32Array(0);
-  /** For each frame with a new page: how many pages were allocated before it since the last checkpoint. */
+  /**
+   * For each cache frame that holds a newly allocated page: that page's position in allocation order since the last
+   * checkpoint.
+   */
   #allocationOrder = new Uint32Array(0);
   #allocationCount = 0;
   #frames = 0;
@@ -239,12 +245,14 @@ export class IndexPageStore {
     return Math.max(0, bound - this.#framesMax) * indexPageBytes;
   }
 
-  /** Starts an operation. Frames fetched from now on are not evicted until the next call. */
+  /** Starts a tree operation. Pages fetched from now on stay in the cache until the next call. */
   beginOp(): void {
     this.#op = (this.#op + 1) >>> 0;
   }
 
-  /** Returns the frame of a page, and loads the page if necessary. @throws IndexPageError */
+  /**
+   * Returns the cache frame that holds a page, and loads the page from the file if necessary. @throws IndexPageError
+   */
   fetch(id: number): number {
     const f = this.#frameOf[id] as number;
     if (f >= 0) {
@@ -479,18 +487,18 @@ export class IndexPageStore {
   }
 
   /**
-   * Abandons the current checkpoint. Its pages belong to the next one, and the slots of the
-   * previous one stay unchanged. Pending writes may still complete, before all later ones.
+   * Abandons the current checkpoint. Its pages become part of the next checkpoint, and the previous checkpoint's file
+   * slots stay untouched. Writes already submitted may still complete, but do so before any later write.
    *
-   * @param named  whether the descriptor may already have its final name. Then the slots of this
-   * checkpoint are also kept until the next one is durable
+   * @param named  whether the checkpoint's descriptor file may already have been renamed to its final name. If so, this
+   * checkpoint's slots are also kept until the next one is durable
    */
   abandonCheckpoint(named: boolean): void {
     const c = this.#running();
     for (const f of c.frames) {
       const s = this.#state[f] as number;
       if ((s & (pending | held)) === 0) continue;
-      // The copy may not be in the file, so nothing may refer to its slot.
+      // The page's copy may not have reached the file, so nothing may refer to its slot.
       const id = this.#pageOf[f] as number;
       const slot = this.#slotOf[id] as number;
       if (s & held && !named && slot !== 0) {
@@ -507,7 +515,7 @@ export class IndexPageStore {
     this.#staging = undefined;
     this.#stagingFull = [];
     this.#runSlot = -1;
-    // Buffers returned after this point no longer affect any frames.
+    // From here on, staging buffers passed to `giveBack` no longer change the state of any cached page.
     this.#stagedFrames.clear();
     this.#checkpoint = undefined;
     this.giveBack(unused);
@@ -703,8 +711,8 @@ export class IndexPageStore {
   }
 
   /**
-   * Finds a frame to evict (second chance). @returns −1 if there is none: the cache then exceeds
-   * its limit until the next checkpoint
+   * Finds a cache frame to evict, by the second-chance (clock) algorithm.
+   * @returns −1 if there is none; the cache then exceeds its limit until the next checkpoint
    */
   #evict(): number {
     for (let left = Math.min(this.#frames * 2, sweepMax); left > 0; left--) {
@@ -751,7 +759,7 @@ export class IndexPageStore {
     return true;
   }
 
-  /** Frees memory above the limit, from the end, as long as the pages there are clean. */
+  /** Shrinks the cache towards its limit by freeing its last memory chunks, as long as they hold only clean pages. */
   #shrink(): void {
     for (;;) {
       const first = (this.chunks.length - 1) * chunkFrames;

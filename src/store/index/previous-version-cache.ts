@@ -1,6 +1,6 @@
 /**
- * Caches the newest version, in the older runs, of the key that was looked up last. A write looks up its key before it
- * adds a version, so this saves a second search of the runs.
+ * For the most recently looked-up key, caches its newest version in the older key trees (runs). A write looks up its
+ * key before adding a version, so this saves searching those trees twice.
  */
 import type { Revision } from '../backend.ts';
 import type { LeafCellView } from './cell.ts';
@@ -25,7 +25,7 @@ export class PreviousVersionCache {
     return true;
   }
 
-  /** `cell`: the newest version in older runs. */
+  /** Caches the result of a lookup. `cell` is the key's newest version in the older key trees, if it has one. */
   set(key: Uint8Array, cell: LeafCellView | undefined): void {
     this.#keyBytes = key.length <= keyBytesMax ? key.length : -1;
     for (let i = 0; i < this.#keyBytes; i++) this.#key[i] = key[i] as number;

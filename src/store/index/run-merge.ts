@@ -99,7 +99,7 @@ export class IndexRunMerger {
     }
     if (more && !cells.isFirst) split.push({ key: cells.current.key(), live });
 
-    // Nothing has changed up to here, except for bits in the filter.
+    // Only the Bloom filter has been modified so far. The trees change from here on.
     output.tree.appendCells(this.#staged, this.#sizes, count);
     output.bytes += bytes;
     for (const [i, tree] of trees.entries()) tree.removeFirst(taken[i] as number);
@@ -115,7 +115,10 @@ export class IndexRunMerger {
     return size;
   }
 
-  /** Like a cell that was superseded: only the newest version keeps its version count. */
+  /**
+   * Stages a copy of the cell as a superseded version. Its version count is dropped, since only a key's newest version
+   * stores one.
+   */
   #stageOlder(cell: IndexLeafReader, at: number): number {
     const size = this.#copy(cell, at);
     const { flags, payloadBytes } = cell;

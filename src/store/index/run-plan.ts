@@ -5,10 +5,14 @@
  */
 import type { IndexRun } from './run.ts';
 
-/** Minimum runs per merge. A higher value leaves more runs to read; with two, cells are moved more often. */
+/**
+ * The minimum number of runs (key trees) per merge. A higher value leaves more runs to search; with two, each cell is
+ * moved more often.
+ */
 const runsMin = 3;
 /**
- * How much larger the next run may be. With 1, runs of nearly the same size would not be merged.
+ * The next older run (key tree) joins a merge if it is at most this many times the combined size of the newer ones.
+ * With a ratio of 1, runs of nearly equal size would not be merged.
  */
 const sizeRatioMax = 1.5;
 
@@ -31,7 +35,8 @@ export function planRunMerge(runs: readonly Pick<IndexRun, 'bytes' | 'filter' | 
       continue;
     }
     const count = countSimilarRuns(runs, from + 1, bytes) + 1;
-    // The original single tree has no filter, so merge it as soon as possible.
+    // The tree from before the index was split has no Bloom filter, so every lookup must search it. Merge it as soon as
+    // possible.
     if (count >= runsMin || filter === undefined) return { from, count };
   }
   return undefined;

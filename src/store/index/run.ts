@@ -12,11 +12,11 @@ import { type IndexBTree, liveKeyDelta } from './tree.ts';
 
 export interface IndexRun {
   readonly tree: IndexBTree;
-  /** Undefined for the original single tree, until it is merged. */
+  /** The tree's Bloom filter. The original tree from before the index was split has none. */
   readonly filter: KeyBloomFilter | undefined;
   /** Approximate size of the run's cells. */
   bytes: number;
-  /** Number of the following runs whose cells are being moved to this one; 0 = none. */
+  /** The number of following (older) runs that are being merged into this one; 0 if none. */
   inputs: number;
 }
 

@@ -50,7 +50,7 @@ import {
 import { cacheFrameOffset, cacheFrameChunk, type IndexPageStore } from './page-store.ts';
 import type { BucketValueVisitor } from '../backend.ts';
 
-/** With at least two cells per page, 2^48 cells need no more levels. */
+/** The maximum tree depth. With at least two cells per page, 48 levels hold 2^48 cells. */
 const depthMax = 48;
 /**
  * A page with fewer used bytes is merged with a neighbour if both together have at most
@@ -84,14 +84,15 @@ export class IndexBTree extends LeafCellView {
   /** Value of `mutations` at the last descent. */
   #positionMutations = -1;
   /**
-   * True if the last descent searched for a key's newest version. Otherwise a newer version must not be inserted before
-   * the first cell of a page, since it may belong after the last cell of the previous page.
+   * Whether the last descent searched for a key's newest version. If it did not, its position cannot be reused to
+   * insert a newer version before the first cell of a page, since that version may belong at the end of the previous
+   * page.
    */
   #fromNewest = false;
 
   /**
-   * The overflow pages of the last long key that was compared, and the result. Versions of a key
-   * share these pages.
+   * The overflow chain of the long key that was compared last, and the result. All versions of a key share one chain,
+   * so the result can be reused.
    */
   #comparedChain = 0;
   #comparedOrder = 0;
@@ -691,7 +692,7 @@ export class IndexBTree extends LeafCellView {
             else hi = lo;
           }
         }
-        // Only the inline part of a long key counts, on both sides.
+        // For long keys, only the inline bytes are compared here, of both the target key and the cell.
         const head = keyHead(key, prefix, n < inlineKeyBytesMax ? n : inlineKeyBytesMax);
         while (lo < hi) {
           const mid = (lo + hi) >>> 1;
@@ -703,8 +704,8 @@ export class IndexBTree extends LeafCellView {
           if (d < 0 || (d === 0 && !leaf)) lo = mid + 1;
           else hi = mid;
         }
-        // If both neighbours of the child share a prefix with the target, so do all keys below the
-        // child.
+        // If the separator keys on both sides of the child share a prefix with the target, so do all keys in the
+        // child's subtree.
         if (!leaf) {
           const left = lo > 1 ? this.#sharedFrom(b, v, base, lo - 1, header, key, same) : sameLo;
           const right = lo < count ? this.#sharedFrom(b, v, base, lo, header, key, same) : sameHi;
@@ -877,7 +878,7 @@ export class IndexBTree extends LeafCellView {
     this.#store.touch(this.leaf);
   }
 
-  /** Adds to the count in every branch cell of the path. */
+  /** Adds `delta` to the live key count of every branch cell on the current path. */
   #addCount(delta: number): void {
     for (let level = this.#depth - 1; level >= 0; level--) {
       const f = this.#store.touch(this.#pathPage[level] as number);
@@ -953,8 +954,8 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Encodes a branch cell. Here a shared key keeps 400 inline bytes, since there is only one such
-   * cell for a whole page.
+   * Encodes a branch cell. Unlike a leaf cell, it keeps all 400 inline bytes of a long key even if the overflow pages
+   * are shared, since there is only one branch cell per child page.
    */
   #branchCell(key: Uint8Array, main: number, sub: number, child: number, count: number, chain: number): number {
     const s = this.#scratch;
@@ -1153,8 +1154,8 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Index of the first cell in the second half of a page, by size. No cell takes a quarter of a
-   * page, so both halves have some.
+   * Returns the index at which to split a page into two halves of equal byte size. Every cell is smaller than a quarter
+   * of a page, so neither half is empty.
    */
   #splitIndex(b: Buffer, v: DataView, base: number, leaf: boolean): number {
     const half =
@@ -1289,8 +1290,8 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Gives the first cell of a branch the key from the parent. Until now it had no lower bound, so
-   * its own key did not matter.
+   * Copies the parent's separator key into the first cell of a branch page. As the first cell it had no lower bound, so
+   * its key was not maintained.
    */
   #takeSeparator(b: Buffer, v: DataView, base: number, pb: Buffer, pv: DataView, separator: number): void {
     const c = cellAt(v, base, 0);
@@ -1467,7 +1468,7 @@ function setHeads(b: Buffer, v: DataView, base: number): void {
     const y = cellAt(v, base, n - 1);
     const m = Math.min(v.getUint16(x + inlineKeyLengthOffset, true), v.getUint16(y + inlineKeyLengthOffset, true));
     while (prefix < m && b[x + header + prefix] === b[y + header + prefix]) prefix++;
-    // A shortened key between them may have fewer inline bytes than that prefix.
+    // A long key in between may store fewer bytes inline than that prefix, so cap the prefix.
     for (let i = first; i < n && prefix > sharedPrefixMax; i++)
       if (isShortened(b, v, cellAt(v, base, i))) prefix = sharedPrefixMax;
   }

@@ -10,8 +10,8 @@ import { indexCellFlag } from './page-format.ts';
  */
 export interface IndexVersion extends StoredVersion {
   /**
-   * The segment in which the row was first written. Separate from the offset, since a double cannot
-   * hold both 32-bit numbers.
+   * The segment in which the row was first written. Stored separately from the offset, since a JavaScript number cannot
+   * hold two 32-bit values.
    */
   readonly segment: number;
   /** Size of the whole record in the log, in bytes. */
@@ -29,7 +29,7 @@ export function basePayloadBytes(flags: number): number {
 /** Size of the largest payload, in bytes. */
 export const versionPayloadBytesMax = 20 + versionFieldBytes;
 
-/** A larger version count is treated as unknown. */
+/** The largest version count that a cell can store; a larger one is recorded as unknown. */
 const versionCountMax = 0xffffffff;
 
 /** Writes a payload. `lease`: 0n = none; `version`: 0 = unknown. @returns its size */

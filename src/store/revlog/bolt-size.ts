@@ -14,13 +14,13 @@ import { bucketCount, recordHeaderBytes } from './format.ts';
 const pageSize = 4096;
 /** Bytes of elements in a page of the key bucket. */
 const filledPageBytes = 3690;
-/** Larger elements are stored in pairs in a run of pages. */
+/** bbolt stores elements larger than this two at a time, in a run of consecutive pages. */
 const pairedElementBytesMin = 1835;
-/** Smaller buckets are stored within the root page (a quarter of a page). */
+/** bbolt stores buckets smaller than this (a quarter of a page) inline in the root page. */
 const inlineMax = 1000;
 /** Two meta pages, the root page with the buckets, and the freelist. */
 const basePages = 4;
-/** Runs of this length or longer do not fit in small gaps. */
+/** A run of this many consecutive pages or more is assumed not to fit in the gaps left by freed pages. */
 const longRun = 16;
 /** Pages that every commit writes: those from the root to the leaf, and the freelist. */
 const commitPages = 2;
@@ -53,7 +53,7 @@ export class BoltSizeEstimator {
   #tailCount = 0;
   #last = 0;
   #secondLast = 0;
-  /** Pages that this commit writes for multi-page runs, excluding the last leaf. */
+  /** The number of pages that this bbolt commit would write for multi-page leaves, excluding the last leaf. */
   #freshRuns = 0;
   #fresh = false;
   #inUseBefore: number;
@@ -111,8 +111,8 @@ export class BoltSizeEstimator {
     if (this.#fresh) {
       const tail = Math.ceil(this.#tailBytes / pageSize);
       const runs = this.#freshRuns + (tail > 1 ? tail : 0);
-      // A run needs adjacent free pages, and the pages of earlier commits are not free immediately.
-      // So the file grows by the run.
+      // bbolt needs consecutive free pages for a multi-page leaf, and pages freed by earlier commits are not reusable
+      // immediately. Without enough free pages, the file grows by the leaf's size.
       const free = this.#highWater - this.#inUseBefore;
       if (free < (runs < longRun ? runs : 2 * runs))
         this.#highWater = Math.max(this.#highWater, this.#inUseBefore) + runs;

@@ -1,12 +1,12 @@
 /**
- * Writes an image (a full copy) of the small buckets to each new segment, one slice per commit. Earlier segments can
- * then drop their images.
+ * Writes an image (a full copy) of the buckets other than `key` to each new log segment, one slice per commit. The
+ * images in earlier segments then become obsolete.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { KeyIndex } from '../index/key-index.ts';
 import { encodeBucketImage } from './format.ts';
 
-/** Size of the entries written with one commit: about 1 ms. */
+/** The number of bytes of bucket entries written with each commit: about 1 ms of work. */
 const sliceBytes = 48 * 1024;
 
 export class BucketImageWriter {

@@ -60,10 +60,10 @@ export class StoreBuildWriter {
     this.#write();
     this.#sync(0);
     log.tail.file.sync();
-    // Only a later commit proves that this one was durable. Without it, a corrupt store would look like an unfinished
-    // one.
+    // Append one more commit record. Only a later commit proves that the previous one was durable; without it, recovery
+    // would mistake corrupt data for an unfinished write.
     const commit = commits.encode();
-    // No record may follow the commit that the checkpoint contains.
+    // No record may follow the commit record that the checkpoint refers to.
     this.#write();
     log.tail.file.sync();
     disk.syncDir(dir);

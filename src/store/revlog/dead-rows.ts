@@ -1,4 +1,4 @@
-/** Tracks which rows of the log are dead, and which segments are corrupt. */
+/** Tracks which rows of the log are dead (removed by a compaction), and which segments are corrupt. */
 import { invariant } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
 import { StoreCorruptError } from '../backend.ts';
@@ -12,8 +12,9 @@ export class DeadRowTracker {
   readonly #log: SegmentStore;
   readonly #report: Log;
   /**
-   * Segments in which a rewrite or a `kill` found corruption, with its offset. They are left unchanged, so that their
-   * intact rows stay readable. The offset is undefined if no row is known to begin there.
+   * The segments in which a rewrite or a compaction found corruption, each with the offset of the corrupt record
+   * (undefined if no row is known to begin there). These segments are not rewritten, so that their intact rows stay
+   * readable.
    */
   readonly #corrupt = new Map<string, number | undefined>();
 
@@ -26,7 +27,7 @@ export class DeadRowTracker {
     return this.#corrupt.has(file.path);
   }
 
-  /** The segment is not rewritten until the corrupt row is repaired or dead. */
+  /** Marks a segment as corrupt, so that it is not rewritten until the corrupt row is repaired or compacted. */
   markCorrupt({ path, offset }: StoreCorruptError): void {
     this.#corrupt.set(path, offset);
   }
@@ -53,7 +54,8 @@ export class DeadRowTracker {
         offset = this.#log.findIn(file, v.main, v.sub)?.offset;
       } catch (error) {
         const corrupt = this.skipCorruptRow(error).offset;
-        // Marking the wrong row as dead would hide that row if it becomes readable again.
+        // Mark the corrupt record as dead only if it is certainly this row. Marking another row would hide it if it
+        // became readable again.
         offset = corruptRecordMatchesRow((from, to) => this.#log.readByteRange(file, from, to), corrupt, file.end, v)
           ? corrupt
           : undefined;

@@ -298,9 +298,9 @@ export function encodeSegmentHeader(h: SegmentHeader): Buffer {
 }
 
 /**
- * The format version in a segment's first record, if it is newer than this release supports. The checksum is not
- * required to match, since a later format may use another algorithm. But if it matches with a known version number
- * substituted, the record is a corrupt record of a known format.
+ * Returns the format version in a segment's header record if it is newer than this release supports. The checksum need
+ * not match, since a later format may use another algorithm. However, if the checksum matches once a known version is
+ * substituted, the version field is merely corrupt, and the result is undefined.
  */
 export function newerFormatVersion(b: Buffer): number | undefined {
   if (b.length !== headerRecordBytes || b.latin1Slice(recordHeaderBytes, recordHeaderBytes + 8) !== headerMagic)
@@ -490,7 +490,7 @@ export interface KeyValueFields {
 
 /** Reads the fields of `mvccpb.KeyValue` that the index needs: 1, 2, 4 and 6. */
 export class KeyValueReader {
-  /** Where the key is in the bytes that were read. */
+  /** The start and end offsets of the key in the buffer that was read. */
   keyAt = 0;
   keyEnd = 0;
   lease = 0n;
@@ -524,7 +524,7 @@ export class KeyValueReader {
   }
 }
 
-/** Reads the same fields of a whole message. The key is a view. */
+/** Reads the fields that the index needs from an encoded `mvccpb.KeyValue`. The returned key is a view of the input. */
 export function readKeyValueFields(kv: Uint8Array): KeyValueFields {
   const fields = new KeyValueReader();
   fields.read(kv, 0, kv.length);

@@ -38,6 +38,6 @@ export interface LogBackendOptions extends BackendOptions {
   readonly startSegmentHelper?: () => SegmentScanWorker;
   /** Maximum number of finished segments with an open descriptor; default: `openSegmentsMin`. */
   readonly openSegmentsMax?: number;
-  /** Overrides the constant of the same name. */
+  /** Overrides the store size from which index rebuilds bypass the OS page cache. */
   readonly uncachedBytesMin?: number;
 }

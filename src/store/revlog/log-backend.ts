@@ -1,10 +1,10 @@
 /**
- * The backend: revision log and index as one store.
+ * The storage backend: the revision log and its index.
  *
- * A write changes the log in memory and the index at once. A commit is started by a timer, by a
- * number of rows, or on request. It adds a commit record, and a disk thread writes and syncs
- * everything. There is one commit at a time. Checkpoints of the index, images of the small buckets
- * and rewrites of segments run in the background, between commits.
+ * A write updates the in-memory end of the log and the index together. A commit is triggered by a timer, by the number
+ * of rows, or on request. It appends a commit record, and a disk thread then writes and syncs everything. Only one
+ * commit runs at a time. Index checkpoints, full copies (images) of the buckets other than `key`, and segment rewrites
+ * run in the background, between commits.
  */
 import { asBuffer, copyBytes } from '../../base/bytes.ts';
 import { invariant } from '../../base/invariant.ts';
@@ -76,7 +76,10 @@ export const defaultBackendOptions: BackendOptions = {
   checkpointBytes: 24 * 1024 * 1024,
 };
 
-/** This many dirty pages (1 MiB) may stay in memory: a checkpoint only to free them is not worthwhile. */
+/**
+ * Up to this many dirty index pages (1 MiB) stay in memory when the member is idle: a checkpoint just to free them is
+ * not worthwhile.
+ */
 const dirtyPagesKept = 256;
 /** Polling interval while waiting for the background work of a store that is being replaced. */
 const idlePollMs = 5;
@@ -93,7 +96,7 @@ export function openBackend(options: LogBackendOptions): LogBackend {
 
 export class LogBackend implements Backend {
   readonly #parts: StoreComponents;
-  // Cached here, since they are used often.
+  // Direct references to the store components that are used most often.
   readonly #index: KeyIndex;
   readonly #log: SegmentStore;
   readonly #state: LogCommitState;
@@ -184,8 +187,8 @@ export class LogBackend implements Backend {
   }
 
   /**
-   * Number of rows of the entry that is being applied. They all have its main revision, and none is
-   * dead.
+   * The number of rows written so far by the raft entry that is being applied. They all share its main revision, and
+   * none of them is compacted.
    */
   get #openRows(): number {
     return this.#parts.isEntryOpen && this.#state.lastMain > this.#state.wholeMain ? this.#state.lastSub + 1 : 0;
@@ -195,7 +198,7 @@ export class LogBackend implements Backend {
     this.#state.wholeMain = this.#state.lastMain;
     if (this.#parts.isEntryOpen) {
       this.#parts.isEntryOpen = false;
-      // A commit may have waited for the end of this entry.
+      // A commit may have been postponed until this raft entry was completely applied.
       this.#commits.defer();
     }
     this.#state.consistentIndex = index;
@@ -248,7 +251,7 @@ export class LogBackend implements Backend {
     let sum = 0;
     for (let i = from; i < list.count; i++) {
       const size = list.size[i] as number;
-      // The shortest records are padded.
+      // Records of the minimum size may include padding, so their value's size cannot be derived from the record size.
       const bytes =
         size > rowRecordBytesMin
           ? size - recordHeaderBytes - revisionKeyBytes
@@ -339,12 +342,12 @@ export class LogBackend implements Backend {
     });
   }
 
-  /** See `LostRowFinder.near`. */
+  /** Finds the rows that were lost in or near a corrupt range. See `LostRowFinder.near`. */
   lostRows(error: StoreCorruptError): readonly StoreCorruptError[] | undefined {
     return this.#parts.isDisposed ? undefined : this.#lost.near(error);
   }
 
-  // Small buckets.
+  // Buckets other than `key` (leases, auth, members, …).
 
   get(bucket: BucketName, key: Uint8Array): Uint8Array | undefined {
     if (bucket === 'meta') {
@@ -445,7 +448,7 @@ export class LogBackend implements Backend {
     this.#commits.onCaughtUp(callback);
   }
 
-  /** Rows that are not dead. */
+  /** The number of live (not compacted) rows. */
   get rowCount(): number {
     return this.#state.liveRows;
   }
@@ -531,11 +534,11 @@ export class LogBackend implements Backend {
     if (this.#parts.isClosed) return;
     this.#parts.isClosed = true;
     this.#parts.dispose();
-    // The store that replaces this one has no dead rows, so the defragmentation counts as complete.
+    // The replacement store has no compacted rows to free, so report a running defragmentation as complete.
     this.#defragmentation.giveUp();
   }
 
-  // Small buckets.
+  // Buckets other than `key` (leases, auth, members, …).
 
   #change(bucket: number, key: Uint8Array, value: Uint8Array | undefined): void {
     const former = this.#index.get(bucketNumberToName(bucket), key);

@@ -36,11 +36,9 @@ const earlyJobsMax = 4;
 const recentBytesMax = 4 * 1024 * 1024;
 /** Unwritten bytes at which apply starts to wait for the disk: a second or two at the highest write rate. */
 const unwrittenBytesDefault = 64 * 1024 * 1024;
-/** Share of that limit from which on background work pauses, well before apply has to. */
+/** The fraction of the unwritten-bytes limit at which background work pauses, well before apply has to wait. */
 const busyShare = 0.25;
-/**
- * If no new segment can be created, the last one may grow to this size. Offsets allow much more.
- */
+/** If no new segment can be created, the last one may grow to this size. The format's offsets would allow much more. */
 const segmentBytesLimit = 2 ** 31;
 
 /** Records to be written, in order. */
@@ -59,7 +57,7 @@ export class LogCommitter {
   #inFlight = false;
   #changes = 0;
   #changed = false;
-  /** Whether data has changed since the end of the last entry. */
+  /** Whether any data has changed since the last raft entry was completely applied. */
   #wrote = false;
   #bytesSince = 0;
   /** Size of the commit that is being written. */
@@ -78,11 +76,11 @@ export class LogCommitter {
   #syncDir = false;
   /** Forces the next commit to start a new segment, however small the current one is. */
   leaveTail = false;
-  /** The error that prevented a new segment. */
+  /** The error that prevented a new segment from being created. */
   leaveError: DiskError | undefined;
   /**
-   * Whether the first commit of the last segment is not durable yet. There is at most one such
-   * segment, so that a crash leaves no gap.
+   * Whether the first commit in the last segment is not durable yet. No further segment is started until it is, so that
+   * a crash cannot leave a gap in the log.
    */
   #tailUnsynced = false;
 
@@ -106,7 +104,7 @@ export class LogCommitter {
     state.imageDurable = 1;
     log.appendRecord(encodeSegmentHeader(file.header));
     this.#syncDir = true;
-    // The file's name becomes durable with its first commit.
+    // The file's directory entry is synced together with its first commit.
     this.#tailUnsynced = true;
   }
 
@@ -257,8 +255,8 @@ export class LogCommitter {
   }
 
   /**
-   * Makes the next commit happen even if nothing changed, and calls `fixed` once its content is
-   * decided.
+   * Forces the next commit even if nothing has changed, and calls the callback at the moment when that commit's content
+   * is fixed.
    */
   onNext(fixed: (commit: CommitRecord) => void): void {
     this.#onCommitFixed.push(fixed);
@@ -288,8 +286,8 @@ export class LogCommitter {
       return;
     }
     this.cancel();
-    // Do not roll over immediately if the last segment contains only an image: the next segment would begin with an
-    // image of the same size, and so on forever.
+    // Do not roll over to a new segment if the last one contains only an image (the full copy of the small buckets).
+    // The next segment would begin with an image of the same size, and roll over again, forever.
     const onlyImage = !this.#changed;
     failpoint('commitBeforePreCommitHook');
     const commit = this.encode();
@@ -413,7 +411,7 @@ export class LogCommitter {
     return chunks;
   }
 
-  /** Called when a build has written everything. */
+  /** Called while a store is being built, once all appended records have been written. */
   flushed(): void {
     this.#bytesSince = 0;
   }
@@ -454,8 +452,8 @@ export class LogCommitter {
     log.addTail(tail);
     log.appendRecord(encodeSegmentHeader(header));
     this.#syncDir = true;
-    // An image larger than a segment continues in the next one. If it restarted with each segment, it would never
-    // complete.
+    // An image (the full copy of the small buckets) that is larger than a segment continues in the next one. If it
+    // restarted in each segment, it would never complete.
     if (!this.#image.isInProgress) this.beginImage();
   }
 
@@ -464,7 +462,7 @@ export class LogCommitter {
     this.#armUnlessClosed();
   }
 
-  /** Writes the next slice of the image, if one is being written. */
+  /** Appends the next slice of the image (the full copy of the small buckets), if one is being written. */
   #appendImage(): void {
     const { index, state } = this.#parts;
     const slice = this.#image.next(index);
@@ -473,7 +471,7 @@ export class LogCommitter {
     if (slice.whole !== undefined) state.imageSegment = slice.whole;
   }
 
-  /** Writes the rest of the image. */
+  /** Appends all remaining slices of the image (the full copy of the small buckets). */
   finishImage(): void {
     while (this.#image.isInProgress) this.#appendImage();
   }

@@ -1,4 +1,4 @@
-/** One segment file of the revision log, and the sparse directory of its rows. */
+/** One segment file of the revision log, and its row directory: a sparse index from revisions to file offsets. */
 import { type Disk, DiskError, type DiskFile } from '../../base/disk.ts';
 import { StoreCorruptError, type FileSizeAndCrc } from '../backend.ts';
 import type { LogPosition, SegmentHeader, SegmentTrailer } from './format.ts';
@@ -21,13 +21,13 @@ import type { SegmentReaderPool } from './segment-readers.ts';
 import type { UnmarkedDeadRows } from './repair/unmarked-dead-rows.ts';
 
 /**
- * Approximate distance in bytes between two entries of the directory, so that reading one page
- * finds a row.
+ * The approximate number of file bytes between two entries of the row directory, so that a row can be found by reading
+ * one page.
  */
 const directoryStep = 4096;
-/** Size of an entry of the directory in the footer. */
+/** The size of a row directory entry in the segment's footer. */
 const directoryEntryBytes = 16;
-/** An outline (see `#outline`) keeps every n-th entry of the row directory. */
+/** When a segment's row directory is evicted from memory, every n-th entry is kept (see `#outline`). */
 const outlineStep = 64;
 /** Number of bytes that a walk over a file reads at a time. */
 const walkBlockBytes = 256 * 1024;
@@ -35,8 +35,8 @@ const walkBlockBytes = 256 * 1024;
 const diskPageBytes = 4096;
 
 /**
- * Maps some revisions to the offsets of their rows, ascending. 16 bytes per entry, 0.4 % of the
- * file.
+ * A sparse index from revisions to the offsets of their rows in a segment, in ascending order. It takes 16 bytes per
+ * entry, or 0.4 % of the file.
  */
 export class RowDirectory {
   #mains = new Float64Array(64);
@@ -158,12 +158,12 @@ export class RowDirectory {
 export class LogSegmentFile {
   path: string;
   /**
-   * Open for writing while it is the last segment or while a rewrite creates it; afterwards only
-   * for reading.
+   * The segment's file. It is open for writing while it is the last segment or is being created by a rewrite, and
+   * read-only afterwards.
    */
   file: DiskFile;
   readonly header: SegmentHeader;
-  /** Size of the content; increases while it is the last segment. */
+  /** The size of the segment's content in bytes. It grows while this is the last segment. */
   end = 0;
   sealed = false;
   rows = 0;
@@ -185,13 +185,13 @@ export class LogSegmentFile {
    */
   #outline: RowDirectory | undefined;
   #entries = 0;
-  /** Number of snapshots that read it. */
+  /** The number of log snapshots that are reading this file. It is not deleted while there are any. */
   pins = 0;
-  /** Size and checksum of the finished file, once it was read as a whole. */
+  /** The size and checksum of the finished file; known once it has been read completely. */
   sum: FileSizeAndCrc | undefined;
   /** Whether a rewrite has replaced this file. It is removed once no snapshot reads it. */
   retired = false;
-  /** Replaces the file's `read` during `uncached`. */
+  /** While `uncached` is running, the read function that bypasses the page cache. */
   #pass: DiskFile['read'] | undefined;
 
   constructor(path: string, file: DiskFile, header: SegmentHeader) {
@@ -285,7 +285,7 @@ export class LogSegmentFile {
     this.#directory = d;
   }
 
-  /** Frees the directory, which can be read again from the footer. */
+  /** Evicts the row directory from memory. It can be reloaded from the footer. */
   dropDirectory(): void {
     const directory = this.#directory;
     if (!this.sealed || directory === undefined) return;
@@ -298,8 +298,8 @@ export class LogSegmentFile {
   }
 
   /**
-   * The byte range in which a row should be, if the row directory was dropped. Reads a few directory entries from the
-   * footer, without verifying its checksum again.
+   * Returns the byte range that should contain a row, without reloading the evicted row directory. Reads only a few
+   * directory entries from the footer, and does not verify the footer's checksum again.
    */
   partOf(main: number, sub: number): { readonly from: number; readonly to: number } | undefined {
     const outline = this.#directory === undefined ? this.#outline : undefined;
@@ -367,8 +367,8 @@ export class LogSegmentFile {
   }
 
   /**
-   * Offsets of rows that died while a rewritten file was created; undefined if the footer is
-   * unreadable.
+   * Returns the offsets of the rows that were compacted while this file was being rewritten, as listed in its footer;
+   * undefined if the footer is unreadable.
    */
   footerDead(): number[] | undefined {
     const b = this.#readFooter();

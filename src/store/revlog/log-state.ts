@@ -6,8 +6,8 @@ import { type CommitRecord, compareLogPositions, type LogPosition } from './form
 import { logStartPosition } from './log-file.ts';
 
 /**
- * After the store was opened, the sub revision of the newest row is unknown. The next write has a
- * higher main revision.
+ * Stands in for the newest row's sub revision after the store is opened. The real value is not needed, since the next
+ * write has a higher main revision.
  */
 export const unknownSubRevision = 0xffffffff;
 
@@ -17,24 +17,24 @@ export class LogCommitState {
   confState: ConfState | undefined;
   lastMain = 1;
   lastSub = 0;
-  /** Newest main revision of the last entry that was applied completely. */
+  /** The store's main revision as of the last completely applied raft entry. */
   wholeMain = 1;
   /**
    * Main revision of the first row that replaced or deleted an older version of its key; 0 if there
    * is none.
    */
   firstReplacing = 0;
-  /** Rows that are not dead. */
+  /** The number of live (not compacted) rows. */
   liveRows = 0;
   size = new BoltSizeEstimator(0, [], 0);
 
   /** Number and end of the last commit record, which may not be on the disk yet. */
   commitNumber = 0;
   commitEnd: LogPosition = logStartPosition;
-  /** Segment in which the last complete image of the small buckets begins. */
+  /** The segment in which the last complete image (full copy) of the buckets other than `key` begins. */
   imageSegment = 0;
 
-  /** Number, raft index and image segment of the last durable commit. */
+  /** The commit number, consistent index and `imageSegment` of the last durable commit. */
   durableCommit = 0;
   durableIndex = 0;
   imageDurable = 0;

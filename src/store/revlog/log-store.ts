@@ -78,10 +78,10 @@ export class SegmentStore {
   files: LogSegmentFile[] = [];
   /** The result of the last `fileOf`. */
   #lastOf: LogSegmentFile | undefined;
-  /** All files with rows except the last one; undefined after files were added or removed. */
+  /** A cached list of all finished files that contain rows; reset to undefined when files are added or removed. */
   #rowFiles: LogSegmentFile[] | undefined;
   readonly chunks: LogChunk[] = [];
-  /** The segment of the oldest bytes in memory. */
+  /** The segment and offset of the oldest log bytes that are still in memory. */
   #memorySegment = Infinity;
   #memoryOffset = 0;
   #chunksBytes = 0;
@@ -105,8 +105,8 @@ export class SegmentStore {
   }
 
   /**
-   * Revisions that died since the checkpoint before a rewrite, with main and sub alternating;
-   * undefined without a rewrite.
+   * During a segment rewrite: the revisions compacted since the checkpoint that it started from, as alternating main
+   * and sub values. Undefined at other times.
    */
   killsSince: number[] | undefined;
   /** The part of a file that was last searched for a row. The next search often continues there. */
@@ -118,7 +118,7 @@ export class SegmentStore {
   #aheadFile: LogSegmentFile | undefined;
   #aheadFrom = 0;
   #aheadTo = 0;
-  /** Null: not created yet. Undefined: not available on this system. */
+  /** The WebAssembly row copier: null until first needed, undefined if it is not available on this system. */
   #copier: WasmRowCopier | undefined | null = null;
   /** The file and the end of the row that was read last. */
   #lastFile: LogSegmentFile | undefined;
@@ -152,8 +152,8 @@ export class SegmentStore {
     return sum;
   }
   /**
-   * The file that contains a segment. Found by a search rather than in a table: segment numbers
-   * increase for as long as a store exists, while the number of files does not.
+   * Finds the file that contains a segment. It searches the file list instead of indexing a table by segment number,
+   * since segment numbers keep growing over the life of a store, while the number of files does not.
    */
   fileOf(segment: number): LogSegmentFile | undefined {
     const known = this.#lastOf;
@@ -309,8 +309,8 @@ export class SegmentStore {
   }
 
   /**
-   * Creates the copier when it is first needed, and reads ahead into its memory. A store without
-   * range requests never needs it.
+   * Creates the WebAssembly row copier on first use, and makes its input buffer the read-ahead buffer. A store that
+   * serves no range requests never needs it.
    */
   #useCopier(): WasmRowCopier | undefined {
     if (this.#copier === null) {
@@ -324,9 +324,9 @@ export class SegmentStore {
   }
 
   /**
-   * Reads the record of a row.
-   * @returns a buffer that contains it; `#recordAt` is its offset, and `#recordLent` says whether the buffer will be
-   * reused
+   * Reads a row's log record.
+   * @returns a buffer that contains the record. Sets `#recordAt` to the record's offset in it, and `#recordLent` to
+   * whether the buffer will be reused
    */
   #record(segment: number, offset: number, size: number, main: number, sub: number): Buffer {
     this.#recordLent = false;
@@ -354,7 +354,7 @@ export class SegmentStore {
         this.#recordAt = 0;
         if (file.read(b, offset) === size && matchesRevision(b, 0, size, main, sub)) return b;
       }
-      // Drop the cached bytes, since the next read may succeed.
+      // Discard the cached bytes, so that the next attempt reads from disk again and may succeed.
       this.#aheadFile = undefined;
       throw new StoreCorruptError({
         path: file.path,
@@ -496,16 +496,17 @@ export class SegmentStore {
       at += size;
     }
     if (isBehind || at === b.length) {
-      // The walk skipped records without verifying them. A corrupt one may be the wanted row, or hide it.
+      // The search above skipped records without verifying their checksums. A corrupt record may be the wanted row, or
+      // its wrong length may have hidden that row.
       at = findCorruptionAtRevision(b, at, { main, sub });
       this.#isAbsent = at < 0 && isBehind && isPassed;
       if (at < 0) return undefined;
     }
-    // A corrupt length ended the walk, but the row may still follow: search for it.
+    // A corrupt length field ended the search early, but the row may still follow it. Scan the remaining bytes for it.
     const sound = findIntactRow(b, main, sub);
     if (sound >= 0) return { bytes: b, at: sound, offset: from + sound, size: b.readUInt32LE(sound + 4) };
     const { key } = identifyCorruptRow(b, at, { from: main, to: main });
-    // Drop the cached bytes, since the next read may succeed.
+    // Discard the cached bytes, so that the next attempt reads from disk again and may succeed.
     this.#searched = undefined;
     throw new StoreCorruptError({
       path: file.path,

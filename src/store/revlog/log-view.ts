@@ -1,6 +1,6 @@
 /**
- * A consistent view of the store. Rows come from a snapshot of the log, and small buckets from the
- * index, without later changes.
+ * A consistent point-in-time view of the store. Rows are read from a snapshot of the log. The other buckets are read
+ * from the index, with any later changes undone.
  */
 import { invariant } from '../../base/invariant.ts';
 import type { ConfState } from '../../raft/types.ts';
@@ -116,7 +116,7 @@ export class LogBackendView implements BackendView {
     return { entries: list.sort((a, b) => Buffer.compare(a[0], b[0])), next };
   }
 
-  /** Call this before an entry changes for the first time. */
+  /** Saves a bucket entry's current value for this view. Call this before the entry changes for the first time. */
   keepEntry(bucket: number, key: Uint8Array, value: Uint8Array | undefined): void {
     let former = this.#former.get(bucket);
     if (former === undefined) this.#former.set(bucket, (former = new Map()));

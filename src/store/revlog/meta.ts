@@ -1,7 +1,7 @@
 /** Encodes, in etcd's format, the meta keys whose values are stored in commit records. */
 import type { ConfState, MemberId } from '../../raft/types.ts';
 
-/** u64 big-endian. */
+/** Encodes a raft index or term as a big-endian u64. */
 export function encodeMetaIndex(n: number): Buffer {
   const b = Buffer.alloc(8);
   b.writeBigUInt64BE(BigInt(n), 0);
@@ -26,7 +26,10 @@ export function encodeConfStateJson(c: ConfState): Buffer {
   return Buffer.from(`{${parts.join(',')}}`, 'latin1');
 }
 
-/** Reads the ids from the text, since JavaScript numbers cannot represent them. */
+/**
+ * Parses etcd's JSON encoding of a ConfState. Extracts the ids from the text directly, since `JSON.parse` would round
+ * 64-bit integers.
+ */
 export function parseConfStateJson(json: Uint8Array): ConfState {
   const text = Buffer.from(json).toString('utf8');
   const list = (name: string): MemberId[] => {

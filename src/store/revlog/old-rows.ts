@@ -33,7 +33,10 @@ type OldRowsDependencies = Pick<
   'disk' | 'dir' | 'clock' | 'pages' | 'checkpoints' | 'fileHolders' | 'isDisposed' | 'isRetired'
 >;
 
-/** Undefined if the index cannot be written or read now. */
+/**
+ * Starts listing the rows below a compacted revision. Undefined if the index cannot be checkpointed or read at the
+ * moment.
+ */
 export async function openOldRows(parts: OldRowsDependencies, below: number): Promise<OldRevisionScan | undefined> {
   const isClosed = (): boolean => parts.isDisposed || parts.isRetired;
   if (isClosed()) return undefined;
@@ -49,7 +52,7 @@ class IndexedRows extends LeafCellView implements OldRevisionScan {
   readonly #pageIn: Uint32Array;
   readonly #thread: DiskThread;
   readonly #limit: Timer;
-  /** The first slot that was not read. */
+  /** The next slot of the index file to read. */
   #slot = 0;
   #released = false;
 

@@ -8,7 +8,7 @@ import type { SegmentScanWorker, SegmentScanResult } from './segment-rows.ts';
 
 /** With fewer finished segments, starting a thread takes longer than it saves. */
 const segmentsMin = 4;
-/** Number of its own segments that a worker may read ahead. The results are held in memory. */
+/** The number of segments that each worker may scan ahead of the calling thread. The results are held in memory. */
 const aheadMax = 3;
 /**
  * Number of threads, including the calling one. Uncached reads get no kernel read-ahead, so more threads are used: some

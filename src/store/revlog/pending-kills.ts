@@ -1,4 +1,7 @@
-/** Buffers the versions removed since the last commit, so that many share one kill record. */
+/**
+ * Buffers the revisions removed by compaction since the last commit, so that many of them share one kill record in the
+ * log.
+ */
 import { encodeKillRecord, killEntryBytes, writeKillEntry } from './format.ts';
 
 /** Maximum bytes of entries in one record. */
@@ -17,7 +20,7 @@ export class KillRecordBuffer {
     this.#used += killEntryBytes;
   }
 
-  /** Returns all of them as one record; undefined if there are none. */
+  /** Returns all buffered revisions as one kill record; undefined if there are none. */
   take(): Buffer | undefined {
     if (this.#used === 0) return undefined;
     const record = encodeKillRecord(this.#bytes, this.#used);

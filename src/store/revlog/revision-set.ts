@@ -9,9 +9,9 @@ const two32 = 4294967296;
 const countMin = 64;
 
 interface Group {
-  /** One bit per main revision, set if the set has an element with it. */
+  /** One bit per main revision, set if the group contains a revision with that main part. */
   readonly mains: Uint8Array;
-  /** The low bits of the main revision, and the sub revision. */
+  /** The elements. Each packs the low 16 bits of the main revision and the sub revision into one number. */
   values: Float64Array;
   count: number;
   isSorted: boolean;

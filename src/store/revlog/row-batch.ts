@@ -83,7 +83,7 @@ export class IndexEntryBatch implements SortedEntryRun {
   #count = 0;
   /** Entry indexes in sorted order. */
   #order = new Uint32Array(0);
-  /** The sort words: a few bytes of each key, packed with its entry's index. */
+  /** The numeric sort keys. Each packs a few bytes of an entry's key together with the entry's index. */
   #words = new Float64Array(0);
   #next = 0;
   commonBytes = 0;
@@ -152,7 +152,8 @@ export class IndexEntryBatch implements SortedEntryRun {
     );
     view.setUint32(at, keyBytes, true);
     view.setUint8(cell, versionCellFlags(tombstone, now, version));
-    // For a long key, only the key size written above is used.
+    // This 16-bit field may overflow for a long key. That is harmless, since the 32-bit key size written above is used
+    // instead.
     view.setUint16(cell + inlineKeyLengthOffset, keyBytes, true);
     view.setUint16(cell + mainRevHighOffset, Math.floor(main / two32), true);
     view.setUint32(cell + mainRevLowOffset, main % two32, true);
@@ -243,7 +244,8 @@ export class IndexEntryBatch implements SortedEntryRun {
       const word = Math.floor((words[i] as number) / two24);
       let end = i + 1;
       while (end < to && Math.floor((words[end] as number) / two24) === word) end++;
-      // Keys that ended in this step are equal, and already ordered by their entry indexes.
+      // Recurse only into ties whose keys continue. Keys that ended within this step are equal, and are already ordered
+      // by their entry indexes.
       if (end - i > 1 && word % (sortStepBytes + 1) === sortStepBytes)
         this.#sortPart(i, end, common + sortStepBytes, steps - 1);
       i = end;

@@ -10,7 +10,7 @@ import { rowCopyWasm } from './row-copy-wasm.ts';
 
 /** Number of bytes of a file that are read into the input at a time. */
 export const rowCopierInputBytes = 64 * 1024;
-/** Number of tables and size of the memory. Both must be the same in row-copy.wat. */
+/** The number of CRC tables and the memory layout. These must match row-copy.wat. */
 const tableCount = 16;
 const inputAt = tableCount * 1024;
 const outputAt = inputAt + rowCopierInputBytes;
@@ -24,7 +24,7 @@ interface RowCopyExports {
   copyRow(at: number, size: number, mainHigh: number, mainLow: number, sub: number, to: number): number;
 }
 
-/** The part of the global object that is used here, since TypeScript's standard types lack it. */
+/** The part of the `WebAssembly` global that is used here; TypeScript's standard types do not declare it. */
 interface WebAssemblyApi {
   readonly Module: new (bytes: Uint8Array) => object;
   readonly Instance: new (module: object) => { readonly exports: unknown };
@@ -32,7 +32,7 @@ interface WebAssemblyApi {
 
 const two32 = 4294967296;
 
-/** Created once for all copiers of a thread. */
+/** The compiled module and its CRC tables, shared by all copiers of a thread. */
 let compiled: { readonly module: object; readonly tables: Int32Array } | undefined;
 
 export class WasmRowCopier {

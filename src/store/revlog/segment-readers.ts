@@ -91,7 +91,8 @@ class SegmentReader implements DiskFile {
   onePass<T>(pass: (read: DiskFile['read']) => T): T {
     const file = this.#use('read');
     if (file.onePass === undefined) return pass((into, position) => this.read(into, position));
-    // The descriptor may be closed in the middle of the pass.
+    // The pool may close the descriptor in the middle of the pass. In that case, fall back to a normal read, which
+    // reopens the file.
     return file.onePass((read) =>
       pass((into, position) => (this.#file === file ? read(into, position) : this.read(into, position))),
     );
@@ -128,7 +129,7 @@ class SegmentReader implements DiskFile {
   #use(op: string): DiskFile {
     this.wasRead = true;
     if (this.#file !== undefined) return this.#file;
-    // The name may now belong to another store.
+    // Never reopen a closed file: its path may now belong to another store.
     if (this.#closed) this.#refuse(op);
     return (this.#file = this.#readers.open(this));
   }

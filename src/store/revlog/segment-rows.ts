@@ -19,7 +19,7 @@ export interface SegmentScanJob {
   readonly header: SegmentHeader;
   /** End of the records. */
   readonly end: number;
-  /** See `uncachedBytesMin`. */
+  /** Whether to bypass the OS page cache (see `uncachedBytesMin`). */
   readonly uncached: boolean;
 }
 
@@ -28,20 +28,20 @@ export interface SegmentScanResult {
   /** The calling thread continues reading here; the end of the segment if everything was read. */
   readonly readTo: number;
   readonly rows: number;
-  /** The last row; 0 without rows. */
+  /** The revision of the last row; 0 if there are no rows. */
   readonly lastMain: number;
   readonly lastSub: number;
   /** Main revision of the first row that replaces or deletes another one; 0 if there is none. */
   readonly firstReplacing: number;
   /** Copies of the records that are not rows, concatenated. */
   readonly others: Uint8Array;
-  /** Their offsets in the segment. */
+  /** The offset in the segment of each record in `others`. */
   readonly offsets: readonly number[];
 }
 
 /** The calling thread's handle to a worker. Results arrive in the order of the jobs. */
 export interface SegmentScanWorker {
-  /** `undefined` asks for the sorted files. */
+  /** Sends a job to the worker. `undefined` asks it to return its sorted temporary files. */
   post(job: SegmentScanJob | undefined): void;
   /** Waits for the next result. @returns undefined if the worker has exited, in which case all its rows are lost */
   take(): SegmentScanResult | readonly SortedRunFile[] | undefined;
@@ -60,7 +60,7 @@ export class SegmentScanner {
   /** Runs one job. @throws DiskError */
   answer(job: SegmentScanJob | undefined): SegmentScanResult | readonly SortedRunFile[] {
     if (job === undefined) return this.#sort === undefined ? [] : this.#sort.toFiles();
-    // No other thread reads this segment, so the names of the temporary files are unique.
+    // Name the temporary files after this segment. No other thread reads it, so the names are unique.
     this.#sort ??= new IndexEntrySorter({
       batchBytes: workerSortBatchBytes,
       ...this.#options,

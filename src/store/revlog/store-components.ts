@@ -36,14 +36,17 @@ export class StoreComponents {
   readonly disk: Disk;
   readonly dir: string;
   readonly clock: Clock;
-  /** True for a build: the calling thread writes everything, and nothing is read before the end. */
+  /**
+   * Whether the store is being built, as for a restore. The calling thread then does all writes, and nothing is read
+   * until the build is finished.
+   */
   readonly isBuild: boolean;
   readonly readers: SegmentReaderPool;
   /** Writes and syncs commits. */
   readonly thread: DiskThread;
   readonly state = new LogCommitState();
   readonly pages: IndexPageStore;
-  /** Name of the file with the pages. */
+  /** The name of the index page file. */
   readonly pagesName: string;
   readonly index: KeyIndex;
   readonly log: SegmentStore;
@@ -87,7 +90,7 @@ export class StoreComponents {
     this.readers = new SegmentReaderPool(disk, options.openSegmentsMax);
     const { toleratesCorruption = false, onTruncated } = options;
     const opened = openLogFiles({ disk, dir, log, readers: this.readers, toleratesCorruption, onTruncated });
-    // Check this before anything is created, so that the next start finds the same state.
+    // Check this before creating any file, so that the next start finds the same state and reports the same error.
     if (opened.fresh && disk.stat(`${dir}/${checkpointFileName}`) !== undefined)
       throw new StoreCorruptError({ path: dir, offset: 0, what: 'there is an index, but no revision log' });
     const files = opened.fresh ? [createFirstSegment(disk, dir)] : opened.files;
@@ -165,7 +168,7 @@ export class StoreComponents {
     clearFailedSyncMarker(disk, dir);
   }
 
-  /** Nothing is read or written any more. */
+  /** Whether the store is completely closed, and does no more reads or writes. */
   get isDisposed(): boolean {
     return this.isClosed && !this.isClosing;
   }

@@ -16,8 +16,8 @@ import type { SegmentReaderPool } from './segment-readers.ts';
 import type { LogBackendOptions } from './log-backend-options.ts';
 
 /**
- * The end of the log that the checkpoint contains and, if requested, the rows that were dead when
- * it began.
+ * The result of an index checkpoint: the log position that it covers and, if requested, a snapshot of the rows that
+ * were dead when it began.
  */
 export interface CheckpointResult {
   readonly snapshot: LogSnapshot | undefined;

@@ -42,7 +42,7 @@ export async function commitAndPinFiles(
 ): Promise<StoreFiles> {
   const { commits, checkpoints } = parts;
   const isClosed = (): boolean => parts.isDisposed || parts.isRetired;
-  // The files are still valid if the checkpoint fails. A closed store takes no checkpoint.
+  // Ignore a failed checkpoint, since the files are valid without it. Skip the checkpoint if the store is closed.
   if (checkpoints.bytesSince > unindexedBytesMax && !isClosed()) await checkpoints.next(false).catch(() => undefined);
   if (isClosed()) throw new StoreClosedError();
   let files: StoreFiles | undefined;
@@ -73,7 +73,8 @@ class CommittedFiles implements StoreFiles {
   #released = false;
 
   /**
-   * Call it in the turn in which the commit was encoded. The files can be read once it is durable.
+   * Pins the store's files as of a commit. Must be called in the event loop turn in which the commit was encoded; the
+   * files can be read once the commit is durable.
    */
   constructor(parts: FilesDependencies, commit: CommitRecord) {
     const { disk, dir, log, pages } = parts;
@@ -128,7 +129,7 @@ class Segment implements StoreFile {
   }
 
   open(): { readonly file: DiskFile; readonly bytes: number } {
-    // The name may belong to another store by now.
+    // Do not open the file after a close or release: its path may belong to another store by now.
     if (this.#log.isClosed || this.#released) throw new StoreClosedError();
     const file = this.#disk.open(this.#file.path, { write: false });
     this.#opened = file;

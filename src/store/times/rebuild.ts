@@ -6,7 +6,10 @@ import type { Backend, RowScan } from '../backend.ts';
 import { type RevisionTimeRun, TimeRunCursor } from './run-block.ts';
 import { RevisionTimesTable } from './times-table.ts';
 
-/** Transforms a run that lasts until `end`, and adds the result to the new table. */
+/**
+ * Transforms a run (consecutive revisions with the same time and user) that ends at `end`, and adds the result to the
+ * new table.
+ */
 type RunTransform = (run: RevisionTimeRun, end: number, into: RevisionTimesTable) => Iterable<void>;
 
 function* rebuildTimesTable(from: RevisionTimesTable, enter: RunTransform): Generator<void, RevisionTimesTable, void> {
@@ -22,7 +25,7 @@ function* rebuildTimesTable(from: RevisionTimesTable, enter: RunTransform): Gene
     seen = end;
   }
   for (;;) {
-    // Revisions that were added during a pause are found in the next round.
+    // Revisions added to the old table while this generator was suspended are picked up by the next iteration.
     const block = from.blocks[Math.max(0, number - (from.blocks[0]?.number ?? 0))];
     if (block === undefined) break;
     if (block.number !== number) runsSeen = 0;
@@ -50,8 +53,8 @@ function* rebuildTimesTable(from: RevisionTimesTable, enter: RunTransform): Gene
 }
 
 /**
- * Fills in unknown times from another table. The times of later revisions are raised to at least these, as they were on
- * the members that always had them.
+ * Fills in unknown revision times from another member's table. The times of later revisions are raised to at least the
+ * filled-in ones, to match the members that had those times all along.
  */
 export function fillUnknownTimes(
   from: RevisionTimesTable,
@@ -88,7 +91,7 @@ export function clearTimes(
 }
 
 /**
- * Removes the runs below a compacted revision for which the store no longer has rows.
+ * Drops the times of compacted revisions for which the store no longer has any rows.
  * @throws the scan's errors, if the store was replaced
  */
 export function* trimCompactedTimes(
@@ -115,7 +118,7 @@ const rowsPerStep = 16;
 
 class LiveRevisions {
   readonly #scan: RowScan;
-  /** The first revision with a row at or after the requested one; Infinity at the end. */
+  /** The first revision at or after the requested one that still has a row; Infinity if there is none. */
   next = 0;
 
   constructor(scan: RowScan) {

@@ -17,13 +17,16 @@ import { writeVarint } from '../../base/varint.ts';
 export const revisionTimesBlockBytes = 2048;
 /** Longest user name that is stored, in UTF-16 units. A longer one is truncated. */
 const nameMax = 80;
-/** Two numbers of at most eight bytes, a length, and a name with at most three bytes per unit. */
+/**
+ * The maximum size of an encoded run: two varints of at most eight bytes each, a length, and a user name with at most
+ * three bytes per UTF-16 unit.
+ */
 const runBytesMax = 18 + 3 * (nameMax + 1);
 
 const userTag = { same: 0, named: 1, added: 2, unknown: 3 } as const;
 
 export interface RevisionTimeRun {
-  /** The first revision. The run lasts until that of the next run. */
+  /** The run's first revision. The run ends just before the next run's first revision. */
   readonly first: number;
   /** Seconds since 1970; 0 if unknown. */
   readonly time: number;

@@ -28,8 +28,7 @@ const headerBytes = 40;
 const frameHead = 6;
 const beginsBlock = 0x8000;
 /**
- * Maximum number of bytes that one job writes. They are copied, and their checksum computed, on the
- * event loop in 1 ms.
+ * The maximum number of bytes written by one disk job. Copying and checksumming this much takes 1 ms on the event loop.
  */
 const stepBytes = 512 * 1024;
 /** The file is rewritten once its frames exceed the table's size by this many bytes. */
@@ -37,8 +36,8 @@ const slackBytes = 64 * 1024;
 /** Larger files are not read. This is twice the largest table, plus slack. */
 export const timesFileBytesMax = 65 * 1024 * 1024;
 /**
- * The file is synced whenever the timestamp in request ids has advanced by this many ms, which bounds how much of it a
- * power failure can lose.
+ * The file is synced whenever the timestamp in this member's request ids has advanced by this many ms. This bounds how
+ * far the recorded timestamp can fall behind after a power failure.
  */
 const idStepMs = 1000;
 /** Pause after a failed write, ms. */
@@ -58,15 +57,15 @@ export class RevisionTimesFile {
   /** Whether writing has ended, because the member has stopped or the file has a newer format. */
   #isClosed = false;
   #retryAtMs = -Infinity;
-  /** Whether a write has failed, and none was begun since. */
+  /** Whether the last write failed, and no new write has been started since. */
   #hasFailed = false;
   #file: DiskFile | undefined;
   /** Whether the file is being rewritten under a temporary name. */
   #isDraft = false;
   #table: RevisionTimesTable | undefined;
   /**
-   * The part of the table that is in the file: everything before this block, and this many of its
-   * bytes.
+   * How much of the table has been written to the file: all blocks before `#block`, and the first `#blockBytes` bytes
+   * of that block.
    */
   #block: TimeRunBlock | undefined;
   #blockBytes = 0;
@@ -283,7 +282,8 @@ export function* decodeRevisionTimes(b: Buffer, table: RevisionTimesTable): Gene
   }
   addRuns(block.subarray(0, used), table);
   const isWhole = isSound && at >= end;
-  // If the file is incomplete, only the first revision of the last run is known to belong to it.
+  // Extend the last run up to the header's revision only if the file is complete. Otherwise only its first revision is
+  // known to belong to it.
   if (isWhole) table.last = Math.max(table.last, covered);
   return isWhole;
 }

@@ -10,7 +10,7 @@ import { type RevisionTimeRun, TimeRunBlock, TimeRunCursor } from './run-block.t
 const tableBytesMax = 32 * 1024 * 1024;
 
 export class RevisionTimesTable {
-  /** Ascending by revision and number. Only the last one grows. */
+  /** The encoded blocks, in revision order. Only the last one grows. */
   readonly #blocks: TimeRunBlock[] = [];
   /** The newest revision that the table covers. */
   last = 0;
@@ -42,7 +42,7 @@ export class RevisionTimesTable {
     return this.#closedBytes + (this.#blocks.at(-1)?.bytes.length ?? 0);
   }
 
-  /** Adds the revisions after `last`, up to `revision`. */
+  /** Records the same time and user for all revisions after `last`, up to `revision`. */
   add(revision: number, time: number, user: string | undefined): void {
     const goesOn = time === this.#time && user === this.#user && this.#blocks.length > 0;
     if (!goesOn) this.begin({ first: this.last + 1, time, user });
@@ -83,8 +83,7 @@ export class RevisionTimesTable {
       copy.#blocks.push(block);
       if (block.newest > 0) copy.newestTime = block.newest;
     }
-    // An impossible time, so that `begin` does not treat the next run as a continuation of the
-    // previous one.
+    // Set an impossible time, so that `begin` does not treat the next run as a continuation of the previous one.
     copy.#time = -1;
     const runs = new TimeRunCursor(last?.bytes ?? new Uint8Array(0));
     while (runs.next() && runs.first <= revision) copy.begin(runs);
@@ -110,8 +109,8 @@ export class RevisionTimesTable {
   }
 
   /**
-   * The runs of a block. Those of the last used block are cached, since most lookups come in
-   * sequence.
+   * Returns the decoded runs of a block. The most recently used block is cached, since most lookups are for consecutive
+   * revisions.
    */
   #cachedRuns(block: TimeRunBlock): readonly RevisionTimeRun[] {
     const { bytes } = block;

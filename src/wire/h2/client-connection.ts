@@ -422,7 +422,7 @@ export class Http2ClientConnection {
 
 /** A request and its response. */
 export class Http2ClientStream {
-  /** 0 until the server allows another stream. */
+  /** The stream id; 0 while the request waits for the server's concurrent stream limit. */
   id = 0;
   /** Whether the whole request was sent. */
   sentAll = false;

@@ -71,17 +71,19 @@ const lingerMs = 1_000;
  */
 const lingerBytesMax = 65_536;
 /**
- * If handling one read of a connection took longer than this, in ms, other connections are read first. Otherwise up to
- * 32 consecutive reads could come from one connection.
+ * If handling one read from a connection takes longer than this many ms, other connections are read before it is read
+ * again. Otherwise Node could deliver up to 32 consecutive reads from one connection.
  */
 const chunkMsMax = 1;
 /**
- * gRPC clients send a ping after each response to measure the connection, and their next request follows soon. The ping
- * ack is delayed by up to this long, in ms, so that it is sent with other data. Sent alone, it would wake up both ends
- * once more during that request.
+ * How long a ping ack may be delayed so that it can be sent together with other data, in ms. gRPC clients ping after
+ * each response to measure the connection, and their next request usually follows soon. An ack sent on its own would
+ * wake up both ends one extra time.
  */
 const pingHeldMs = 5;
-/** A smaller DATA frame that carries only part of a message counts as a useless frame; those are rate-limited. */
+/**
+ * A DATA frame smaller than this that carries only part of a message counts towards the rate limit for useless frames.
+ */
 const fragmentBytesMin = 8;
 /**
  * A client's deadline may expire this much earlier than ours, in ms: its timer started with the call, ours when the
@@ -98,7 +100,7 @@ const legitimateDeadlineMsMin = 100;
  * abuse.
  */
 const legitimateCancelMsMin = 1_000;
-/** A header list over the limit counts as this many resets. */
+/** A request with oversized headers counts as this many stream resets towards the reset rate limit. */
 const oversizedHeadersCost = 20;
 /**
  * Reading stops when the output not yet accepted by the kernel exceeds this multiple of the high-water mark. Only
@@ -172,7 +174,7 @@ export class Http2ServerConnection implements ConnectionLoad {
   #socketProgressMs: number;
   #socketTaken = 0;
   readonly #drained: Http2Stream[] = [];
-  /** Whether HEADERS or DATA were sent since the last held ping. */
+  /** Whether HEADERS or DATA were sent since the last time a ping ack was delayed. */
   #answered = false;
   /** The payload of a ping whose acknowledgement is held back. */
   #heldPing: Buffer | undefined;
@@ -189,7 +191,7 @@ export class Http2ServerConnection implements ConnectionLoad {
   /** Streams with higher ids were opened after our GOAWAY. */
   #goawayLast = Infinity;
   #closingMs = Infinity;
-  /** Closed because of the peer's errors: its pending calls need no response. */
+  /** Whether the connection was closed because of the peer's errors. Its pending calls then need no response. */
   #failed = false;
   /** Whether reading is suspended until the next event loop turn, so that other connections are served. */
   #resting = false;
@@ -582,8 +584,8 @@ export class Http2ServerConnection implements ConnectionLoad {
   }
 
   /**
-   * Adds up the buffered request bytes. Called only when a stream buffers more than a little, not
-   * for a message in a single frame.
+   * Sums the buffered request bytes of all streams. Called only when a stream buffers a significant amount, never for a
+   * message that fits in one frame.
    */
   #heldBytes(): number {
     let total = 0;
@@ -598,7 +600,8 @@ export class Http2ServerConnection implements ConnectionLoad {
     // We have reset the stream, and the peer may not know it yet. Tolerate such frames for a while.
     if (this.#recentResets.has(id)) return;
     if (this.#peerResets.delete(id)) {
-      // Reset only the stream: netty sends a cancellation before DATA that it has already queued.
+      // Reset only the stream, not the connection: Netty may send its cancellation ahead of DATA that it had already
+      // queued.
       this.#resetId(id, Http2ErrorCode.streamClosed);
       return;
     }
@@ -682,7 +685,8 @@ export class Http2ServerConnection implements ConnectionLoad {
       const { version } = this.#decoder;
       this.#decoder.decode(b, start, end, entries);
       if (this.#decoder.tooLarge) {
-        // Decoding may expand the frame a thousandfold, so a client that repeats this is soon disconnected.
+        // HPACK decoding can expand a frame a thousandfold, so charge heavily for this: a client that repeats it is
+        // soon disconnected.
         this.#chargeReset(oversizedHeadersCost);
         this.headers(id, 431, [], true);
         this.#resetId(id, Http2ErrorCode.noError);
@@ -696,7 +700,7 @@ export class Http2ServerConnection implements ConnectionLoad {
       }
       timeoutMs = readGrpcTimeoutMs(entries);
       if (Number.isNaN(timeoutMs)) {
-        // `head` also checks the request and chooses the error text.
+        // `GrpcServer.head` also validates the request, and chooses the error text if it is invalid.
         const call = this.host.grpc.head(head.method, head.path, head.authority, entries);
         head = { ...head, call };
         timeoutMs = Infinity;
@@ -713,7 +717,8 @@ export class Http2ServerConnection implements ConnectionLoad {
       this.#resetId(id, Http2ErrorCode.refusedStream);
       return;
     }
-    // Short calls (puts, watches, lease renewals) do not wait for clients that read large ranges.
+    // Defer the call if the connection is congested, unless its response is known to be short. Puts, watches and lease
+    // renewals therefore do not wait behind large range reads.
     const defer = this.congested && head.call?.entry?.waits !== false;
     if (defer && this.#deferred.size >= this.limits.deferredCallsMax) {
       this.#resetId(id, Http2ErrorCode.refusedStream);
@@ -758,16 +763,16 @@ export class Http2ServerConnection implements ConnectionLoad {
       throw new H2Error(Http2ErrorCode.protocolError, 'RST_STREAM on an idle stream');
     const stream = this.#streams.get(id);
     if (stream === undefined) {
-      // Netty answers every DATA frame that still arrives on a stream it has cancelled, so allow
-      // some of these.
+      // Netty sends RST_STREAM for every DATA frame that still arrives on a stream it has cancelled, so tolerate these
+      // up to a rate limit.
       if (!this.#windowUpdates.take(this.nowMs))
         throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too many RST_STREAM frames');
       return;
     }
     this.#peerResets.add(id);
-    // Count only cancellations that cause useless work: not those of calls that have their response, nor of watches,
-    // which can only end that way. Calls that ran for a while are not counted either: their deadline passed, or their
-    // client exited, perhaps one of many behind a proxy.
+    // Count a cancellation as abuse only if it wastes work. That excludes calls that already have their response, and
+    // watches, which can only end by cancellation. It also excludes calls that ran for a while: their deadline passed
+    // or their client exited, and behind a proxy many clients share one connection.
     const ranMs = this.nowMs - stream.startedMs;
     const timely =
       ranMs >= legitimateCancelMsMin ||
@@ -958,7 +963,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (!this.#reading) this.host.flushSoon(this);
   }
 
-  /** Called when HEADERS or DATA are sent: the peer's pings around them are not abuse. */
+  /** Called when HEADERS or DATA are sent. Pings that accompany real traffic do not count towards the ping limit. */
   sent(): void {
     this.#answered = true;
     this.#keepalive.sent();
@@ -1140,7 +1145,7 @@ export class Http2ServerConnection implements ConnectionLoad {
       if (this.#isClosed) return;
       if (this.#hasSendList) this.#pump();
       this.#write();
-      // Start deferred calls first, since streams would fill the queue again.
+      // Start deferred calls before notifying the streams, which would otherwise fill the output queue again.
       if (this.#deferred.size > 0) this.#beginDeferred();
       if (this.#drained.length > 0) for (const stream of this.#drained.splice(0)) stream.notifyDrained();
       const more = (this.#dirty || this.#hasSendList) && this.#socketHasSpace && (this.#dirty || this.#sendWindow > 0);

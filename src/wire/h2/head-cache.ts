@@ -6,11 +6,14 @@ import { parseRequestHeaders, headersEqualExceptTimeout, type RequestHead } from
 /** Number of header blocks that are cached. */
 const blocksMax = 8;
 /**
- * Number of decoded field lists that are also cached. They cover blocks that differ only in `grpc-timeout`, which
- * changes the HPACK table and so every byte of the block.
+ * The number of decoded header lists that are cached. This second cache serves requests that differ only in
+ * `grpc-timeout`: each new timeout changes the HPACK table, and with it the bytes of the encoded block.
  */
 const listsMax = 4;
-/** Longest block that is cached, in bytes. A repeated one consists of a few indexes. */
+/**
+ * The longest header block that is cached, in bytes. A repeated block is short, since it consists of a few HPACK
+ * indexes.
+ */
 const blockBytesMax = 256;
 
 interface CachedBlock {
@@ -82,7 +85,8 @@ export class RequestHeadCache {
       fields,
       contentLength,
     };
-    // Do not cache a refused request: the reason may be its timeout.
+    // Do not cache a rejected request: it may have been rejected only for an invalid `grpc-timeout`, which the cache
+    // ignores.
     if (call?.entry === undefined) return head;
     if (lists.length < listsMax) lists.push({ entries, head });
     else {

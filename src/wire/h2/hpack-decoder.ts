@@ -25,7 +25,7 @@ export type HeaderFieldKind = (typeof HeaderFieldKind)[keyof typeof HeaderFieldK
 export class HpackEntry {
   readonly name: string;
   readonly value: string;
-  /** The size as defined by RFC 9113 and HPACK. */
+  /** The field's size as defined by HPACK: name, value and 32 bytes of overhead. */
   readonly size: number;
   readonly kind: HeaderFieldKind;
 
@@ -39,7 +39,7 @@ export class HpackEntry {
   }
 }
 
-/** Valid lower-case names; a pseudo-header's colon is checked before. */
+/** Matches a valid lower-case header name. A pseudo-header's leading colon is checked separately. */
 const nameRule = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 const valueRule = /^[^\0\r\n]*$/;
 const edgeSpace = /^[ \t]|[ \t]$/;
@@ -93,7 +93,7 @@ export class HpackDecoder {
   readonly #listBytesMax: number;
   readonly #countMax: number;
   readonly #trace: HeaderTrace | undefined;
-  /** The newest entry is last; those before `#first` are evicted. */
+  /** The HPACK dynamic table, with the newest entry last. Entries before `#first` have been evicted. */
   #dynamic: (HpackEntry | undefined)[] = [];
   #first = 0;
   #bytes = 0;

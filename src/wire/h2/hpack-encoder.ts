@@ -5,16 +5,21 @@
  */
 import type { ProtoWriter } from '../../api/proto-io.ts';
 
-/** Bytes that these two fields take in the dynamic table (RFC 7541 §4.1). */
+/**
+ * The space that `content-type: application/grpc` and `grpc-status: 0` take in the peer's dynamic table (RFC 7541
+ * §4.1).
+ */
 const entriesBytes = 12 + 16 + 32 + (11 + 1 + 32);
 /** Indexes in the static table. */
 const statusOk = 0x88;
 const contentTypeName = 31;
 const statusName = 8;
-/** The content type is stored first, so it is the older of the two. */
+/** The indexed forms of the two fields. `content-type` is inserted first, so it has the higher index. */
 const indexedContentType = 0x80 | 63;
 const indexedGrpcOk = 0x80 | 62;
-/** Indexes between the two insertions: `content-type` is number 62 until `grpc-status` is added. */
+/**
+ * The indexed form of `content-type` while it is the only table entry: it has index 62 until `grpc-status` is inserted.
+ */
 const contentTypeAlone = 0x80 | 62;
 
 export class HpackEncoder {

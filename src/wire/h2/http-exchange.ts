@@ -126,7 +126,7 @@ export class HttpExchange implements HttpRequest, HttpResponse {
     if (headers.date === undefined && headers.Date === undefined) {
       fields.push(['date', new Date(this.#stream.connection.host.grpc.clock.wall()).toUTCString()]);
     }
-    // Held back until the first body byte or the next tick, so that an empty response takes one frame.
+    // Delay the headers until the first body byte or the next tick, so that an empty response needs only one frame.
     this.#head = { status, fields };
     process.nextTick(() => this.#sendHead(false));
   }

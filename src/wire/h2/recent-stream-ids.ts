@@ -4,7 +4,10 @@
 const recentIdsMax = 1024;
 
 export class RecentStreamIds {
-  /** Each id has a fixed slot; consecutive ids have different ones. 0 = empty. */
+  /**
+   * The remembered stream ids. Each id maps to a fixed slot, and consecutive ids map to different ones. 0 marks an
+   * empty slot.
+   */
   #ids: Int32Array | undefined;
 
   add(id: number): void {
@@ -24,7 +27,7 @@ export class RecentStreamIds {
   }
 }
 
-/** All ids of one side are odd or all are even, so half the id is the slot. */
+/** The stream ids of one peer are either all odd or all even, so halve the id to use every slot. */
 function slotIndex(id: number): number {
   return (id >>> 1) % recentIdsMax;
 }

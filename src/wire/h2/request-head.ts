@@ -14,7 +14,7 @@ export interface RequestHead {
   readonly timeoutMs: number;
   /** The regular fields, in their order. */
   readonly fields: readonly HpackEntry[];
-  /** −1 without this header. */
+  /** The `content-length` header; −1 if it is absent. */
   readonly contentLength: number;
 }
 
@@ -82,7 +82,7 @@ function findHeaderValue(entries: readonly HpackEntry[], kind: HeaderFieldKind, 
   return undefined;
 }
 
-/** −1 without this header; undefined if it is repeated with different values. */
+/** Returns the `content-length` header: −1 if it is absent, undefined if it is repeated with different values. */
 function readContentLength(entries: readonly HpackEntry[]): number | undefined {
   let contentLength = -1;
   for (let i = 0; i < entries.length; i++) {

@@ -36,9 +36,9 @@ const messagePrefixBytes = 5;
 /** On a congested connection, requests up to this size are inspected, and may start if their response is short. */
 const shortRequestBytesMax = 65_536;
 /**
- * If an HTTP response is complete before its request, the stream ends when the request does, or after this many ms. The
- * client can then read the response before it is told to stop sending, and errors in the rest of the body are still
- * reported.
+ * If an HTTP response is complete before its request body has arrived, the stream ends with the request, or after this
+ * many ms. The delay lets the client read the response before it is told to stop sending, and lets errors in the rest
+ * of the body be reported.
  */
 const earlyEndMs = 200;
 
@@ -74,7 +74,7 @@ export class Http2Stream implements CallTransport {
   readonly id: number;
   readonly connection: StreamConnection;
   readonly head: RequestHead;
-  /** Stored here rather than in the head, which several requests share. */
+  /** The call's timeout. It is stored per stream, since the parsed request headers are shared by several requests. */
   readonly timeoutMs: number;
   readonly startedMs: number;
   call: ServerCall | undefined = undefined;
@@ -231,7 +231,7 @@ export class Http2Stream implements CallTransport {
     try {
       return isShort(method.request.decode(body.subarray(messagePrefixBytes)));
     } catch {
-      // The call is refused when it starts.
+      // The request cannot be decoded. It is rejected later, when the call starts.
       return false;
     }
   }
@@ -242,8 +242,8 @@ export class Http2Stream implements CallTransport {
   }
 
   /**
-   * Whether the response is complete. curl then stops sending its body early, which is not an
-   * error.
+   * Whether the response is complete. From then on a truncated request body is not an error, since curl stops sending
+   * as soon as it has the response.
    */
   get #isResponseComplete(): boolean {
     return this.#heldEnd !== undefined || this.#end === 'data';
@@ -394,7 +394,7 @@ export class Http2Stream implements CallTransport {
   }
 
   abortMidMessage({ code }: Status): void {
-    // After a refused stream, clients see Unavailable and retry.
+    // Reset the stream. With REFUSED_STREAM, clients see Unavailable and retry.
     if (!this.localClosed)
       this.connection.resetStream(
         this,

@@ -10,7 +10,8 @@ import type { CheckpointResult } from '../store-context.ts';
 /** For a large index, the log may grow by up to this multiple of `checkpointBytes` between checkpoints. */
 export const checkpointBytesFactorMax = 4;
 /**
- * The page table has 8 bytes per page, so this ratio limits its writes to an eighth of the bytes written to the log.
+ * The minimum number of log bytes between checkpoints, per index page. Each checkpoint writes the whole page table (8
+ * bytes per page), so this limits those writes to an eighth of the bytes written to the log.
  */
 const logBytesPerTableEntry = 64;
 /**
@@ -36,7 +37,7 @@ export class CheckpointSchedule {
   /** Bytes written to the log since the last checkpoint. */
   bytesSince = 0;
   #finalizing = false;
-  /** Active while a restart would have a lot to replay. */
+  /** The timer for the idle checkpoint. Runs while a restart would have a lot of log to replay. */
   #idleTimer: Timer | undefined;
 
   constructor(parts: StoreContext) {
@@ -127,7 +128,7 @@ export class CheckpointSchedule {
     const before = this.bytesSince;
     this.#idleTimer = clock.after(idleMs, () => {
       this.#idleTimer = undefined;
-      // A checkpoint in the meantime has reset the count.
+      // Skip the idle checkpoint if another checkpoint has reset the byte count in the meantime.
       if (this.bytesSince < idleBytes || this.#parts.isRetired || housekeeping.isBackingOff) return;
       if (this.bytesSince < before || this.bytesSince - before > idleBytes) this.#scheduleIdleCheckpoint();
       else this.next(false).catch(() => undefined);
@@ -135,12 +136,12 @@ export class CheckpointSchedule {
   }
 
   #failed(error: DiskError): void {
-    // No data is lost, since the log contains everything. But the next checkpoint is larger, and a restart before it
-    // replays more.
+    // A failed checkpoint loses no data, since the log contains everything. But the next checkpoint is larger, and a
+    // restart before then replays more.
     this.bytesSince += this.#bytesMax;
     this.#parts.housekeeping.rest('the index is not written for now', error);
     this.#abortRun(error);
-    // Callers that asked during this checkpoint, such as a graceful shutdown, wait for another one.
+    // Callers that requested a checkpoint while this one was running, such as a graceful shutdown, need another one.
     if (this.#pendingRequests.length > 0 && !this.#parts.isDisposed) this.#parts.commits.defer();
   }
 
@@ -205,7 +206,7 @@ export class CheckpointSchedule {
     };
   }
 
-  /** Called when a commit has become durable. It may be the one that the checkpoint contains. */
+  /** Called when a commit has become durable. A running checkpoint may be waiting for that commit. */
   resume(): void {
     this.#run?.resume();
   }

@@ -38,7 +38,10 @@ export interface CheckpointSegment {
   readonly generation: number;
   readonly deadBytes: number;
   readonly bitmaps: readonly number[];
-  /** See `UnmarkedDeadRows.revisions`; absent if there are none. Earlier releases ignore it. */
+  /**
+   * The revisions of dead rows that are not in the segment's bitmap (see `UnmarkedDeadRows.revisions`); absent if there
+   * are none. Earlier releases ignore this field.
+   */
   readonly unplacedDead?: readonly number[];
 }
 
@@ -53,7 +56,10 @@ export interface TailSegmentStats {
 }
 
 export interface CheckpointState {
-  /** The commit that the checkpoint contains: its number, and where its record starts and ends. */
+  /**
+   * The last log commit that the checkpointed index includes: its number, and the positions at which its record starts
+   * and ends.
+   */
   readonly commit: number;
   readonly at: LogPosition;
   readonly end: LogPosition;
@@ -174,20 +180,20 @@ export interface CheckpointWriterOptions {
   readonly thread: DiskThread;
   readonly store: IndexPageStore;
   readonly state: Omit<CheckpointState, 'slotCount'>;
-  /** The directory of the last segment, with its entries at that time. */
-  readonly directory: Buffer;
   /**
-   * Whether the commit that the checkpoint contains is durable. Call `resume` when that changes.
+   * The encoded row directory (sparse revision-to-offset index) of the last segment, as of the start of the checkpoint.
    */
+  readonly directory: Buffer;
+  /** Whether the last log commit that the checkpoint includes is durable. Call `resume` when this changes. */
   readonly commitDurable: () => boolean;
   /**
-   * Called once, unless the checkpoint was cancelled. After an error the page store is as before,
-   * and another checkpoint may follow.
+   * Called once when the checkpoint ends, unless it was cancelled. After an error, the page store remains usable, and
+   * another checkpoint can be started.
    */
   readonly done: (error: DiskError | undefined) => void;
 }
 
-/** Writes one checkpoint: the pages in slices, then the descriptor. */
+/** Writes one index checkpoint: first the dirty pages, in time slices, then the descriptor file `index.ckpt`. */
 export class CheckpointWriter {
   readonly #run: CheckpointWriterOptions;
   #inFlight = 0;
@@ -216,8 +222,8 @@ export class CheckpointWriter {
   }
 
   /**
-   * Does the remaining work on the calling thread, at the end of a build. @throws DiskError; the
-   * page store is then as after `done` with an error
+   * Finishes the checkpoint synchronously on the calling thread. Used at the end of building a store.
+   * @throws DiskError; the page store then remains usable, as when `done` reports an error
    */
   runNow(): void {
     const { store, disk, dir } = this.#run;
@@ -281,7 +287,7 @@ export class CheckpointWriter {
     this.resume();
   }
 
-  /** Abandons the checkpoint. The next one contains the changes of both. */
+  /** Abandons the checkpoint after an error. Its changes are included in the next checkpoint. */
   #fail(error: DiskError, named: boolean): void {
     if (this.cancelled) return;
     this.cancelled = true;

@@ -94,7 +94,7 @@ export class IndexBulkLoader {
     copyEntryBytes(row, from, this.#cells, to, size);
     if (isNewest) cells[to] = flags | indexCellFlag.newest;
     else {
-      // Only the newest version has its version count.
+      // Only a key's newest version stores the version count, so drop it from older ones.
       cells[to] = flags & ~indexCellFlag.counted;
       const payloadBytes = view.getUint16(from + payloadLengthOffset, true);
       if (payloadBytes > basePayloadBytes(flags)) {

@@ -26,7 +26,7 @@ export function pinIndexFiles(disk: Disk, dir: string, pages: IndexPageStore): r
   const held = pinCheckpoint(disk, dir, pages);
   if (held === undefined) return [];
   const { state, table, descriptor, pagesFile } = held;
-  // No sum is kept, since the next checkpoint has other files.
+  // Do not cache a checksum for these files, since they change with every checkpoint.
   const common = { indexLayout: table.layout, sum: undefined };
   const bytes = usedSlotCount(table) * indexPageBytes;
   let isReleased = false;
@@ -64,13 +64,13 @@ export function removeCorruptIndex(disk: Disk, dir: string): void {
 }
 
 /**
- * Largest index that is verified on the event loop, at 1 MiB per turn. That takes about 0.1 s of CPU time, as much as a
- * thread needs to start and open the store.
+ * The largest received index that is verified on the event loop, at 1 MiB per turn. That takes about 0.1 s of CPU time,
+ * which is what starting a thread and opening the store there would cost.
  */
 const checkedPagesMax = (256 * 1024 * 1024) / indexPageBytes;
 /**
- * Maximum log bytes that opening the store replays into the index on the event loop. A sender takes a new checkpoint
- * before reaching half of this; the rest allows for writes in the meantime.
+ * The maximum number of log bytes that may be replayed into a received index on the event loop. The sending member
+ * takes a new checkpoint once half this much is unindexed; the other half allows for concurrent writes.
  */
 const unindexedBytesMax = 2 * 1024 * 1024;
 

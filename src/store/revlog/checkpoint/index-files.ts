@@ -17,7 +17,7 @@ export interface IndexDirOptions {
 
 export interface OpenIndexFile {
   readonly pages: IndexPageStore;
-  /** Its name in the directory. */
+  /** The name of the index file in the store's directory. */
   readonly name: string;
 }
 
@@ -48,9 +48,8 @@ export function openIndexFiles(
 }
 
 /**
- * Creates an empty index with a new name, different from `former`. The old checkpoint remains until
- * the next one replaces it: its pages no longer exist, but it still shows how far the log was
- * durable.
+ * Creates an empty index file under a new name, different from `former`. The old checkpoint file is kept until the next
+ * checkpoint replaces it: although its pages no longer exist, it still shows how far the log was durable.
  * @throws DiskError
  */
 export function createIndexFile({ disk, dir, cacheBytes }: IndexDirOptions, former = ''): OpenIndexFile {

@@ -9,14 +9,14 @@ import { checkpointFileName, decodeCheckpoint, type LoadedCheckpoint } from './c
 export const pagesPerReadBlock = 256;
 
 export interface PinnedCheckpoint extends LoadedCheckpoint {
-  /** The content of `index.ckpt`. The file is not kept open, since Windows could not replace it then. */
+  /** The content of `index.ckpt`. The file is not kept open, since that would prevent Windows from replacing it. */
   readonly descriptor: Uint8Array;
   readonly pagesFile: DiskFile;
 }
 
 /**
- * The caller closes `pagesFile`, and calls `pages.unpin`. Until then the index's file only grows.
- * Undefined if there is no checkpoint that can be read.
+ * Pins the last durable checkpoint, so that its pages are not overwritten; the index file only grows meanwhile. The
+ * caller must close `pagesFile` and call `pages.unpin`. Undefined if there is no readable checkpoint.
  */
 export function pinCheckpoint(disk: Disk, dir: string, pages: IndexPageStore): PinnedCheckpoint | undefined {
   if (!pages.isCheckpointed) return undefined;
@@ -46,7 +46,10 @@ export function usedSlotCount({ slots }: IndexPageTable): number {
   return count;
 }
 
-/** For each slot up to the last one in use, its page; 0 if it is free. */
+/**
+ * Maps each slot of the index file, up to the last one in use, to the number of the page stored in it; 0 for a free
+ * slot.
+ */
 export function mapSlotsToPages(table: IndexPageTable): Uint32Array {
   const { slots } = table;
   const pageIn = new Uint32Array(usedSlotCount(table));

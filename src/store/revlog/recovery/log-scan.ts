@@ -159,7 +159,10 @@ export class LogScan implements RowScan {
   readonly #onCorrupt: RowScanOptions['onCorrupt'];
   readonly #pauses: boolean;
   isPaused = false;
-  /** Counted across calls, since callers see only the size of the rows that they get. */
+  /**
+   * The bytes of skipped records since the last pause. Counted across calls, since callers see only the size of the
+   * rows that are returned to them.
+   */
   #skippedBytes = 0;
 
   /** Takes ownership of one reference to the snapshot, and releases it at the end. */
@@ -200,7 +203,7 @@ export class LogScan implements RowScan {
   }
 
   measure(into: RowSize): boolean {
-    // Skip the rows that `next` would skip.
+    // Skip the same rows as `next` does: with `onCorrupt`, that requires verifying checksums.
     const at = this.#advance(this.#onCorrupt !== undefined);
     if (at < 0) return false;
     const b = this.#block as Buffer;
@@ -231,7 +234,7 @@ export class LogScan implements RowScan {
       const isSkipped =
         main === undefined || main < this.#from || this.#snapshot.isDeadRow(file, this.#blockStart + at, b, at);
       const isWanted = !isSkipped && main < this.#to;
-      // Check every record that `next` would not return: its length or type may hide other rows.
+      // Verify the checksum of every record that is skipped, since a corrupt length or type could hide other rows.
       if ((check || !isWanted || main < file.firstMain || main > file.lastMain) && !isRecordIntact(b, at, b.length)) {
         this.#corrupt(at);
         continue;
@@ -346,7 +349,8 @@ export class LogScan implements RowScan {
 
   #corruptError(at: number): StoreCorruptError {
     const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
-    // If the trailer was lost together with the last rows, `lastMain` does not count them.
+    // If the segment's trailer was lost together with its last rows, `lastMain` is too low. Use the next segment's
+    // first revision as the upper bound.
     const next = this.#snapshot.files[this.#fileIndex + 1]?.file;
     const nextMain = file.original && next?.original === true && next.rows > 0 ? next.firstMain : 0;
     const mains = { from: file.firstMain, to: Math.max(file.lastMain, nextMain) };

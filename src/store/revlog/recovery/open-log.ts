@@ -55,7 +55,7 @@ export interface OpenLogOptions {
   readonly readers: SegmentReaderPool;
   /** Opens the log even if a file is corrupt; only the corrupt records are lost. */
   readonly toleratesCorruption: boolean;
-  /** See the store's option of this name. */
+  /** See `LogBackendOptions.onTruncated`. */
   readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
 }
 
@@ -70,8 +70,9 @@ interface Segment {
 }
 
 /**
- * Call this before anything in or near the store is changed. @throws NewerFormatError if a later
- * release wrote the store
+ * Checks that this release can read the store's format. Call this before changing anything in or next to the store's
+ * directory.
+ * @throws NewerFormatError if a later release wrote the store
  */
 export function refuseNewerFormat(disk: Disk, dir: string): void {
   for (const name of disk.list(dir)) {
@@ -81,7 +82,7 @@ export function refuseNewerFormat(disk: Disk, dir: string): void {
     try {
       head = readHead(disk, path);
     } catch (error) {
-      // Opening the log reports files that cannot be read.
+      // Skip unreadable files here; they are reported when the log is opened.
       if (error instanceof DiskError) continue;
       throw error;
     }
@@ -156,7 +157,8 @@ function readHead(disk: Disk, path: string): Buffer {
 }
 
 /**
- * Chooses between files that contain the same segments, because a rewrite has replaced the others.
+ * Decides which files are current. If several files cover the same segments, the result of the latest rewrite wins, and
+ * the others are leftovers.
  */
 function chooseSegments(dir: string, found: Segment[]): { chosen: Segment[]; leftovers: Segment[] } {
   found.sort((a, b) => a.first - b.first || b.last - a.last || b.generation - a.generation);
@@ -174,8 +176,9 @@ function chooseSegments(dir: string, found: Segment[]): { chosen: Segment[]; lef
 }
 
 /**
- * End of the commit that the index contains, which became durable before the index. Without an
- * index, the start of the log.
+ * Returns a position up to which the log is known to have been durable: the end of the last commit included in the
+ * index checkpoint, since that commit was synced before the checkpoint. Without a checkpoint, returns the start of the
+ * log.
  */
 function durableEnd(disk: Disk, dir: string): LogPosition {
   const { loaded } = loadCheckpoint(disk, dir);

@@ -34,7 +34,10 @@ export class SegmentRecordVerifier {
     }
   }
 
-  /** Allocates nothing per record, since a store has millions. The copier's input holds the same bytes as `part`. */
+  /**
+   * Verifies the records in `part` without allocating per record, since a store has millions. The WebAssembly copier's
+   * input buffer must hold the same bytes as `part`.
+   */
   #check(part: Uint8Array): void {
     for (let at = 0; at < part.length && !this.#isCorrupt;) {
       if (this.#headBytes === 0) at = this.#skipIntact(at, part.length);

@@ -18,8 +18,8 @@ import {
 import { type LogSegmentFile, type CorruptRecordHandler, walkSegmentRecords } from '../log-file.ts';
 
 /**
- * Size of the blocks that are searched, in bytes, and so the largest record that is found when a
- * length may be wrong. Larger than any request limit in use.
+ * The block size for searching the log, in bytes. It is also the largest record that can be found after a corrupt
+ * length field, and exceeds any request size limit in use.
  */
 const searchBlockBytes = 4 * 1024 * 1024;
 
@@ -77,7 +77,7 @@ export function findLogTail(
   } catch (error) {
     if (!(error instanceof StoreCorruptError)) throw error;
     if (isDurableBeyond(f, error.offset)) throw error;
-    // An unreadable sector may have contained anything.
+    // A bad sector may have held durable commits, so do not treat it as a torn write.
     if (f.badSector !== undefined) throw f.badSector;
     isTorn = true;
   }

@@ -53,7 +53,10 @@ import { correctSingleByteError } from '../repair/single-byte-error.ts';
 const progressLogIntervalMs = 5000;
 /** Rows between two clock checks. */
 const rowsPerClockCheck = 64 * 1024;
-/** Number of main revisions whose keys one search of the index collects: more than a bad sector holds. */
+/**
+ * The number of main revisions whose keys are collected in one scan of the index. It exceeds the number that one bad
+ * sector can hold.
+ */
 const searchedMains = 4096;
 
 /** State of an index rebuild: the data collected for the new index, and the reader of the log. */
@@ -79,7 +82,7 @@ interface ReplayRange {
   readonly verifyChecksums?: boolean;
   /** Whether the file's row statistics and directory are rebuilt. */
   readonly countRows?: boolean;
-  /** Whether all other records are skipped. */
+  /** Whether to apply only row records, and skip all others. */
   readonly rowsOnly?: boolean;
 }
 
@@ -93,7 +96,7 @@ export class LogReplay {
   readonly incomplete: BucketName[] = [];
   /** The truncated end of the log, if it contained an invalid record. */
   torn: TornTail | undefined;
-  /** Newest revision that can be in the last segment. */
+  /** An upper bound for the main revisions in the last segment. */
   #mainMax = 0;
   /** The last row that was replayed. */
   readonly #last = { main: 0, sub: 0 };
@@ -102,7 +105,7 @@ export class LogReplay {
   #lostUpTo = 0;
   /** Set during an index rebuild: collects the entries that are loaded into the index at the end. */
   #building: IndexBuildState | undefined;
-  /** Cached index searches, by their first main revision. Each maps revisions to keys. */
+  /** The results of index scans, cached by their first main revision. Each maps revisions to keys. */
   readonly #searched = new Map<number, ReadonlyMap<string, Uint8Array>>();
 
   #loggedAtMs: number;
@@ -290,8 +293,9 @@ export class LogReplay {
   }
 
   /**
-   * Earlier corruption may have changed the number of rows. That is reported like a corrupt row, since the keys may
-   * differ from those of other members. Snapshots fail as long as the stored row count is wrong.
+   * Corrects the stored row count if earlier corruption has changed the number of rows; snapshots fail for as long as
+   * the count is wrong. The mismatch is reported like a corrupt row, since this member's keys may differ from those of
+   * the others.
    */
   #recount(): void {
     const { state, options, dir } = this.#parts;
@@ -332,7 +336,8 @@ export class LogReplay {
     });
     const last = { ...this.#last };
     for (const { file, to } of parts) {
-      // Reset to a revision below all rows of the file.
+      // Reset the last replayed revision to one below all rows of this file, since the file is read again from its
+      // start.
       Object.assign(this.#last, { main: 0, sub: 0 });
       this.#read(file, { from: headerRecordBytes, to, rowsOnly: true });
     }
@@ -395,9 +400,9 @@ export class LogReplay {
     const mainMax = countRows ? this.#mainMax : file.lastMain;
     const range = scanCorruptRangeAtOpen(file, offset, end, { from: before.main, to: mainMax });
     const { next, bytes: position } = range;
-    // A later commit contains everything that this one did.
+    // A corrupt commit record can be skipped, since a later commit record supersedes it.
     if (looksLikeCommitRecord(b, at) && b.readUInt32LE(at + 4) === next - offset) return next;
-    // Exclude the bytes after the record, so that they are not taken for part of its key.
+    // Cut off the bytes after the record, so that they are not mistaken for part of its key.
     const record = correctSingleByteError(position.subarray(0, firstCorruptRowBytes(position)));
     const row = identifyRowByNeighbors(file, record, 0, { before, next, end, mainMax });
     if (row === undefined) {
@@ -528,9 +533,8 @@ export class LogReplay {
   }
 
   /**
-   * Removes one version from the index; each dead version has its own kill record. It may be the
-   * newest version known here, if a rewrite has already removed the later one, often a tombstone,
-   * from its segment.
+   * Replays one entry of a kill record, by removing that version from the index. It may be the newest version of its
+   * key seen so far, if a segment rewrite has already dropped the later version (often a tombstone).
    */
   #applyKill(main: number, sub: number): void {
     const { log, dead } = this.#parts;
@@ -599,7 +603,7 @@ export class LogReplay {
     const { state, index } = this.#parts;
     if (this.#lostUpTo === 0) return;
     state.liveRows = this.#versions;
-    // Corruption before the last complete image does not matter, since the image contains everything.
+    // Corruption before the last complete image (full copy) of the small buckets does not affect them.
     if (this.#lostUpTo < state.imageSegment) return;
     for (const name of bucketNames) {
       let bytes = 0;

@@ -49,9 +49,9 @@ export class IndexEntrySorter {
   readonly #options: IndexSorterOptions;
   readonly #batchBytes: number;
   #batch: IndexEntryBatch;
-  /** The error that kept a sorted part from being spilled to disk. */
+  /** The error that prevented a sorted batch from being written to a temporary file. */
   #spillError: DiskError | undefined;
-  /** Sorted parts. */
+  /** The sorted runs so far, in memory or in temporary files. */
   readonly #runs: SortedEntryRun[] = [];
   #lastMain = 0;
 
@@ -62,8 +62,8 @@ export class IndexEntrySorter {
   }
 
   /**
-   * Adds an entry, whose key is copied. Revisions should increase: each one that is lower than the one
-   * before begins a new part.
+   * Adds an entry, and copies its key. Entries should arrive in revision order: a revision lower than the previous one
+   * starts a new sorted run.
    */
   add(entry: KeyIndexEntry): void {
     this.#prepare(entry.key.length, entry.main);
@@ -76,7 +76,7 @@ export class IndexEntrySorter {
     this.#batch.addRow(row);
   }
 
-  /** Begins a new part if the next entry does not belong to this one. */
+  /** Starts a new sorted run if the next entry does not fit in the current batch, or has a lower revision. */
   #prepare(keyBytes: number, main: number): void {
     if (!this.#batch.isEmpty && (main < this.#lastMain || !this.#batch.hasSpace(keyBytes))) this.#endPart();
     this.#lastMain = main;
@@ -154,7 +154,7 @@ export class IndexEntrySorter {
 /** The key of the last entry that was visited. */
 class PreviousKey {
   readonly #common: number;
-  /** The entry up to the end of its key. */
+  /** A copy of the previous entry, up to the end of its key. */
   #entry = allocateEntryBuffer(256);
   #isEmpty = true;
 
@@ -163,7 +163,7 @@ class PreviousKey {
     this.#common = common;
   }
 
-  /** Whether the run is at the same key. Remembers it for the next call. */
+  /** Whether the run's current key equals the previous key. Remembers the current key for the next call. */
   isSameKey(run: SortedEntryRun): boolean {
     const { at } = run;
     if (!this.#isEmpty && compareEntryKeys(this.#entry, 0, run, at, this.#common) === 0) return true;
@@ -181,7 +181,10 @@ class Tournament {
   readonly #common: number;
   /** The current key of each run (see `entryKeySortPrefix`); Infinity at its end. */
   readonly #starts: Float64Array;
-  /** A binary tree of run indexes, with its root at 1. Each node holds the child whose entry sorts first. */
+  /**
+   * A binary tree of run indexes, with its root at position 1. Each node holds the index of whichever of its two
+   * children has the smaller entry.
+   */
   readonly #tree: Int32Array;
 
   /**

@@ -24,7 +24,7 @@ export interface LostRowFinderOptions {
 
 export class LostRowFinder {
   readonly #options: LostRowFinderOptions;
-  /** The rows between two entries of a file's directory. */
+  /** Cached search results: the rows that lie between two adjacent entries of a file's row directory. */
   readonly #searchedRanges = new Map<string, readonly IndexVersionWithKey[]>();
   #isBusy = false;
 
@@ -45,7 +45,7 @@ export class LostRowFinder {
     const directory = log.directoryOf(file);
     const behind = directory.behind(offset);
     const isLast = behind === directory.count;
-    // Rows may still be added after the last entry.
+    // The range after the last directory entry can still grow, so its cache key includes the row count.
     const stretch = `${path}:${behind}:${isLast ? file.rows : ''}`;
     const rows = this.#searchedRanges.get(stretch);
     if (rows === undefined) {
@@ -57,7 +57,8 @@ export class LostRowFinder {
     }
     const lost = rows.flatMap((row) => this.#checkRow(row) ?? []);
     if (lost.length > 0) return lost;
-    // A sector can fail once and be readable afterwards. The scan that hit the failure has missed its rows.
+    // A sector can fail once and be readable afterwards. If the range holds live rows, the scan that hit the failure
+    // missed them, so it must retry instead of skipping the range.
     if (rows.some((row) => this.#isWithin(row, file, offset, offset + size))) return undefined;
     log.rowless.add(file, offset, offset + size);
     return lost;

@@ -21,7 +21,10 @@ import type { SegmentStore } from '../log-store.ts';
 /** A bad sector can only be written as a whole, since the kernel cannot read the rest of it. */
 const sectorBytes = 4096;
 
-/** `unfit`: the copy does not match the corrupt row. `gone`: the row's file no longer exists. */
+/**
+ * The outcome of a row repair. `unfit`: the peer's copy does not match the corrupt row. `gone`: the row's file no
+ * longer exists.
+ */
 export type RowRepairResult = 'repaired' | 'unfit' | 'gone' | 'failed';
 
 export class RowRepair {
@@ -43,7 +46,10 @@ export class RowRepair {
     return found === undefined ? undefined : Uint8Array.from(found.bytes.subarray(found.at, found.at + found.size));
   }
 
-  /** `failed`: another repair is in progress, or a disk operation failed; the row can be repaired later. */
+  /**
+   * Overwrites a corrupt row with a peer's copy. Reports `failed` if another repair is in progress or a disk operation
+   * failed; the repair can then be retried later.
+   */
   repair(error: StoreCorruptError, copy: Buffer, done: (result: RowRepairResult) => void): void {
     try {
       this.#repair(error, copy, done);
@@ -59,7 +65,7 @@ export class RowRepair {
     if (!copyMatchesRecord(file, error, copy)) return done('unfit');
     if (this.#isBusy) return done('failed');
     const { bytes, position } = alignToSectors(file, error, copy);
-    // A commit may be writing into the same sector.
+    // Repairing a bad sector rewrites all of it, so give up if a commit may be writing to the same sector.
     if (file.badSector !== undefined && !this.#log.isWritten(file, position + bytes.length)) return done('failed');
     // Finished files are open for reading only.
     const writable = this.#disk.open(file.path, { write: true });

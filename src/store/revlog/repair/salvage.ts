@@ -74,9 +74,10 @@ function findNextIntactRecord(
   const b = read(corrupt, bound);
   for (let at = 1; at + recordHeaderBytes <= b.length; at++) {
     if (!mayStartRecord(b, at, end - corrupt)) continue;
-    // If the checksum proves the length, any record may follow.
+    // If the checksum confirms this corrected length, the next record starts here, whatever its type.
     if (differInOneByte(at, head) && isSingleCorruptRecord(b.subarray(0, at))) return corrupt + at;
-    // A value full of small numbers passes `mayStartRecord` at many positions, and each checksum is expensive.
+    // Apply a stricter test before computing the expensive checksum: a value full of small numbers passes
+    // `mayStartRecord` at many offsets.
     const isLikely = isRowRecordType(b[at + 8] as number)
       ? b[at + recordHeaderBytes + 8] === 0x5f
       : looksLikeCommitRecord(b, at);
@@ -211,7 +212,7 @@ export function corruptRecordMatchesRow(
   const record = read(offset, next);
   const { revision } = identifyCorruptRow(record, 0, { from: row.main, to: row.main });
   if (revision?.sub === row.sub) return true;
-  // Otherwise it must be the only record between the row's neighbours.
+  // Otherwise the record is this row only if it is the only record between the row's neighbours.
   if (record.readUInt32LE(4) !== row.size || isRecordIntact(record, 0, row.size)) return false;
   const isLater: LogRecordPredicate = (b) =>
     !isRowRecordType(b[8] as number) ||
@@ -227,7 +228,7 @@ export function looksLikeCommitRecord(b: Buffer, at: number): boolean {
   );
 }
 
-/** A fast check that excludes nearly every position. */
+/** Whether a record could start at this offset. A cheap check that rules out nearly every offset. */
 function mayStartRecord(b: Buffer, at: number, bytes: number): boolean {
   const type = b[at + 8] as number;
   if (type === 0 || type > revlogRecordTypeMax || b[at + 10] !== 0 || b[at + 11] !== 0) return false;
@@ -259,8 +260,8 @@ export function findIntactRow(b: Buffer, main: number, sub: number): number {
 }
 
 /**
- * Offset of the first corrupt record after the last intact row before a revision; −1 if there is none. Following the
- * record lengths must lead exactly to `end`.
+ * Finds the corrupt record that may be the row with this revision: the first corrupt record after the last intact
+ * earlier row. Returns its offset, or −1 if there is none. The chain of record lengths must end exactly at `end`.
  */
 export function findCorruptionAtRevision(b: Buffer, end: number, revision: Revision): number {
   let corrupt = -1;

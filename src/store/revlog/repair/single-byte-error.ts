@@ -23,12 +23,13 @@ const reverseCrcTable = Int32Array.from({ length: 256 }, (_, byte) => {
  */
 export function correctSingleByteError(record: Buffer): Buffer {
   if (record.length <= typeAt || record.readUInt32LE(lengthAt) !== record.length) return record;
-  // The checksum is linear: the difference is that of the wrong bits alone, followed by zeros.
+  // A CRC is linear, so the XOR of the stored and the computed checksum is the CRC of just the flipped bits followed by
+  // zeros. Run the CRC backwards to find their position.
   let difference = crc32c(0, record, lengthAt) ^ record.readUInt32LE(0);
   let wrong: { readonly at: number; readonly bits: number } | undefined;
   for (let at = record.length - 1; at >= typeAt && difference !== 0; at--) {
     difference = (difference << 8) ^ (reverseCrcTable[difference >>> 24] as number);
-    // The first byte wins, since a long value may have one that fits by chance.
+    // Prefer the earliest matching position, since a position in a long value may match by chance.
     if (difference >>> 8 === 0) wrong = { at, bits: difference };
   }
   if (wrong === undefined) return record;

@@ -10,7 +10,10 @@ const rangesMax = 10_000;
 export class SkippableCorruptRanges {
   readonly #ranges = new Set<string>();
 
-  /** If the range has grown since `add`, it may contain rows, so it counts as a different range. */
+  /**
+   * Whether exactly this range is known to be skippable. A range that has grown since `add` does not match, since it
+   * may now contain rows.
+   */
   has(file: LogSegmentFile, from: number, to: number): boolean {
     return this.#ranges.size > 0 && this.#ranges.has(`${file.path}:${from}:${to}`);
   }

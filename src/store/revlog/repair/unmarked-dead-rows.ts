@@ -11,7 +11,7 @@ export class UnmarkedDeadRows {
   /** Main and sub revisions, alternating, in the order in which they were added. */
   readonly revisions: number[] = [];
 
-  /** @param revisions  as in the field of that name */
+  /** @param revisions  the initial revisions, as alternating main and sub values */
   constructor(revisions: readonly number[] = []) {
     for (let i = 0; i < revisions.length; i += 2) this.add(revisions[i] as number, revisions[i + 1] as number);
   }

@@ -48,7 +48,8 @@ export class Defragmentation {
       await commits.committed();
       if (commits.leaveError !== undefined) throw commits.leaveError;
     }
-    // Older segments may drop their image only when the new segment's image is complete.
+    // Wait until the new segment holds a complete image (full copy) of the small buckets, since rewriting the older
+    // segments drops theirs.
     while (commits.isImageInProgress) await commits.committed();
     await commits.committed();
     await rewrites.rewriteEverything();

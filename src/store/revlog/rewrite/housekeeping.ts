@@ -25,7 +25,9 @@ export class DiskHousekeeping {
     this.#parts = parts;
   }
 
-  /** A separate disk thread, so that commits do not have to wait. */
+  /**
+   * The disk thread for background work. It is separate from the commit thread, so that commits do not wait behind it.
+   */
   get thread(): DiskThread {
     return (this.#thread ??= this.#parts.disk.thread('revlog-bulk'));
   }
@@ -76,8 +78,8 @@ export class DiskHousekeeping {
 
   /** Removes a replaced segment that no reader uses any more. */
   removeFile({ file, path }: LogSegmentFile): void {
-    // Close the file here, so that the removal on the thread frees its blocks, which takes
-    // milliseconds.
+    // Close the file first, so that its blocks are freed by the unlink on the disk thread rather than by a close on the
+    // event loop. Freeing them takes milliseconds.
     file.close();
     this.remove(path);
   }

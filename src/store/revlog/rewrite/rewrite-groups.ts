@@ -10,7 +10,7 @@ export interface RewriteCandidate {
   readonly sealed: boolean;
   /** Size of the content. */
   readonly end: number;
-  /** Size of its rows. A rewrite drops everything else, such as commits and images. */
+  /** The total size of the segment's rows. A rewrite drops the other records, such as commits and bucket images. */
   readonly rowBytes: number;
   /** Size of its dead rows. */
   readonly deadBytes: number;
@@ -101,9 +101,9 @@ export function rewriteDeadShareThreshold<F extends RewriteCandidate>(
 }
 
 /**
- * Chooses the next rewrite: a whole group if its copy fits on the disk, otherwise the segment with
- * the fewest bytes to copy, since each rewrite frees more than it takes.
- * @returns undefined if not even that segment fits; `needed` is then the required space
+ * Chooses the next rewrite: a whole group if there is enough disk space for its copy, otherwise the single segment with
+ * the fewest bytes to copy, since each rewrite frees more space than it uses.
+ * @returns no files if not even that segment fits; `needed` is then the space required
  */
 export function chooseNextRewrite<F extends RewriteCandidate>(
   groups: readonly (readonly F[])[],

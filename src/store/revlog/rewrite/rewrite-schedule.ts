@@ -20,7 +20,10 @@ const pinnedBytesMax = 1024 * 1024 * 1024;
  */
 const heldMsMaxDefault = 60 * 60 * 1000;
 
-/** A background pass rewrites only the segments that are worth it. */
+/**
+ * Why segments are rewritten. A background pass takes only segments with enough dead rows; a defragmentation takes all
+ * that have any.
+ */
 type RewriteReason = 'background' | 'defragmentation';
 
 export class SegmentRewriteScheduler {
@@ -90,8 +93,8 @@ export class SegmentRewriteScheduler {
   }
 
   /**
-   * Groups of neighbouring files that should be rewritten together. They are before segment
-   * `before` and before the newest image, and not in `done`.
+   * Returns the groups of adjacent files to rewrite together. Considers only files that precede segment `before` and
+   * the newest complete bucket image, and that are not in `done`.
    */
   #groups(reason: RewriteReason, before: number, done?: ReadonlySet<LogSegmentFile>): LogSegmentFile[][] {
     const { log, state, dead, options } = this.#parts;
@@ -105,7 +108,7 @@ export class SegmentRewriteScheduler {
     );
   }
 
-  /** @throws DiskError if the disk has no space for any of them */
+  /** Chooses the files to rewrite next. @throws DiskError if there is not enough disk space to rewrite any of them */
   #next(groups: readonly (readonly LogSegmentFile[])[]): readonly LogSegmentFile[] {
     const { disk, dir, options } = this.#parts;
     const { files, needed } = chooseNextRewrite(groups, options.segmentBytes, disk.freeBytes(dir));
@@ -150,7 +153,7 @@ export class SegmentRewriteScheduler {
   }
 
   /**
-   * Closes snapshots that are not being read. Their age does not matter, since a backup over a slow
+   * Closes log snapshots that have been idle for too long. Only idle time counts, not age, since a backup over a slow
    * connection may take hours.
    */
   #expireSnapshots(): void {

@@ -41,7 +41,10 @@ import type { StoreContext } from '../store-context.ts';
 
 /** Bytes read and copied in one slice: less than 1 ms with checksums. */
 const sliceBytes = 256 * 1024;
-/** Number of killed versions that are looked up in the new file in one slice: about 1 ms. */
+/**
+ * The number of revisions compacted during the rewrite that are looked up in the new file per time slice: about 1 ms of
+ * work.
+ */
 const sliceKills = 250;
 /** Maximum number of bytes that wait to be written. */
 const inFlightBytesMax = 4 * 1024 * 1024;
@@ -81,7 +84,7 @@ class SegmentRewrite {
   #unsyncedBytes = 0;
   #scheduled = false;
   #ended = false;
-  /** Number of killed versions that are already marked in the new file. */
+  /** How many of the revisions compacted during the rewrite are already marked as dead in the new file. */
   #marked = 0;
   readonly #marks: { readonly offset: number; readonly size: number }[] = [];
 
@@ -139,7 +142,7 @@ class SegmentRewrite {
       return;
     }
     if (this.#offset >= file.end) {
-      // A corrupt length may have hidden rows.
+      // Check the row count, since skipping a record with a corrupt length may have skipped live rows too.
       if (this.#corruptAt !== undefined && this.#rows !== file.rows) throw corruptRecordError(file, this.#corruptAt);
       this.#source++;
       this.#offset = this.#rows = 0;
@@ -190,7 +193,7 @@ class SegmentRewrite {
       } else if (type === revlogRecordType.kills) {
         const kept = this.#keptKills(file, b, at);
         if (kept !== undefined) {
-          // The reduced record is never larger than the original one.
+          // The filtered kill record fits in the buffer, since it is never larger than the original.
           kept.copy(out, used);
           used += kept.length;
         }
@@ -213,7 +216,8 @@ class SegmentRewrite {
     if (!this.#job.snapshot.isDead(file, offset)) throw corruptRecordError(file, offset);
     const read = (from: number, to: number): Buffer => log.readByteRange(file, from, to);
     const { next, isSingleRecord } = scanCorruptRange(read, () => log.directoryOf(file), { offset, end: file.end });
-    // A shorter record is not a row; it only shares its bitmap bit with the next record.
+    // A record shorter than the minimum row size is not a row. It only appears dead because it shares a bit of the
+    // dead-row bitmap with the next record.
     if (next - offset < rowRecordBytesMin || !isSingleRecord) throw corruptRecordError(file, offset);
     this.#rows++;
     this.#corruptAt ??= offset;
@@ -221,8 +225,9 @@ class SegmentRewrite {
   }
 
   /**
-   * @returns the kill records whose rows still exist in other files; a rebuild of the index needs
-   * them
+   * Filters a kill record (a list of compacted revisions), keeping the entries whose rows still exist in other files.
+   * An index rebuild needs those entries.
+   * @returns the filtered record; undefined if no entry remains
    */
   #keptKills(file: LogSegmentFile, b: Buffer, at: number): Buffer | undefined {
     const kept = Buffer.allocUnsafe(b.readUInt32LE(at + recordHeaderBytes) * killEntryBytes);
@@ -257,15 +262,15 @@ class SegmentRewrite {
   }
 
   /**
-   * Called when all rows are on the disk. Marks the rows that died meanwhile, in slices, and writes
-   * them to the footer when their kill records are durable.
+   * Called when all rows have been copied. Marks the rows that were compacted in the meantime as dead, in time slices,
+   * and lists them in the footer once their kill records are durable.
    */
   #finish(): void {
     this.#ended = true;
     this.#parts.checkpoints.setSuspended(true);
     this.#out.sealed = true;
-    // This commit makes all kill records so far durable. Later ones come after every checkpoint, so
-    // a replay finds them.
+    // This commit makes all kill records so far durable. Later kill records follow every existing checkpoint, so a
+    // replay after a crash finds them.
     const kills = this.#kills.length;
     this.#parts.commits.committed().then(
       () => this.#guard(() => this.#catchUp(kills, () => this.#seal())),
@@ -299,7 +304,10 @@ class SegmentRewrite {
     );
   }
 
-  /** Marks the few remaining rows, and replaces the files in the same turn. */
+  /**
+   * Marks the last few rows that were compacted during the rewrite, and swaps in the new file in the same event loop
+   * turn.
+   */
   #swap(): void {
     if (this.#kills.length - this.#marked > 2 * sliceKills) {
       this.#catchUp(this.#kills.length, () => this.#swap());
@@ -312,12 +320,18 @@ class SegmentRewrite {
     this.#resolve(this.#out);
   }
 
-  /** The versions killed since the checkpoint, with main and sub alternating. The list grows. */
+  /**
+   * The revisions compacted since the rewrite's checkpoint, as alternating main and sub values. The list keeps growing
+   * during the rewrite.
+   */
   get #kills(): readonly number[] {
     return this.#parts.log.killsSince ?? [];
   }
 
-  /** Marks the first `upTo` killed versions in slices, then calls `then`. */
+  /**
+   * Marks the rows in the first `upTo` elements of `#kills` as dead in the new file, in time slices, then calls the
+   * callback.
+   */
   #catchUp(upTo: number, then: () => void): void {
     this.#mark(Math.min(upTo, this.#marked + 2 * sliceKills));
     if (this.#marked >= upTo) then();
