@@ -118,8 +118,7 @@ export async function startMember(options: StartMemberOptions = {}): Promise<Emb
           sinks: [openLogSink(options.log.output ?? 'stderr')],
         });
   const log: Log = hostLog ?? silentLog;
-  // The member's own timers do not keep the process alive, so keep it alive while somebody waits
-  // for the start.
+  // The member's own timers do not keep the process alive, so this timer does until startup has finished.
   const alive = setInterval(() => {}, 1 << 30);
   let server: RunningServer;
   let audit: LogSink | undefined;

@@ -47,26 +47,29 @@ export interface ServerOptions {
   readonly logLevel?: { level(): string; setLevel(level: string): boolean } | undefined;
   /** Receives the lines of the audit log, if `config.audit` is set. */
   readonly auditSink?: { write(line: string): void } | undefined;
-  /** False for a member that is only called inside the process. */
+  /** Whether to listen on network ports. False for a member that is only called in-process. */
   readonly listen: boolean;
   /** The connection to other members, instead of the peer ports. A single member that does not listen needs none. */
   readonly transport?: PeerTransport | undefined;
-  /** With `transport`: how fencing queries the peers. Their messages must then go through `RunningServer.fence`. */
+  /**
+   * Used with a custom `transport`: how the fencing checks query peers. Raft messages must then go through
+   * `RunningServer.fence`.
+   */
   readonly fencingTransport?: FencingTransport | undefined;
-  /** With `transport`: how a joining member queries the cluster. */
+  /** Used with a custom `transport`: how a joining member queries the cluster. */
   readonly remote?: RemoteClusterSource | undefined;
   /** Looks up hosts in peer URLs; default: the hosts file and DNS. */
   readonly resolveHost?: HostResolver | undefined;
-  /** Smaller sizes for simulations, so that a little data already has the effects of much. */
+  /** Reduced size limits for simulations, so that a little data triggers behavior that normally needs a lot. */
   readonly sizes?: StorageSizes | undefined;
   /**
-   * Builds a store's directory from a bbolt file outside the event loop. Without it, this is done
-   * on the event loop, in slices.
+   * Builds a store directory from a bbolt file in a worker thread. If absent, the store is built on the event loop, in
+   * time slices.
    */
   readonly buildStore?: ((from: string, to: string) => Promise<void>) | undefined;
   /**
-   * Builds the missing index of a store outside the event loop. Without it, the store is opened
-   * first, which blocks the event loop for as long as the index takes.
+   * Builds the missing index of a store in a worker thread. If absent, the index is built while the store is opened,
+   * which blocks the event loop until it is done.
    */
   readonly buildIndex?: ((dir: string, log: Log) => Promise<void>) | undefined;
   /** Called at intervals during a long start, to show that the member is not stuck. */
@@ -108,9 +111,9 @@ export interface StorageSizes {
 
 export interface RunningServer {
   readonly member: Member;
-  /** For observers, and for test clusters, which speed up elections. */
+  /** The raft state machine, exposed for observers and for test clusters, which use it to speed up elections. */
   readonly raft: RaftMachine;
-  /** For a transport that was passed in. */
+  /** The checks through which a custom `ServerOptions.transport` must pass incoming peer traffic. */
   readonly fence: (PeerFence & Pick<LoneMemberGuard, 'refuses'>) | undefined;
   readonly table: GrpcHandlerTable;
   readonly metrics: ServerMetrics;
@@ -125,7 +128,7 @@ export interface RunningServer {
   dropConnections(): void;
   /**
    * Empties caches; call this while the member is idle.
-   * @returns the number of bytes that a collection will free
+   * @returns the number of bytes that the next garbage collection will free
    */
   releaseMemory(): Promise<number>;
   stop(): Promise<void>;

@@ -79,9 +79,9 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
 /** Reports, only once, that the member cannot continue. */
 class FatalErrorLatch {
   readonly #notify: (error: Error) => void;
-  /** When true, nothing more is written. */
+  /** Whether a fatal error has occurred. Nothing more is written afterwards. */
   happened = false;
-  /** Whether the member was removed from the cluster, so that no client need wait for it. */
+  /** Whether the member was removed from the cluster, so that no client needs to wait for it. */
   removed = false;
 
   constructor(notify: (error: Error) => void) {
@@ -201,7 +201,8 @@ async function startComponents(
   options.onBuilt?.(running);
 
   const corruption = new CorruptionMonitor(member, transport);
-  // Before raft starts, so that a member with inconsistent data never votes, and is not asked for its hash.
+  // Check for corruption before raft starts, so that a member with inconsistent data never votes, and is not asked for
+  // its hash.
   if (config.initialCorruptCheck && initialized) await corruption.checkAtStart();
   await new Promise<void>((resolve) => {
     // A member that is stopped during its start never serves.
@@ -392,8 +393,8 @@ function reportRemoval(log: Log, fatalError: FatalErrorLatch, forcedBy: MemberId
   const error = 'the member has been permanently removed from the cluster';
   if (!fatalError.removed) {
     log.warn('server error', { error });
-    // After a forced removal, the other members may still be serving out of this member's reach, and it may have the
-    // only copy of the latest writes.
+    // If a peer removed this member by forcing a new cluster, the remaining members may still be serving where this
+    // member cannot reach them, and this member may have the only copy of the latest writes.
     const message = 'data-dir used by this member must be removed';
     if (forcedBy === undefined) log.warn(message);
     else if (forcedBy === noMemberId)
@@ -492,7 +493,7 @@ function bindMetrics(
   if (hasher.stats !== undefined) metrics.bindPasswords(hasher.stats, logins);
 }
 
-/** Serves the peer ports; `handler` handles requests from the start. */
+/** Serves the peer ports. `handler` receives requests immediately, even while the member is still starting. */
 async function servePeers(
   options: ServerOptions,
   ports: MemberPorts,
@@ -536,7 +537,7 @@ async function serveConsole(
   }
 }
 
-/** Loaded only when peer URLs differ as text. */
+/** Creates a host resolver that loads its module lazily, since it is needed only when peer URLs differ as text. */
 function hostResolver(clock: Clock): HostResolver {
   let resolve: HostResolver | undefined;
   return async (host) => {

@@ -1,6 +1,6 @@
 /**
- * Converts a bbolt file to a store directory in a worker thread, so that raft can continue to write its log (D-8). If
- * it is interrupted, the next start deletes the incomplete directory. The worker can also rebuild a store's missing
+ * Converts a bbolt file to a store directory in a worker thread, so that raft can continue to write its log (rule D-8).
+ * If it is interrupted, the next start deletes the incomplete directory. The worker can also rebuild a store's missing
  * index at startup, or complete the index of a store received from another member. It exits after one job. Helper
  * threads running this same file help it read a long log.
  */
@@ -27,7 +27,7 @@ const sliceMs = 50;
 const port = parentPort as NonNullable<typeof parentPort>;
 const postResult = (a: StoreBuildMessage): void => port.postMessage(a);
 
-/** Passes log lines to the member, which writes them. */
+/** Forwards this worker's log lines to the main thread, which writes them. */
 const log: Log = {
   ...silentLog,
   info: (message, fields) => postResult({ level: 'info', message, fields }),
@@ -61,7 +61,7 @@ async function build({ from, to, unsafeNoFsync, memory }: StoreBuildJob): Promis
   } else await store.close();
 }
 
-/** Runs as a helper: reads segments for another thread that runs this file. */
+/** The entry point of a helper thread: reads segments on behalf of the worker that builds the index. */
 function serveSegmentScans(seat: HelperThreadChannel, dir: string): void {
   const reading = new SegmentScanner({ disk: new RealDisk(), dir });
   serveHelperJobs(seat, (job: Parameters<SegmentScanner['answer']>[0]) => reading.answer(job));

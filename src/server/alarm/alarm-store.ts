@@ -9,7 +9,7 @@ import type { Backend } from '../../store/backend.ts';
 
 export interface AlarmMember {
   readonly memberId: bigint;
-  /** 1 NOSPACE, 2 CORRUPT. */
+  /** The alarm type: 1 = NOSPACE, 2 = CORRUPT. */
   readonly alarm: number;
 }
 
@@ -20,7 +20,7 @@ export function alarmName(alarm: number): string {
 
 export class AlarmStore {
   readonly #backend: Pick<Backend, 'put' | 'delete' | 'entries'>;
-  /** Sorted by kind, then member. */
+  /** The raised alarms, sorted by alarm type, then by member ID. */
   #raised: AlarmMember[] = [];
 
   constructor(backend: Pick<Backend, 'put' | 'delete' | 'entries'>) {

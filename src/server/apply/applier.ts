@@ -171,7 +171,7 @@ export class Applier implements TxnCheckContext {
       this.#cluster.setDowngrade(request.downgradeInfoSet.enabled, request.downgradeInfoSet.ver);
       return this.#done();
     }
-    // A version test only shows that an entry of this kind can be read.
+    // A downgrade version test has no effect: it only checks that members can decode this kind of entry.
     if (request.downgradeVersionTest !== undefined) return this.#done();
     if (isAuthRequest(request)) {
       const result = this.#auth.apply(request);
@@ -192,8 +192,8 @@ export class Applier implements TxnCheckContext {
         ? successResult(this.#kv.currentRev, [outcome.body])
         : errorResult(outcome.error);
     } catch (error) {
-      // The revisions were checked before. If one was compacted anyway, fail the request instead of crashing the
-      // member.
+      // The requested revisions were checked before the read. If one was compacted anyway, fail the request instead of
+      // crashing the member.
       return errorResult(readErrorStatusOrThrow(error));
     }
   }
@@ -220,7 +220,7 @@ export class Applier implements TxnCheckContext {
       return errors.corrupt;
     if (this.#alarms.isRaised(AlarmType.NOSPACE)) {
       if (request.put !== undefined || request.leaseGrant !== undefined) return errors.noSpace;
-      // Count the whole request, whichever branch is taken.
+      // Reject a transaction that has a put in either branch, regardless of which branch would run.
       if (request.txn !== undefined && txnQuotaCost(request.txn) !== 0) return errors.noSpace;
     }
     return undefined;
@@ -324,8 +324,8 @@ export class Applier implements TxnCheckContext {
   }
 
   /**
-   * Deletes the lease and all keys attached to it in one revision, in the order of keys. Without
-   * keys, the revision does not change (G-L-3).
+   * Deletes the lease and all keys attached to it in one revision, in the order of keys. Without keys, the revision
+   * does not change (rule G-L-3).
    */
   *#leaseRevoke(r: LeaseRevokeRequest, budget: TimeSliceBudget): PausableSteps<ApplyResult> {
     if (!this.#lessor.has(r.ID)) return errorResult(errors.leaseNotFound);
@@ -333,7 +333,7 @@ export class Applier implements TxnCheckContext {
     if (keys.length !== 0) {
       const write = this.#kv.write();
       let deleted = 0;
-      // A deleted key is no longer attached, so the remaining keys are now the first ones.
+      // Deleting a key detaches it from the lease, so each iteration can list the lease's keys from the beginning.
       while (keys.length !== 0) {
         for (const key of keys) write.deleteRange(singleKeyRange(key));
         deleted += keys.length;

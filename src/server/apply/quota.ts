@@ -34,7 +34,7 @@ function opsCost(ops: readonly RequestOp[]): number {
 }
 
 export class BackendQuota {
-  /** Infinity without a limit. */
+  /** The quota in bytes; Infinity if there is no limit. */
   readonly limitBytes: number;
   readonly #backend: { readonly sizeBytes: number };
 

@@ -27,7 +27,7 @@ export function isV2Request(data: Uint8Array): boolean {
   for (let at = 0; at < data.length;) {
     const tag = data[at++] as number;
     if (tag === 0x12) return true;
-    // Both kinds begin with their id, a varint.
+    // In both entry formats, the only field that can precede field 2 is the request ID (field 1, a varint).
     if (tag !== 0x08) return false;
     while (at < data.length && (data[at++] as number) > 127);
   }

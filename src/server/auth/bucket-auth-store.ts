@@ -64,7 +64,7 @@ export interface BucketAuthStoreOptions {
   readonly backend: Pick<Backend, 'get' | 'put' | 'delete' | 'entries' | 'leaseKeys' | 'consistentIndex'>;
   readonly tokens: TokenProvider;
   readonly hasher: PasswordHasher;
-  /** An out-of-range value is replaced by 10. */
+  /** The bcrypt cost for new password hashes. An out-of-range value is replaced by 10. */
   readonly bcryptCost: number;
   /**
    * Whether the common name of a verified client certificate counts as a user
@@ -83,13 +83,16 @@ export class BucketAuthStore implements AuthStore {
   readonly #log: Log;
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, Role>();
-  /** Computed when a user is first checked; cleared at every change. */
+  /**
+   * Cache of each user's permissions. Filled when the user is first checked, and cleared whenever the auth state
+   * changes.
+   */
   readonly #permissions = new Map<string, UserPermissions>();
   #enabled = false;
   #revision = 0;
   /**
    * For unknown users, the password is compared with this hash, so that the response takes as long as for a wrong
-   * password (S-092).
+   * password (security rule S-092).
    */
   #decoyHash: string | undefined;
 
@@ -135,8 +138,8 @@ export class BucketAuthStore implements AuthStore {
       this.#log.warn('invalid auth token', { 'remote-addr': peer.address });
       return { error: errors.invalidAuthToken, info: undefined };
     }
-    // A call from the gateway has the gateway's certificate, whose name is not the caller's
-    // (S-011).
+    // A call through the JSON gateway carries the gateway's certificate, whose common name does not identify the caller
+    // (security rule S-011).
     const username = this.#certificateUsers && !peer.viaGateway ? peer.commonName : undefined;
     return { error: undefined, info: username === undefined ? undefined : { username, revision: this.#revision } };
   }
@@ -176,8 +179,8 @@ export class BucketAuthStore implements AuthStore {
 
   checkLease(info: AuthInfo | undefined, lease: bigint, write: boolean): Status | undefined {
     if (!this.#enabled || lease === 0n || this.checkAdmin(info) === undefined) return undefined;
-    // A lease may have very many keys and a user few grants, so skip all keys that the same grant
-    // covers.
+    // A lease may have very many keys, while a user has few permissions. So after checking a key, skip all following
+    // keys that the same permission covers.
     let from: Uint8Array | undefined = emptyBytes;
     while (from !== undefined) {
       const [key] = this.#backend.leaseKeys(lease, 1, from);
@@ -249,7 +252,7 @@ export class BucketAuthStore implements AuthStore {
         else done(undefined, { ...request, authUserChangePassword: { name, password: '', hashedPassword } });
       });
     } else if (authUserAdd !== undefined) {
-      // A user without password: do not write a given password to the log.
+      // The user is created with `noPassword`, so keep any password in the request out of the raft log.
       done(undefined, { ...request, authUserAdd: { ...authUserAdd, password: '', hashedPassword: '' } });
     } else done(undefined, request);
   }
@@ -418,8 +421,8 @@ export class BucketAuthStore implements AuthStore {
     const role = this.#roles.get(r.name);
     if (role === undefined) return errors.roleNotFound;
     const granted = [...role.keyPermission];
-    // etcd looks only at the first grant with this key. If the same range is granted again and is
-    // not the first one, etcd adds it a second time, and so must we.
+    // etcd looks only at the role's first permission with this start key. If the same range is granted again and is not
+    // that first permission, etcd adds a duplicate, and tsetcd must do the same.
     const at = granted.findIndex((p) => compareBytes(p.key, perm.key) >= 0);
     const existing = granted[at];
     const grant: Permission = { permType: perm.permType, key: copy(perm.key), rangeEnd: copy(perm.rangeEnd) };
@@ -581,7 +584,7 @@ export class BucketAuthStore implements AuthStore {
   }
 }
 
-/** The caller of a login. */
+/** The user name and network address of a login attempt. */
 interface LoginIdentity {
   readonly name: string;
   readonly from: string;
@@ -645,7 +648,7 @@ function isSameRange(
   return equalBytes(a.key, b.key) && equalBytes(a.rangeEnd, b.rangeEnd);
 }
 
-/** Copies the bytes, so that the log entry they came in can be freed. */
+/** Copies the bytes, so that the raft entry that contains them can be freed. */
 function copy(bytes: Uint8Array): Uint8Array {
   return Buffer.from(bytes);
 }

@@ -161,7 +161,7 @@ export class JwtTokenProvider extends StatelessTokenProvider {
         signature,
       );
     } catch {
-      // The signature is malformed, and the library throws.
+      // The crypto library throws if the signature is malformed.
       return false;
     }
   }

@@ -44,10 +44,11 @@ export interface LoginAttempt extends LoginCredentials {
   /** Whether the caller has disconnected meanwhile. */
   readonly isAbandoned: () => boolean;
   /**
-   * Called when it is this attempt's turn. Afterwards, `left` must be called once with the outcome.
+   * Called when this attempt's password may be checked. The caller must then report the outcome once with
+   * `LoginBackoff.left`.
    */
   readonly go: () => void;
-  /** Called when a full queue dropped this attempt for another one. */
+  /** Called when this attempt is evicted from a full queue to make space for another attempt. */
   readonly refuse: () => void;
 }
 
@@ -87,7 +88,7 @@ export class LoginBackoff {
   #waiting = 0;
   /** Whether the next slot goes to the attempt that has waited longest. */
   #longestNext = false;
-  /** For each group, the number of attempts that the hasher is comparing. */
+  /** For each password group (same user and password), the number of attempts that the hasher is checking. */
   readonly #comparing = new Map<string, number>();
   /** When the timer resumes the queue, on the monotonic clock; Infinity if there is no timer. */
   #wakeMs = Infinity;
@@ -117,7 +118,8 @@ export class LoginBackoff {
     guess.callers.push({ ...attempt, sinceMs: now, sender });
     this.#guesses.set(group, guess);
     Object.assign(sender, this.#failures.standing(sender.keys, now));
-    // While a long queue is paused, do not search it for every new attempt.
+    // While the queue is waiting out a backoff, rescan it only if the new attempt could start earlier, since it may be
+    // long.
     if (known || sender.nextMs < this.#wakeMs) this.#next();
     return true;
   }

@@ -1,8 +1,8 @@
 /** Counts failed logins per connection, user and address. The more failures, the longer the next attempt is delayed. */
 
 /**
- * Consecutive failures allowed before backoff starts, since people mistype and scripts often start in bulk. An address
- * gets a higher limit, since all its users share it.
+ * Consecutive failures allowed before backoff starts, since people mistype and scripts often start in bulk. An IP
+ * address gets a higher limit, since many users may share it.
  */
 const failuresBeforeBackoff = { connection: 10, user: 10, address: 100 } as const;
 /**
@@ -39,7 +39,7 @@ interface FailureRecord {
 export class LoginFailureTracker {
   readonly #failures = new Map<string, FailureRecord>();
 
-  /** Connections, users and addresses with failures. */
+  /** Number of connections, users and addresses with recorded failures. */
   get size(): number {
     return this.#failures.size;
   }
@@ -70,7 +70,7 @@ export class LoginFailureTracker {
     return { rank, nextMs };
   }
 
-  /** Called when an attempt is made: delays the next one. */
+  /** Records that a login attempt has started, which delays the next attempt with the same keys. */
   pause(keys: LoginFailureKeys, now: number): void {
     for (const [key, free] of keys) {
       const f = this.#recent(key, now);

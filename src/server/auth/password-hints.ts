@@ -1,4 +1,7 @@
-/** Recognises the password with which a user last logged in, without storing it. */
+/**
+ * Recognizes the password with which a user last logged in from a one-byte hash (the hint), without storing the
+ * password.
+ */
 import { createHmac } from 'node:crypto';
 import type { Random } from '../../base/random.ts';
 import { setLruEntry } from './login-failures.ts';
@@ -26,8 +29,8 @@ export class RecentPasswordHints {
   }
 
   /**
-   * A hint is replaced only when another password succeeds. If a wrong password with the same hint removed it, guesses
-   * could displace the correct password.
+   * Stores the password's hint (a one-byte hash). Only another successful login replaces it: if a wrong password with
+   * the same hint removed it, an attacker's guesses could take away the correct password's priority.
    */
   add({ user, password }: Login): void {
     setLruEntry(this.#hints, user, this.#hashHint(password), usersMax);

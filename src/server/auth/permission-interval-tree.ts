@@ -94,7 +94,7 @@ function visit(
   if (node === undefined) return true;
   if (range.start < node.start && range.end <= node.start) return visit(node.left, range, met);
   if (range.start >= node.end) {
-    // Whether a node below may still overlap the range.
+    // Whether a node in this subtree may still overlap the range.
     const reaches = node.start < range.end && !(node.start < range.start && node.max <= range.start);
     return !reaches || (visit(node.left, range, met) && visit(node.right, range, met));
   }

@@ -18,7 +18,7 @@ export class UserPermissions {
   #readTree: PermissionIntervalTree | undefined;
   #writeTree: PermissionIntervalTree | undefined;
 
-  /** @param grants  role by role, each in its stored order */
+  /** @param grants  the permissions of the user's roles, role by role, each in stored order */
   constructor(grants: Iterable<Permission>) {
     this.#grants = [...grants];
     for (const grant of this.#grants) {

@@ -6,7 +6,7 @@ import { parseDurationOrError } from '../../base/duration.ts';
 
 export type AuthTokenOptions =
   | { readonly kind: 'simple' }
-  /** Without tokens. */
+  /** The empty kind disables tokens. */
   | { readonly kind: '' }
   | {
       readonly kind: 'jwt';

@@ -3,7 +3,7 @@ import type { Status } from '../../api/status.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 
 export interface TokenProvider {
-  /** The part of a token that is chosen before proposing; may be empty. */
+  /** Generates the part of a token that is chosen before the login is proposed to raft. May be empty. */
   prefix(): string;
   /**
    * Assigns a token when its entry is applied.

@@ -24,7 +24,7 @@ export interface BootstrapOptions {
   readonly paths: DataDirPaths;
   readonly backend: Backend;
   readonly walObserver: WalObserver;
-  /** Absent: etcd's 64 MB. */
+  /** The size of a WAL segment. Default: 64 MB, as in etcd. */
   readonly walSegmentBytes?: number | undefined;
   /** See `SnapshotterOptions.encoding`. */
   readonly snapshotEncoding?: (() => () => void) | undefined;
@@ -43,7 +43,8 @@ export interface BootstrapOptions {
    */
   readonly installDatabase: (metadata: SnapshotMetadata) => Promise<Backend>;
   /**
-   * Finds the pre-rescue copy of the data directory, if the member has run from that copy instead of this directory.
+   * Returns the copy of the data directory that `cluster rescue` made, if the member has since run from that copy
+   * instead of this directory.
    */
   readonly copyInUse?: ((own: LocalRaftLog) => Promise<string | undefined>) | undefined;
 }
@@ -64,13 +65,9 @@ export interface BootstrapResult {
   readonly snapshotIndex: number;
   /** Whether a torn tail was cut off the WAL. */
   readonly repaired: boolean;
-  /**
-   * Members of the cluster that this one joins. It connects to them before its log contains them.
-   */
+  /** The members of the cluster that this member is joining. It connects to them before its raft log lists them. */
   readonly remotes: readonly ClusterMember[];
-  /**
-   * The store. It is a different one than was passed in if a received database had to be installed.
-   */
+  /** The store. Differs from the one passed in if a database snapshot from the leader had to be installed. */
   readonly backend: Backend;
 }
 

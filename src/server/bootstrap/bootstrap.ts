@@ -1,7 +1,6 @@
 /**
- * Determines the state in which a member starts: either a new log with the configuration of a new
- * cluster (D-11), or the state in its snapshot, log and backend, which must agree with each other
- * (D-6, F-6, F-12).
+ * Determines the state in which a member starts: either a new log with the configuration of a new cluster (rule D-11),
+ * or the state in its snapshot, log and backend, which must agree with each other (rules D-6, F-6, F-12).
  */
 import { BootstrapError, type BootstrapResult, type BootstrapOptions } from './bootstrap-options.ts';
 import { bootstrapNewCluster, computeNewClusterState } from './new-cluster.ts';
@@ -41,7 +40,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<BootstrapRes
     ...(options.walSegmentBytes === undefined ? {} : { segmentBytes: options.walSegmentBytes }),
   };
   if (!isDataDirInitialized(disk, paths)) return freshStart(options, walOptions, snapshotter);
-  // Only a warning: a member that was killed during its first start looks the same.
+  // Warn instead of refusing to start: a member that was killed during its first start leaves the same state.
   if (options.config.walDir !== '' && options.backend.consistentIndex === 0)
     log.warn(
       'the data directory is empty, but --wal-dir contains a log: continuing as the member that wrote it. To start as a new member, empty both directories',

@@ -21,7 +21,7 @@ export interface DataDirPaths {
   readonly dataDir: string;
   readonly memberDir: string;
   readonly snapDir: string;
-  /** The store. */
+  /** The directory of the store, tsetcd's equivalent of etcd's backend database. */
   readonly backendDir: string;
   /** etcd's bbolt file, or the placeholder for it (`database-file.ts`). */
   readonly databaseFile: string;

@@ -53,8 +53,8 @@ export function reconcileDatabaseFile(disk: Disk, snapDir: string): DatabaseFile
   const hasPlaceholder = isPlaceholderPath(disk, db);
   if (hasStore && !hasPlaceholder) refuseNewerFormat(disk, store);
   if (!hasPlaceholder && disk.stat(db) !== undefined) {
-    // `db.exported` is kept while external changes are imported. Otherwise, after a crash, the file would be mistaken
-    // for etcd's own.
+    // The marker `db.exported` is kept while another program's changes to `db` are imported. Otherwise, after a crash,
+    // the directory would be mistaken for one that only etcd has used.
     if (!hasStore) return disk.stat(exported) === undefined ? 'foreign' : 'changed';
     if (!haveSameMetaPages(disk, db, exported)) return 'changed';
   }
@@ -63,7 +63,9 @@ export function reconcileDatabaseFile(disk: Disk, snapDir: string): DatabaseFile
   return hasStore ? 'store' : 'none';
 }
 
-/** Whether `db` is a placeholder that was copied here without its store. */
+/**
+ * Whether `db` is only the placeholder file, copied here without the store directory (`db.store`) that holds the data.
+ */
 export function isPlaceholderWithoutStore(disk: Disk, snapDir: string): boolean {
   const { db, store } = databasePathsIn(snapDir);
   return disk.stat(store) === undefined && isPlaceholderPath(disk, db);
@@ -118,8 +120,9 @@ export function createDatabaseLayout(disk: Disk, snapDir: string): void {
 }
 
 /**
- * The transaction id for an export. An export is recognized by its meta pages, which are otherwise the
- * same in all files of one size: that of another restore or member would pass for this one.
+ * The bbolt transaction ID for an export of the store. An export is recognized by its meta pages. Without a unique ID,
+ * these would be identical in all files of the same size, and the export of another restore or member would be mistaken
+ * for this one.
  */
 export function exportTransactionId(clock: Pick<Clock, 'wall'>, consistentIndex: number): number {
   return Math.max(0, Math.floor(clock.wall())) + consistentIndex;
@@ -145,7 +148,7 @@ function moveLegacyStore(disk: Disk, snapDir: string): void {
   if (isPartlyRemovedDir(disk, db)) removeDirectory(disk, db);
   else {
     refuseNewerFormat(disk, db);
-    // A `db.store` beside it is a copy from an interrupted move, and may be older.
+    // If `db.store` exists too, it is left over from an interrupted move and may be outdated.
     removeDirectory(disk, store);
     disk.syncDir(snapDir);
     moveDirectory(disk, db, store);
@@ -157,7 +160,10 @@ function isCompleteStore(disk: Disk, dir: string): boolean {
   return disk.stat(dir)?.isDirectory === true && !isPartlyRemovedDir(disk, dir);
 }
 
-/** The directory is durable before the placeholder is written (`isPlaceholderWithoutStore`). */
+/**
+ * Creates an empty store directory. It must be durable before the placeholder file is written; see
+ * `isPlaceholderWithoutStore`.
+ */
 function createEmptyStoreDir(disk: Disk, snapDir: string): void {
   const { store } = databasePathsIn(snapDir);
   if (disk.stat(store)?.isDirectory === true && disk.list(store).length > 0) removeDirectory(disk, store);
@@ -166,8 +172,9 @@ function createEmptyStoreDir(disk: Disk, snapDir: string): void {
 }
 
 /**
- * A member must be able to start on a full disk, so that space can be freed. In that case the export is removed first;
- * if even that frees nothing, the member runs without a placeholder.
+ * Replaces the bbolt export by the placeholder file. A member must be able to start on a full disk, so that space can
+ * be freed. In that case the export is removed first; if even that frees nothing, the member runs without a
+ * placeholder.
  */
 function replaceByPlaceholder(disk: Disk, snapDir: string): void {
   const tryWrite = (): boolean => {

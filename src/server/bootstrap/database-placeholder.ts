@@ -6,7 +6,10 @@
 import { type Disk, DiskError, type DiskFile } from '../../base/disk.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 
-/** The first line identifies the file, and is a stored format. The rest is for people. */
+/**
+ * The first line of the placeholder file. It identifies the file and is part of the on-disk format; the remaining lines
+ * are for human readers.
+ */
 const signature = Buffer.from('tsetcd placeholder 1\n');
 const explanation = `
 This file is not a database. The member's data is in the directory db.store beside it.

@@ -28,14 +28,14 @@ import type { ClusterMember } from '../membership/member-json.ts';
 /** Time limit for the list of members (etcd's bootstrap timeout). */
 const remoteMembersMs = 10_000;
 const secondStartMs = 1000;
-/** Time limit for versions: etcd's request timeout with default elections. */
+/** Timeout for fetching a peer's version: etcd's request timeout with the default election timeout. */
 const remoteVersionMs = 7000;
 /** Timeout for asking whether the cluster is being downgraded, when that is unlikely. */
 const remoteDowngradeMs = 1000;
 
 /**
  * A member of this cluster that has lost its data must not rejoin as if it were new: it has forgotten its votes and
- * acknowledgements (G-R-3).
+ * acknowledgements (rule G-R-3).
  */
 export async function refuseAlreadyBootstrapped(options: BootstrapOptions, first: NewClusterState): Promise<void> {
   const { config, remote } = options;
@@ -81,8 +81,8 @@ export async function findBootstrappedPeers(
       const cluster = await remote?.members([url], secondStartMs, true);
       if (remote?.hasBegun === undefined || cluster?.clusterId !== first.clusterId) return [];
       if (!cluster.members.some((m) => m.id === first.memberId)) return [];
-      // Check again: this peer may not have answered the first check, and raft cannot detect a member that has lost its
-      // data.
+      // Repeat the check for a member that has lost its data: this peer may not have answered the first time, and raft
+      // itself cannot detect such a member.
       refuseStartIf(await checkEmptyStart(options, cluster, first.memberId));
       return (await remote.hasBegun(url, remoteVersionMs)) ? cluster.members : [];
     }),
@@ -215,7 +215,8 @@ async function checkVersions(
     const cluster = (await remote.version(member.peerUrls, remoteVersionMs))?.cluster ?? 'not_decided';
     if (cluster !== 'not_decided') found.push({ member, cluster });
   }
-  // Only a cluster with a quorum can answer, and a single member that has just added this one has none.
+  // Answering the downgrade query needs a quorum, which a single-member cluster loses when it adds this member. So wait
+  // long only if a downgrade is likely.
   const waitLimitMs = found.some(({ cluster }) => compareMinorVersions(cluster, serverVersion) > 0)
     ? remoteVersionMs
     : remoteDowngradeMs;

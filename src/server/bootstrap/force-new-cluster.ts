@@ -1,7 +1,6 @@
 /**
- * `--force-new-cluster`: discards uncommitted entries, and appends configuration changes that
- * remove all other members, as if they had been committed. Removed members can never return
- * (G-R-7).
+ * `--force-new-cluster`: discards uncommitted entries, and appends configuration changes that remove all other members,
+ * as if they had been committed. Removed members can never return (rule G-R-7).
  */
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { ConfChangeType, type Entry, EntryType, type HardState, type MemberId } from '../../raft/types.ts';
@@ -14,7 +13,7 @@ export interface ForceNewClusterOptions {
   readonly config: Pick<ServerConfig, 'initialAdvertisePeerUrls' | 'maxLearners'>;
   readonly memberId: MemberId;
   readonly backend: Pick<Backend, 'consistentIndex' | 'get' | 'entries'>;
-  /** The committed entries after the snapshot. */
+  /** The committed raft entries after the snapshot. */
   readonly entries: readonly Entry[];
   readonly snapshotIndex: number;
   readonly snapshotTerm: number;
@@ -56,7 +55,7 @@ export function planForceNewCluster(of: ForceNewClusterOptions): {
     };
     add(ConfChangeType.ConfChangeAddNode, memberId, encodeMemberContext({ member, isPromote }));
   }
-  // Nothing else reads the context of a removal. Here it records the removed members' URLs for later starts.
+  // Raft does not use the context field of a member removal, so store the removed member's URLs there for later starts.
   for (const member of members)
     if (member.id !== memberId)
       add(ConfChangeType.ConfChangeRemoveNode, member.id, encodeMemberContext({ member, isPromote: false }));

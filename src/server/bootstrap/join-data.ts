@@ -18,7 +18,8 @@ export function checkJoinData({ config, backend, paths, log }: BootstrapOptions,
       { endpoints, 'data-dir': paths.dataDir },
     );
   if (found === undefined || found.clusterId === own.clusterId) return;
-  // A member that has joined before, or that others have joined, may have outdated endpoints or an outdated login.
+  // Refuse only if this member bootstrapped a single-member cluster and is still alone. Any other member may just have
+  // outdated `--join` endpoints or credentials.
   if (isAlone && computeClusterId([own.memberId]) === own.clusterId)
     throw new BootstrapError(
       `${paths.dataDir} holds the data of another cluster (${formatIdAsHex(own.clusterId)}) than the one that --join names, and this member would continue in that cluster. ` +

@@ -1,4 +1,4 @@
-/** Bootstraps a new cluster: computes the IDs and initial entries, which are the same on every member (D-11). */
+/** Bootstraps a new cluster: computes the IDs and initial entries, which are the same on every member (rule D-11). */
 import {
   BootstrapError,
   type BootstrapResult,
@@ -23,8 +23,8 @@ import type { PeerUrlComparer } from './url-comparer.ts';
  */
 export async function checkInitialCluster(config: ServerConfig, urls: PeerUrlComparer): Promise<void> {
   const { name, initialCluster: cluster, discovery, initialAdvertisePeerUrls, initialClusterState } = config;
-  // SRV records were compared by address, so their URLs may be written differently. A joining
-  // member's URLs were given when it was added.
+  // Skip the comparison with the advertised URLs in two cases. With SRV discovery, URLs were already compared by
+  // address and may be spelled differently. A joining member's URLs were set when it was added.
   const isKnown = discovery?.kind === 'srv' || initialClusterState === 'existing';
   const advertised = isKnown ? (cluster.get(name) ?? []) : initialAdvertisePeerUrls;
   const problem = await findInitialClusterProblem({ name, cluster, advertised }, urls);
@@ -73,7 +73,7 @@ export async function computeNewClusterState({ config, urls }: BootstrapOptions)
 
 interface NewClusterInputs {
   readonly first: NewClusterState;
-  /** The other members, if they have data already: this one gets its log from them. */
+  /** The other members, if they already have data. This member then gets its raft log from them. */
   readonly others: readonly ClusterMember[];
   readonly wal: WAL;
   readonly snapshotter: Snapshotter;
@@ -81,7 +81,7 @@ interface NewClusterInputs {
 
 /**
  * Writes the initial log of a new cluster's member. Resolves when the entries are synced, before any message is sent
- * (D-11).
+ * (rule D-11).
  */
 export async function bootstrapNewCluster(
   options: BootstrapOptions,
@@ -95,7 +95,7 @@ export async function bootstrapNewCluster(
     });
     return { ...empty, memberId, clusterId, remotes: others };
   }
-  // Nothing else happens during this write, so pass `alone`.
+  // The last argument (`alone`) tells the WAL that the member has nothing else to do during this write.
   await new Promise<void>((resolve) => wal.save(entries, hardState, true, resolve, true));
   return { ...empty, memberId, clusterId, remotes: [], raftInitial: { ...empty.raftInitial, hardState, entries } };
 }

@@ -38,10 +38,11 @@ export interface ReceivedDatabaseOptions {
   readonly former: LogBackend;
   readonly open: () => LogBackend;
   /**
-   * Builds a store outside the event loop. Without it, that is done on the event loop, in slices.
+   * Builds a store from a bbolt file in a worker thread. If absent, the store is built on the event loop, in time
+   * slices.
    */
   readonly build?: ((from: string, to: string) => Promise<void>) | undefined;
-  /** Whether the current store is being closed. It is not replaced then. */
+  /** Whether the current store is being closed, in which case it is not replaced. */
   readonly isClosing?: () => boolean;
 }
 
@@ -68,8 +69,8 @@ export async function installReceivedDatabase(
   }
 
   await former.retire();
-  // The closing store still writes files by path, so these paths must not belong to another store. The next start
-  // installs the received database.
+  // A store that is being closed still writes files by path, so a new store must not take over its directory. The next
+  // start installs the received database instead.
   if (options.isClosing?.() === true) return new Promise(() => undefined);
   failpoint('applyBeforeOpenSnapshot');
   former.abandon();

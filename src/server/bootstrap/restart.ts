@@ -1,6 +1,6 @@
 /**
- * Starts a member that has run before, from its snapshot, log and store. These must agree with each
- * other (D-6, F-6, F-12).
+ * Starts a member that has run before, from its snapshot, log and store. These must agree with each other (rules D-6,
+ * F-6, F-12).
  */
 import {
   type BootstrapResult,
@@ -69,8 +69,8 @@ export async function bootstrapFromDataDir(
 }
 
 /**
- * Returns the store. If a received snapshot was saved, but had not replaced the store yet, it does
- * so now.
+ * Returns the store, after installing a snapshot from the leader that was saved but not yet installed when the member
+ * stopped.
  */
 async function finishSnapshotInstall(
   options: BootstrapOptions,
@@ -88,7 +88,7 @@ async function finishSnapshotInstall(
   return options.installDatabase(metadata);
 }
 
-/** Repeats a first start that was interrupted before it wrote an entry or a vote (D-11). */
+/** Repeats the member's first start, which was interrupted before it wrote an entry or a vote (rule D-11). */
 async function retryFirstStart(
   options: BootstrapOptions,
   former: PersistedState,
@@ -124,7 +124,7 @@ function refuseMismatchedData(
   const { consistentIndex, consistentTerm } = backend;
   refuseNewerVersion(backend, serverVersion);
   if (backend.get('members_removed', utf8Bytes(formatIdAsHex(memberId))) !== undefined)
-    // Start scripts match this etcd message.
+    // Keep etcd's wording, since start scripts search for this message.
     throw new UnusableDataError(
       `the member has been permanently removed from the cluster (ID ${formatIdAsHex(memberId)}); its data directory must be removed`,
     );
@@ -155,8 +155,8 @@ async function resumeFromLog(
   const { memberId, clusterId, recovered, snapshotIndex, snapshotTerm, backend } = former;
   const { wal } = recovered;
   const { consistentIndex } = backend;
-  // The commit index in the log may be too low, since it is not synced by itself. Everything in the
-  // store was committed.
+  // The commit index in the WAL may be too low, since a change of only the commit index is not synced. Every entry that
+  // the store has applied was committed.
   const commit = Math.max(recovered.hardState.commit, consistentIndex);
   const confState = checkedConfState(
     (consistentIndex >= snapshotIndex ? backend.confState : undefined) ??
@@ -183,8 +183,9 @@ async function resumeFromLog(
   const ids = { 'cluster-id': clusterId, 'local-member-id': memberId };
   if (config.forceNewCluster) {
     const committed = recovered.entries.slice(0, commit - snapshotIndex);
-    // The flag is often left in the configuration. A sole voter acknowledges an entry as soon as it is in its log, so
-    // after a crash, acknowledged writes may be beyond the saved commit index.
+    // `--force-new-cluster` is often left in the configuration, so a sole voter keeps its whole log. It acknowledges an
+    // entry as soon as the entry is in its log, so after a crash, acknowledged writes may be beyond the saved commit
+    // index.
     const entries = isOnlyVoter({ config, memberId, backend, entries: committed }) ? recovered.entries : committed;
     const { hardState, added } = planForceNewCluster({
       config,
@@ -239,8 +240,8 @@ function termOf(
 }
 
 /**
- * F-12. The cluster version is that of the oldest member, so data with a higher version than this program's was written
- * by a newer release.
+ * Refuses data written by a newer release (rule F-12). The cluster version is that of the oldest member, so a cluster
+ * version above this program's version means that a newer release wrote the data.
  */
 function refuseNewerVersion(backend: Backend, serverVersion: string): void {
   for (const [bucket, key] of [

@@ -27,7 +27,7 @@ import {
 import { isHttpOrigin } from '../../base/origin.ts';
 
 const electionMsMax = 50_000;
-/** etcd's recommended maximum; above it there is only a warning. */
+/** etcd's recommended maximums. Exceeding them only logs a warning. */
 const quotaBytesAdvised = 8 * 1024 * 1024 * 1024;
 const requestBytesAdvised = 10 * 1024 * 1024;
 const quotaBytesDefault = 2 * 1024 * 1024 * 1024;
@@ -85,7 +85,7 @@ export function buildServerConfig(
   refuseUnavailable(options);
   verify(flags, remarks);
   const join = parseJoinConfig(options);
-  // Applies only to the command line and the environment.
+  // This check applies only to the command line and the environment, not to a config file.
   if (
     join === undefined &&
     options.configFile === undefined &&
@@ -195,8 +195,8 @@ function buildMemberSettings(
   };
   const advertisePeer = advertise('peer', list('initial-advertise-peer-urls'));
   const advertiseClient = advertise('client', list('advertise-client-urls'));
-  // With a new name or a detected address and no given cluster, the cluster consists of this
-  // member.
+  // Without `--initial-cluster` or discovery, a member with a non-default name or a detected address forms a
+  // single-member cluster under that name and address.
   const discovery = buildDiscoveryConfig({ text, number, bool, list });
   const discovers = discovery !== undefined || text('discovery-srv-name') !== '';
   const clusterText =
@@ -455,7 +455,7 @@ function buildTracingConfig({
 }: Pick<FlagAccessors, 'text' | 'number' | 'bool'>): ServerConfig['tracing'] {
   if (!bool('enable-distributed-tracing')) return undefined;
   const rate = number('distributed-tracing-sampling-rate');
-  // The misspelling is etcd's.
+  // "configurition" is misspelled in etcd's message, too.
   const bad = (why: string): ConfigError =>
     new ConfigError('verify', `distributed tracing configurition is not valid: (${why})`);
   if (rate < 0) throw bad('tracing sampling rate must be positive');
@@ -524,7 +524,7 @@ function failVerification(message: string): never {
 }
 
 function verifyLogFlags({ text, bool, list }: FlagAccessors): void {
-  // etcd panics here; exit code and message are the same.
+  // etcd panics on an unknown log level. Use the same exit code and message.
   if (parseZapLogLevel(text('log-level')) === undefined)
     throw new ConfigError('panic', `panic: unrecognized level: ${JSON.stringify(text('log-level'))}`);
   if (text('logger') === 'capnslog') failVerification('--logger=capnslog is removed in v3.5');
@@ -707,12 +707,12 @@ function asSetup<T>(make: () => T): T {
   }
 }
 
-/** Whether a URL has no host, so that nobody could connect to it. */
+/** Whether a URL has no host, in which case no client or peer could connect to it. */
 function hasNoHost(url: string): boolean {
   return /^https?:/.test(url) && splitHostPort(url.replace(/^[a-z]+:\/\//, '').replace(/[/?#].*$/, ''))?.host === '';
 }
 
-/** Listening requires an IP address, since a name may change its address. */
+/** Checks that a listen URL has an IP address, since the address of a host name may change. */
 function checkBindable(url: string): void {
   const m = /^([a-z]+):\/\/(.*)$/.exec(url);
   if (m === null || m[1]?.startsWith('unix') === true) return;

@@ -31,8 +31,8 @@ const settings = [...serverFlagTable, ...configFileOnlySettings].filter(
 const unmarshalPrefix = 'error unmarshaling JSON: while decoding JSON: json:';
 
 /**
- * Keys with nested keys, outer ones first, with the Go type that the message for a wrong value
- * names.
+ * Config file keys that contain nested keys, outer ones first. Each maps to the Go type that etcd names in the error
+ * for an invalid value.
  */
 const sections = new Map([
   ['client-transport-security', 'embed.securityConfig'],
@@ -118,7 +118,10 @@ function jsonType(value: unknown): string {
   return typeof value === 'boolean' ? 'bool' : typeof value;
 }
 
-/** Go's message names the struct with the field, and the embedded structs on the way to it. */
+/**
+ * Builds Go's error for a value of the wrong type. The message names the struct that contains the field, and the
+ * embedded structs that lead to it.
+ */
 function typeMismatchError(key: string, type: string, shown: string): ConfigError {
   const holder = sections.get(key.slice(0, Math.max(0, key.lastIndexOf('.'))));
   const part = key.includes('transport-security') || specialStringSettings.has(key) ? 'configJSON' : 'Config';
@@ -139,7 +142,10 @@ const listSettings = new Set([
   'peer-cert-allowed-cn',
   'peer-cert-allowed-hostname',
 ]);
-/** Strings that etcd parses in its file reader, so that the message for a wrong type differs. */
+/**
+ * String settings that etcd's config file reader parses itself. For these, the error for a value of the wrong type
+ * differs.
+ */
 const specialStringSettings = new Set([
   'listen-peer-urls',
   'listen-client-urls',

@@ -1,6 +1,6 @@
 /**
- * Parses YAML, and so JSON. In a file of its own, so that the parser is loaded only with a config
- * file.
+ * Parses config files in YAML, which includes JSON. A separate module, so that the parser is loaded only when a config
+ * file is given.
  */
 import { type Document, isScalar, parseAllDocuments, type Tags, visit } from 'yaml';
 
@@ -20,8 +20,8 @@ export function parseConfigYaml(text: string): unknown {
 }
 
 /**
- * Go's parser refuses a name that spans lines. In JSON, a `//` comment and the next line would be
- * such a name, and that line's setting would be lost.
+ * Rejects a mapping key that spans lines, as Go's YAML parser does. In a JSON file, a `//` comment and the next line
+ * would parse as such a key, and that line's setting would be lost.
  */
 function checkNames(document: Document, text: string): void {
   visit(document, {

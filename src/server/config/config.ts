@@ -10,13 +10,13 @@ export interface AuditConfig {
 }
 
 /**
- * The frozen configuration of a member. No code below reads the environment or the command line.
- * Durations in ms, sizes in bytes.
+ * The frozen configuration of a member. Code that receives it never reads the environment or the command line.
+ * Durations are in ms, sizes in bytes.
  */
 export interface ServerConfig {
   readonly name: string;
   readonly dataDir: string;
-  /** Empty: `<data-dir>/member/wal`. */
+  /** The WAL directory. If empty, `<data-dir>/member/wal` is used. */
   readonly walDir: string;
   readonly listenPeerUrls: readonly string[];
   readonly listenClientUrls: readonly string[];
@@ -37,7 +37,7 @@ export interface ServerConfig {
   /** The running cluster to join. */
   readonly join: JoinConfig | undefined;
   readonly forceNewCluster: boolean;
-  /** Skips the startup checks in `fencing`. */
+  /** Skips the startup checks that detect emptied, copied or restored data directories (see `fencing/`). */
   readonly skipFencing: boolean;
   readonly strictReconfigCheck: boolean;
   readonly initialElectionTickAdvance: boolean;
@@ -52,7 +52,7 @@ export interface ServerConfig {
   readonly maxRequestBytes: number;
   readonly maxConcurrentStreams: number;
   readonly maxLearners: number;
-  /** 0 = the default 2 GiB; negative = no limit. */
+  /** The storage quota. 0 means the default of 2 GiB; a negative value means no limit. */
   readonly quotaBackendBytes: number;
   readonly backendBatchIntervalMs: number;
   readonly backendBatchLimit: number;
@@ -95,7 +95,7 @@ export interface ServerConfig {
   /** The cipher suites as an OpenSSL list, with the default filled in. */
   readonly cipherList: string;
   readonly tlsMinVersion: TlsVersion;
-  /** Undefined: the highest supported version. */
+  /** If undefined, the highest supported TLS version is allowed. */
   readonly tlsMaxVersion: TlsVersion | undefined;
   readonly selfSignedCertValidityYears: number;
   /** Serves profiles and the log level under /debug. */
@@ -114,7 +114,7 @@ export interface ServerConfig {
    * Allows 10,000 instead of 5,000 unapplied entries for important requests (gate PriorityRequest).
    */
   readonly priorityRequest: boolean;
-  /** Undefined: off. */
+  /** Undefined if tracing is disabled. */
   readonly tracing: TracingConfig | undefined;
   readonly featureGates: ReadonlyMap<string, boolean>;
 }
@@ -124,9 +124,9 @@ export interface TracingConfig {
   /** `host:port`. */
   readonly address: string;
   readonly serviceName: string;
-  /** Empty: none. */
+  /** Empty if not set. */
   readonly instanceId: string;
-  /** How many of a million calls are sampled, unless their caller has decided it. */
+  /** Number of calls sampled per million. Applies only when the caller sends no sampling decision. */
   readonly samplesPerMillion: number;
 }
 
@@ -137,11 +137,13 @@ export interface TracingConfig {
 export interface SrvDiscoveryConfig {
   readonly kind: 'srv';
   readonly domain: string;
-  /** Empty: none. */
+  /** Empty if not set. */
   readonly serviceName: string;
 }
 
-/** Discovery by a registry in another cluster. Empty paths and names are not set. */
+/**
+ * Discovery through a registry kept in another etcd cluster. An empty path or name means that the option is not set.
+ */
 export interface TokenDiscoveryConfig {
   readonly kind: 'token';
   readonly token: string;
@@ -160,7 +162,7 @@ export interface TokenDiscoveryConfig {
   readonly serverName: string;
   /** A token to use instead of a login. */
   readonly authToken: string;
-  /** 0: the client's default. */
+  /** Message size limits; 0 selects the client's default. */
   readonly sendBytesMax: number;
   readonly receiveBytesMax: number;
 }

@@ -10,7 +10,7 @@ export type ServerFlagKind =
   | 'uint'
   | 'uint32'
   | 'int'
-  /** A Go duration on the command line; whole nanoseconds in a config file. */
+  /** A Go duration string on the command line; an integer number of nanoseconds in a config file. */
   | 'duration'
   | 'urls'
   | 'strings'
@@ -465,8 +465,8 @@ section(fileAlone, (flag) => {
   flag('discovery-max-recv-bytes', 'int', '0', 'Discovery: maximum response size; 0 means no limit.', {
     key: 'discovery-config.client.max-recv-bytes',
   });
-  // Go's JSON decoder uses the field's name when it has no tag. This is the only way to set a
-  // revocation list in etcd's file.
+  // etcd's CRL field has no JSON tag, so Go's decoder uses the field name as the key. That key is the only way to set a
+  // revocation list in etcd's config file.
   flag('client-crl-file', 'string', '', 'Certificate revocation list (CRL) for client certificates.', {
     key: 'clienttlsinfo.crlfile',
   });

@@ -5,8 +5,8 @@ import { parseGoBool, parseGoInt, parseGoUint, clampToSafeInteger } from '../../
 import { featureGates, type ServerFlagDef } from './flag-table.ts';
 
 /**
- * The value's type by the flag's kind. `uint`, `int`, `uint32`: number; `duration`: ms; `urls`,
- * `strings`: list; `gates`: as given; all others: text.
+ * A parsed flag value. Its type depends on the flag's kind: a number for `uint`, `int` and `uint32`; milliseconds for
+ * `duration`; a list for `urls` and `strings`; a map for `gates`; the text for other kinds.
  */
 export type ServerFlagValue = string | number | boolean | readonly string[] | ReadonlyMap<string, boolean>;
 
@@ -147,7 +147,7 @@ function parseGates(text: string): ReadonlyMap<string, boolean> {
  */
 export function parseCompactionRetention(mode: string, text: string): number {
   if (text === '') return 0;
-  // Go does not accept numbers beyond 64 bits, neither as number nor as duration.
+  // Go rejects numbers beyond 64 bits, both as an integer and as a duration.
   const whole = /^\d{1,19}$/.test(text) && BigInt(text) < 1n << 63n ? Number(text) : undefined;
   if (mode === 'revision') {
     if (whole !== undefined) return whole;

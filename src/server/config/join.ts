@@ -11,7 +11,7 @@ export interface JoinConfig {
   readonly endpoints: readonly string[];
   /** The user to log in as, if the cluster has users; empty without login. */
   readonly user: string;
-  /** Empty: none. */
+  /** The file that contains the password; empty if not set. */
   readonly passwordFile: string;
   /**
    * The member that responded at one of the endpoints before this member started serving; undefined if none did. The

@@ -7,7 +7,7 @@ import { type ConfigFileSource, parseConfigFile } from './config-file.ts';
 import { flagEnvVarName, configFileOnlySettings, serverFlagTable } from './flag-table.ts';
 import { type ServerFlagValue, parseFlagValue, FlagValueError } from './flag-values.ts';
 
-/** A message to log as soon as there is a log. */
+/** A message to log once the logger has been created. */
 export interface DeferredLogMessage {
   readonly level: 'info' | 'warn';
   readonly message: string;

@@ -24,8 +24,7 @@ export function parseTlsVersion(text: string): TlsVersion | undefined {
 const suites13 = ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'];
 
 /**
- * Suites of TLS 1.2, from Go's to OpenSSL's name. Empty: a known name that OpenSSL no longer
- * supports.
+ * Maps Go's names of TLS 1.2 cipher suites to OpenSSL's. An empty value marks a suite that OpenSSL no longer supports.
  */
 const suites12 = new Map([
   ['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256', 'ECDHE-ECDSA-AES128-GCM-SHA256'],

@@ -147,8 +147,7 @@ export class MemberBackgroundTasks {
         if (lowest !== undefined && compareVersions(withoutPatch(server), lowest) < 0) lowest = withoutPatch(server);
       }
       const current = cluster.version;
-      // While the versions of some members are unknown, a new cluster starts with 3.0, which is
-      // raised later.
+      // If some members' versions are unknown, a new cluster starts with cluster version 3.0, which is raised later.
       const wanted =
         current === undefined
           ? (lowest ?? '3.0.0')
@@ -215,12 +214,15 @@ export class MemberBackgroundTasks {
         'target-version': cluster.downgrade.targetVersion,
         'server-version': this.#options.serverVersion,
       });
-      // The snapshot keeps an older etcd from replaying log entries with the higher version.
+      // Take a raft snapshot, so that an older etcd never replays log entries written under the higher version.
       this.#options.snapshotNow();
     }
   }
 
-  /** Revokes expired leases through raft, after a quorum has confirmed that this member is still the leader (G-L-5). */
+  /**
+   * Revokes expired leases through raft, after a quorum has confirmed that this member is still the leader (rule
+   * G-L-5).
+   */
   #expireLeases(): void {
     const { leadership, lessor, reads, raft } = this.#options;
     if (!leadership.isLeader || this.#scanBusy || this.#stopped) return;

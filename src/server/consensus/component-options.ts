@@ -1,4 +1,4 @@
-/** Options that the components of a member share. */
+/** Options shared by the components of a member. */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { RaftMachine } from '../../raft/machine.ts';
@@ -21,6 +21,6 @@ export interface MemberComponentOptions {
   /** The request timeout. */
   readonly timeoutMs: number;
   readonly backend: () => Backend;
-  /** Makes the ready loop check for new work in this event-loop turn. */
+  /** Makes the ready loop, which processes raft's output, check for new work in this event-loop turn. */
   readonly wake: () => void;
 }

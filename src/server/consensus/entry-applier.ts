@@ -46,10 +46,7 @@ export interface EntryApplierOptions extends Pick<
 
 export class EntryApplier {
   readonly #options: EntryApplierOptions;
-  /**
-   * The caller that waits for the entry just applied. It is answered after the consistent index was
-   * set.
-   */
+  /** The callback of the request that was just applied. It is called only after the consistent index has been set. */
   #completion: ProposalCallback | undefined;
   #result: ApplyResult | undefined;
   readonly #frameHeader = RequestHeader.create();
@@ -61,7 +58,7 @@ export class EntryApplier {
   readonly #budget: { untilMs: number; readonly isOver: () => boolean };
   /** Time at which the previous entry was finished, monotonic ms. */
   #sliceMs = 0;
-  /** Time at which the slice began. */
+  /** When the current time slice of applying entries began. */
   #sliceBeganMs = 0;
   /** Time at which applying the newest entry began, monotonic ms. */
   beganMs = 0;
@@ -101,7 +98,7 @@ export class EntryApplier {
     if (paused !== undefined) {
       const { applier } = this.#options;
       const { begun } = paused;
-      // This stays false if the next line throws.
+      // `begun` stays false if the next line throws, so that the retry starts the request from the beginning.
       paused.begun = false;
       const result = begun ? applier.goOn() : applier.begin(paused.request, this.#budget);
       paused.begun = true;
@@ -119,7 +116,7 @@ export class EntryApplier {
     if (proposal !== undefined) {
       this.#completion = this.#options.proposals.take(proposal);
       request = this.#proposedRequest(proposal, entry.Data);
-      // The proposal stays queued until its timeout; free its buffers now.
+      // The proposal object may stay in the timeout queue for a while, so free its buffers now.
       proposal.data = undefined;
       proposal.message = undefined;
     } else {
@@ -186,7 +183,9 @@ export class EntryApplier {
     return InternalRaftRequest.decode(data);
   }
 
-  /** Call this when a slice begins, so that the duration of its first entry counts from here. */
+  /**
+   * Call this when a time slice of applying entries begins, so that the first entry's duration is measured from now.
+   */
   beginApplySlice(nowMs: number): void {
     this.#sliceMs = nowMs;
     this.#sliceBeganMs = nowMs;
@@ -198,7 +197,7 @@ export class EntryApplier {
 
   #logSlowApply(entry: Entry, result: ApplyResult, ms: number): void {
     this.slow++;
-    // Decode the entry again: the applied request may be the shared frame, which has no id.
+    // Decode the entry again: the applied request may be the reused wrapper object, which has no request ID.
     const request = InternalRaftRequest.decode(entry.Data);
     const failed = result.error !== undefined;
     let bytes = 0;

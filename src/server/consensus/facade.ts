@@ -36,7 +36,7 @@ export interface MemberFacade {
   readonly raftTerm: number;
   readonly committedIndex: number;
   readonly appliedIndex: number;
-  /** 0n if no leader is known. */
+  /** The leader's ID; 0n if no leader is known. */
   readonly leader: MemberId;
   readonly isLeader: boolean;
   readonly isLearner: boolean;
@@ -97,7 +97,7 @@ export interface MemberFacade {
    * `fn`.
    */
   onStop(fn: () => void): () => void;
-  /** Once this is true, the store may already be closed. */
+  /** Whether the member has stopped. If so, the store may already be closed. */
   readonly stopped: boolean;
 }
 

@@ -15,8 +15,8 @@ const waitingMax = 4096;
 /** Maximum number of bytes in the entries of waiting messages. */
 const waitingBytesMax = 32 << 20;
 /**
- * This plus two election timeouts is etcd's request timeout. A proposal that has waited longer is dropped, since its
- * client has already timed out.
+ * Maximum time that a proposal stays queued, in addition to two election timeouts. The sum is etcd's request timeout,
+ * after which the proposal's client has already timed out.
  */
 const waitingMsMax = 5000;
 
@@ -29,7 +29,7 @@ interface QueuedProposal {
 export class ForwardedProposalQueue {
   readonly #raft: Pick<RaftMachine, 'step' | 'lead'>;
   readonly #waitMs: number;
-  /** In order of arrival. */
+  /** The queued proposals, in order of arrival. */
   #waiting: QueuedProposal[] = [];
   #bytes = 0;
   /** The leader when the proposals were last offered to raft. */

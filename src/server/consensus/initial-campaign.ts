@@ -51,8 +51,8 @@ export class InitialCampaign {
         'election-timeout': formatDuration(config.electionMs),
         ...more,
       });
-    // In a fresh data directory the members are in the log, but not in the store yet. A joining
-    // member does not know all of them.
+    // In a fresh data directory, the members are in the raft log but not yet in the store. A joining member does not
+    // know all members yet.
     const known = cluster.members().length;
     const members = Math.max(
       known,

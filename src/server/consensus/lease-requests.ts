@@ -36,7 +36,7 @@ export class LeaseRequestRouter {
   readonly #options: LeaseRequestRouterOptions;
   /**
    * True if the process was suspended for an election timeout or longer, and no quorum has confirmed its leadership
-   * since (F-15).
+   * since (rule F-15).
    */
   #isLeadershipUncertain = false;
   readonly #waitingApplied = new Set<{ readonly index: number; readonly done: () => void }>();
@@ -96,7 +96,7 @@ export class LeaseRequestRouter {
     });
   }
 
-  /** Looks up the lease again, since it may have been revoked while a failpoint slept. */
+  /** Renews the lease. Looks it up again, since it may have been revoked while a test failpoint delayed the renewal. */
   #renewFound(id: bigint, answer: (error: Status | undefined, ttl?: number) => void): void {
     const lease = this.#options.lessor.lookup(id);
     if (lease === undefined || (lease.remainingTtl <= 0 && !lease.isCheckpointComing)) {
@@ -163,7 +163,7 @@ export class LeaseRequestRouter {
   *#keys(id: bigint, done: (keys: readonly Uint8Array[]) => void, stopped: () => void): CooperativeTask {
     const keys: Uint8Array[] = [];
     for (let from: Uint8Array = emptyBytes; ; yield) {
-      // The store is already closed.
+      // Once the member has stopped, the store is closed and cannot be read.
       if (this.#stopped) return stopped();
       const some = this.#options.backend().leaseKeys(id, keysPerStep, from);
       for (const key of some) keys.push(key);
@@ -194,7 +194,7 @@ export class LeaseRequestRouter {
       const waiting = { index, done: () => finish(undefined) };
       this.#waitingApplied.add(waiting);
     };
-    // Without ticks, this member does not notice that the others have elected another leader.
+    // While raft gets no ticks, this member would not notice that the others have elected a new leader.
     const ticking =
       this.#options.clock.mono() - this.#options.loop().lastTickMs < trustedTicks * this.#options.config.heartbeatMs;
     if (ticking && !this.#isLeadershipUncertain) return proceed(undefined);

@@ -7,19 +7,22 @@
  */
 import type { MemberId } from '../../raft/types.ts';
 
-/** How long a claim outlasts a successful transfer, so that the member still finds the entries after it. */
+/**
+ * How long the leader keeps retaining entries for a member after a successful snapshot transfer, so that the member can
+ * still get the entries that follow the snapshot.
+ */
 const claimMsAfterTransfer = 30_000;
 
 interface RetentionClaim {
-  /** The member needs the entries after this index. */
+  /** The lagging member needs the entries after this index. */
   after: number;
-  /** Total bytes of applied entries when the claim was made. */
+  /** Total bytes of applied entries at the time when retention began. */
   fromBytes: number;
   /** Whether `after` is the index of a database snapshot that was sent to the member. */
   isStore: boolean;
   /** Transfers whose outcome is not known yet. After a new election, there may be two. */
   transfers: number;
-  /** When the claim expires if no transfer is in progress, monotonic ms. */
+  /** When retention for this member ends if no transfer is in progress, monotonic ms. */
   untilMs: number;
 }
 
@@ -27,8 +30,8 @@ export class CatchUpLogRetention {
   readonly #claims = new Map<MemberId, RetentionClaim>();
 
   /**
-   * Registers a transfer to a member whose log ends at `after`. A transfer of WAL entries keeps the existing claim, so
-   * that a member that never catches up still reaches the limit.
+   * Registers a transfer to a member whose log ends at `after`. Sending WAL entries does not renew the member's
+   * retention claim, so that a member that never catches up eventually hits the retention limit.
    */
   begin(to: MemberId, { after, appliedBytes, nowMs }: { after: number; appliedBytes: number; nowMs: number }): void {
     this.#expire(nowMs);

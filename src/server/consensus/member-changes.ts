@@ -337,7 +337,7 @@ export class MembershipChanger {
         });
     }
     const voters = members.filter((m) => !m.isLearner);
-    // The new member counts as unreachable. A single member may always add another one.
+    // Count the new member as unreachable. A single-member cluster may always add a second member.
     const quorum = Math.floor((voters.length + 1) / 2) + 1;
     if (voters.length <= 1 || this.#connectedSince(voters, healthIntervalMs) >= quorum) return undefined;
     return this.#reject(

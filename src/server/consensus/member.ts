@@ -41,8 +41,8 @@ import type { MvccStore } from '../mvcc/mvcc-store.ts';
 const applyGapMax = 5000;
 const applyGapMaxPriority = 10_000;
 /**
- * The same limit in bytes; twice as high for priority requests. etcd counts only entries, and while
- * the disk stalls, entries of a megabyte each would hold gigabytes.
+ * The limit on committed but unapplied entries, in bytes; twice as high for priority requests. etcd counts only
+ * entries, but while the disk stalls, entries of a megabyte each would occupy gigabytes.
  */
 const applyGapBytesMax = 256 * 1024 * 1024;
 /**
@@ -109,7 +109,10 @@ export interface MemberOptions {
   readonly onSlice?: ((ms: number) => void) | undefined;
   /** Called when this member was removed from the cluster and must stop. */
   readonly onRemoved: () => void;
-  /** Runs when a leader is known. The member publishes itself, and serves, only after `done`. */
+  /**
+   * A hook that runs once a leader is known. The member publishes its name and client URLs, and serves clients, only
+   * after the hook calls `done`.
+   */
   readonly beforePublishing?: ((done: () => void) => void) | undefined;
 }
 
@@ -143,21 +146,24 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   readonly #entries: EntryApplier;
   readonly #onStop = new HandleList<() => void>();
   #backend: Backend;
-  /** Fails requests that have timed out. */
+  /** The timer that fails timed-out requests. */
   #expiry: Timer | undefined;
   #stopped = false;
   #onPublished: (() => void) | undefined;
-  /** Answers the configuration change that was just applied; called once its index is set. */
+  /** Responds to the configuration change that was just applied. Called once the consistent index has been set. */
   #confChangeResponder: (() => void) | undefined;
   #firstCommitTerm = 0;
   #soleVoter = false;
   /**
-   * If the process was suspended while it was the leader: that term, until a quorum confirms the leadership. Otherwise
-   * 0.
+   * The term in which this process was suspended while it was the leader. Reset to 0 once a quorum confirms its
+   * leadership.
    */
   #uncertainTerm = 0;
   heartbeatFailures = 0;
-  /** Entries up to this index may have been written long before this member applies them (see `isLate`). */
+  /**
+   * Entries up to this index may have been committed long before this member applies them, so the current time is not
+   * their write time (see `isLate`).
+   */
   #lateUpTo: number;
   #leaderHeardMs = -Infinity;
   /** Time of the last message from the leader by the wall clock, Unix ms. */
@@ -557,10 +563,12 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     this.#leaderHeardWallMs = wallMs;
     if (this.#wasPartitioned && message.type === MessageType.MsgApp) {
       this.#wasPartitioned = false;
-      // Older messages that were buffered in the connection arrive first, and cover only part of the missed entries.
+      // Assume that catching up continues for an election timeout: messages buffered in the connection arrive first,
+      // and cover only some of the missed entries.
       this.#catchesUpUntilMs = monoMs + electionMs;
     }
-    // A leader sends entries before they are committed, unless it first had to send earlier entries or a snapshot.
+    // A leader normally sends entries before they are committed. If they are already committed, this member is catching
+    // up, so they may be old.
     const isOld = message.entries.length > 0 && message.commit > message.index;
     if (isOld || this.#wasPartitioned || monoMs < this.#catchesUpUntilMs)
       this.#lateUpTo = Math.max(this.#lateUpTo, message.commit);
@@ -622,8 +630,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     this.#publishing = true;
     const publish = (): void =>
       this.duties.publish(() => {
-        // Commit at once instead of with the next batch. After a crash, the store tells whether this
-        // member has served, and so which peers it may trust (`fencing`).
+        // Commit now instead of with the next batch. After a crash, the store must show whether this member has served
+        // clients, since that determines which peers it may trust (see `fencing/`).
         this.#backend.commit(() => undefined);
         this.#onPublished?.();
         this.duties.monitorVersion();
@@ -651,8 +659,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     if (entry.Term <= this.#firstCommitTerm) return;
     this.#firstCommitTerm = entry.Term;
     this.reads.firstCommitInTerm();
-    // Leases expire only on a leader whose log is complete, which is certain after the first commit
-    // of its term (G-L-4).
+    // Leases expire only on a leader whose log is complete, which is certain after the first commit of its term (rule
+    // G-L-4).
     if (this.leadership.isLeader && this.#raft.term === entry.Term) this.lessor.promote(this.config.electionMs);
   }
 
@@ -714,8 +722,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   /**
-   * Called in the event-loop turn in which the store was replaced. `installSnapshot` continues when the new store is
-   * durable.
+   * Switches to the new store, in the event-loop turn in which a snapshot replaced the old one. `installSnapshot`
+   * continues when the new store is durable.
    */
   swapBackend(backend: Backend): void {
     this.#backend = backend;
@@ -754,8 +762,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   /**
-   * After the process was suspended, requests may be read from their sockets before the tick that detects the
-   * suspension.
+   * Whether this leader may have been replaced without noticing. After the process was suspended, it may read requests
+   * from sockets before the tick that detects the suspension.
    */
   #mayBeDeposed(): boolean {
     if (this.#soleVoter) return false;

@@ -94,7 +94,7 @@ export interface PeerTransport {
 export interface SnapshotTransferSource {
   /** A MsgSnap and the files that match it. @throws StoreClosedError, DiskError */
   files(): Promise<{ readonly message: Message; readonly files: StoreFiles }>;
-  /** Sends the snapshot as rows instead, by `sendSnapshot`. */
+  /** Sends the snapshot as a bbolt file instead of store files, using `sendSnapshot`. */
   asRows(): void;
 }
 
@@ -127,10 +127,10 @@ export interface PeerKvHash {
 }
 
 /**
- * Sent in place of the compacted revision when no key is visible at the requested revision. The
- * hash then depends on whether the member has already applied a compaction at that revision, so it
- * must not be compared. No member is ever compacted to −2 (−1 means "never"), so leaders, including
- * etcd's, find no match for it.
+ * A sentinel sent instead of the compacted revision when no key exists at the requested revision. The hash then depends
+ * on whether the member has already applied a compaction at that revision, so it must not be compared. Leaders,
+ * including etcd's, compare only hashes with equal compacted revisions, and no member is ever compacted to −2 (−1 means
+ * "never").
  */
 export const emptyKeyspaceCompactRev = -2;
 

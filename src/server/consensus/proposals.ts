@@ -22,7 +22,7 @@ export const raftRequestFieldNumber = { put: 4, deleteRange: 5, txn: 6 } as cons
  * requests".
  */
 const notYetProposedBytesMax = 64 << 20;
-/** Small entries share blocks of this many bytes: one allocation for a few hundred puts. */
+/** Small entries are encoded into shared buffers of this size, so that a few hundred puts need only one allocation. */
 const blockBytes = 64 << 10;
 /** Larger entries get their own allocation. */
 const blockShareMax = 4 << 10;
@@ -36,7 +36,7 @@ const droppedStatus: Status = { code: Code.Unknown, message: 'raft proposal drop
 export class PendingProposal {
   readonly low: number;
   readonly startMs: number;
-  /** Undefined after it was called. */
+  /** The callback for the result; undefined once it has been called. */
   completion: ProposalCallback | undefined;
   /**
    * The entry's data. Undefined for configuration changes, whose entry raft builds, and after the
@@ -101,7 +101,7 @@ export class ProposalTracker {
    * bits of their id.
    */
   readonly #byId = new IntMap<PendingProposal>();
-  /** All proposals by start time. A finished one stays until it reaches the head. */
+  /** All proposals, ordered by start time. A finished proposal stays in the queue until it reaches the head. */
   readonly #byStartTime = new Queue<PendingProposal>();
   /** Proposals not yet passed to raft: collected in this event-loop turn, or waiting for a leader. */
   #notYetProposed: PendingProposal[] = [];
@@ -242,7 +242,7 @@ export class ProposalTracker {
     this.#byId.delete(proposal.low);
     const completion = this.take(proposal);
     if (completion === undefined) return;
-    // The entry may still be applied and would then be decoded again, so free the request now.
+    // Free the decoded request now. If the entry is applied after all, it is decoded again from its bytes.
     proposal.message = undefined;
     if (completion.span !== undefined && proposal.data !== undefined) this.#options.spans.dropped(proposal.data);
     this.failed++;
@@ -265,7 +265,8 @@ export class ProposalTracker {
     const { raft } = this.#options;
     if (raft.lead === 0n) return;
     const leads = raft.state === StateType.Leader;
-    // The next leader would drop these entries, and their callers would wait for the timeout.
+    // Hold proposals back while this leader may have been replaced: the new leader would discard the entries, and their
+    // callers would wait until the timeout.
     if (leads && this.#options.mayBeDeposed?.() === true) return;
     const held: PendingProposal[] = [];
     const data: Uint8Array[] = [];
@@ -346,7 +347,7 @@ export class ProposalTracker {
       completion.complete(errors.stopped, undefined);
       return;
     }
-    // The timestamp field does not count, so that the maximum request size is the same as in etcd.
+    // Exclude tsetcd's timestamp field from the size, so that the maximum request size is the same as in etcd.
     const { maxRequestBytes } = this.#options;
     if (data.length > maxRequestBytes && data.length - timeFieldBytes(time) > maxRequestBytes) {
       completion.complete(errors.requestTooLarge, undefined);

@@ -1,16 +1,12 @@
 /**
- * Trace spans of sampled writes between their proposal and their answer: `raft` from the proposal
- * to the commit, `wal` for the append and sync of the entry here, and `apply`. Entries are
- * recognised by their data, so raft and the WAL know nothing of spans. Without a sampled write,
- * none of this code runs.
+ * Creates trace spans for sampled writes between proposal and response: `raft` from the proposal to the commit, `wal`
+ * for the local append and sync, and `apply`. Entries are recognized by their data, so raft and the WAL know nothing
+ * about spans. This code runs only for sampled writes.
  */
 import type { TraceSpan } from '../../base/trace.ts';
 import type { Entry } from '../../raft/types.ts';
 
-/**
- * Maximum number of sampled writes that are traced at a time. The trace of a further write contains only the span of
- * its call.
- */
+/** Maximum number of writes that are traced concurrently. Beyond it, a sampled write gets only the span of its RPC. */
 const tracedWritesMax = 4096;
 /** Entries are recognised by their last bytes, which contain the request's id. */
 const tailBytes = 48;

@@ -6,10 +6,9 @@ import type { Entry, HardState, Snapshot } from '../../raft/types.ts';
 
 export interface DurableRaftLog {
   /**
-   * Appends entries (contiguous; an overlap replaces the tail) and then the hard state, as one
-   * batch. `done` runs when the batch is durable, or with `sync` false when it is written, always
-   * in order of the calls. Batches that arrive during a sync share the next one. A failure never
-   * reaches `done`: the member stops (F-1).
+   * Appends entries (contiguous; an overlap replaces the tail) and then the hard state, as one batch. `done` runs when
+   * the batch is durable, or with `sync` false when it is written, always in order of the calls. Batches that arrive
+   * during a sync share the next one. A failure never reaches `done`: the member stops (rule F-1).
    */
   save(entries: readonly Entry[], hardState: HardState | undefined, sync: boolean, done: () => void): void;
   /**
@@ -22,13 +21,13 @@ export interface DurableRaftLog {
    * Undefined when there is no such log.
    */
   history?(from: number): WalEntryReader;
-  /** Free space for segments, in bytes. */
+  /** Free disk space for WAL segments, in bytes. */
   freeBytes?(): number;
   /** Removes segments that contain only entries up to `index`. */
   release(index: number): void;
   /**
-   * Call this when a message from the leader shows that this log has lost acknowledged entries, up
-   * to `index`. The member stops, and refuses to start again (F-6).
+   * Call this when a message from the leader shows that this log has lost acknowledged entries, up to `index`. The
+   * member stops, and refuses to start again (rule F-6).
    */
   lost(index: number): void;
 }

@@ -30,7 +30,7 @@ interface ReadIndexRound {
 interface ConfirmedRound {
   readonly index: number;
   readonly readers: LinearizableReadCallback[];
-  /** Start of the round, and the time of raft's answer; undefined if no round was needed. */
+  /** When the ReadIndex round started and when raft answered; undefined if no round was needed. */
   readonly round: { readonly startMs: number; readonly answeredMs: number } | undefined;
 }
 
@@ -139,7 +139,7 @@ export class ReadIndex {
     this.agreedMs = now;
     const applied = this.#options.applied();
     for (const done of readers) done(undefined);
-    // Nearly every round ends here; only slow ones are logged.
+    // Nearly every ReadIndex round returns here; only slow rounds are logged.
     if (round === undefined || now - round.startMs <= slowTraceThresholdMs) return;
     logTraceIfSlow(logger, clock, {
       operation: 'linearizableReadLoop',
@@ -169,7 +169,10 @@ export class ReadIndex {
     } else if (this.#next.length > 0) this.#options.wake();
   }
 
-  /** Discards the request to the former leader, whose late answer must not count (G-KV-9). */
+  /**
+   * Discards the ReadIndex request that was sent to the former leader, whose late response must be ignored (rule
+   * G-KV-9).
+   */
   leaderChanged(): void {
     const round = this.#round;
     if (round === undefined) return;

@@ -53,7 +53,7 @@ import { RowRepairPendingError } from '../mvcc/errors.ts';
 const applySliceMs = 5;
 /** Number of entries applied between clock checks within a time slice. */
 const applyClockEvery = 8;
-/** Delay before retrying an entry that needs rows which are being fetched from another member, ms. */
+/** Delay before retrying an entry that needs corrupt rows which are still being repaired from another member, ms. */
 const awaitedRowPauseMs = 4;
 /**
  * Maximum number of peer messages that wait for the next turn. Further ones are dropped, which raft
@@ -76,8 +76,9 @@ const waitingPerCutEntry = 8;
 const retainedLogBytesDefault = 64 * 1024 * 1024;
 const retainedLogBytesSingle = 4 * 1024 * 1024;
 /**
- * It keeps this many times as much while a store is sent to a member, which needs the entries after it. It gets older ones
- * from the write-ahead log, whose segments are kept meanwhile, in up to half of the free space.
+ * The in-memory log retains this many times more bytes while a database snapshot is sent to a member, which will need
+ * the entries after the snapshot. Older entries are read from the WAL, whose segments are kept meanwhile, using up to
+ * half of the free disk space.
  */
 const retainedLogFactorWhileSending = 4;
 /**
@@ -120,8 +121,8 @@ export interface ReadyLoopOptions {
    */
   readonly prefersLog?: boolean | undefined;
   /**
-   * No raft snapshot is taken while this returns true for each applied entry, since the next startup needs the log
-   * before these entries.
+   * Raft snapshots are postponed as long as this returns true for every applied entry, because the next startup needs
+   * to read the earlier log.
    */
   readonly keepsLog?: ((entry: Entry) => boolean) | undefined;
   readonly events: ReadyLoopHooks;
@@ -161,11 +162,11 @@ export interface ReadyLoopHooks {
    */
   snapshotOf(index: number, term: number): Snapshot;
   heartbeatLate(to: MemberId, lateMs: number): void;
-  /** Called when the process was suspended for longer than an election timeout (F-15). */
+  /** Called when the process was suspended for longer than an election timeout (rule F-15). */
   suspended(ms: number): void;
   /**
-   * Called when this member is the leader, and a write has not become durable within an election timeout (F-11). At
-   * most one call per election timeout.
+   * Called when this member is the leader, and a write has not become durable within an election timeout (rule F-11).
+   * At most one call per election timeout.
    */
   diskStalled(ms: number): void;
   /**
@@ -195,7 +196,7 @@ export class ReadyLoop {
   readonly #peerProposals: ForwardedProposalQueue;
   /** Readys whose writes are in progress, oldest first. */
   #pending: PendingReady[] = [];
-  /** True while a failpoint sleeps: no Ready is taken, and raft gets no ticks. */
+  /** True while a test failpoint pauses the loop: no Ready is processed, and raft gets no ticks. */
   #held = false;
   /**
    * True while a failpoint sleeps before the next entry. `#slept` is set when the sleep has ended, so that the entry
@@ -218,7 +219,7 @@ export class ReadyLoop {
   #installing = false;
   /** Whether an entry waits for rows from another member. */
   #applyPaused = false;
-  /** Whether applying waits for the store, which calls back when its disk has caught up. */
+  /** Whether applying is paused until the store has written its backlog to disk. The store then calls back. */
   #waiting = false;
   #applied: number;
   #appliedTerm: number;
@@ -315,7 +316,7 @@ export class ReadyLoop {
     this.#logSender.stop();
   }
 
-  /** Schedules a turn. */
+  /** Schedules an iteration of the ready loop. */
   wake(): void {
     if (this.#scheduled || this.#stopped) return;
     this.#scheduled = true;
@@ -388,9 +389,8 @@ export class ReadyLoop {
   }
 
   /**
-   * Reports a stalled disk. The leader would continue to send heartbeats and remain leader,
-   * although it can neither apply nor answer. Another member, whose disk works, should lead
-   * instead.
+   * Reports a stalled disk. Otherwise the leader would keep sending heartbeats and remain leader, although it can
+   * neither apply entries nor respond. A member with a working disk should lead instead.
    */
   #watchDisk(now: number): void {
     const oldest = this.#pending[0];
@@ -427,8 +427,8 @@ export class ReadyLoop {
 
   /** Handles Readys and applies committed entries until none is left, or the time slice has run out. */
   #drain(): void {
-    // Applying can answer a caller that immediately proposes again. That proposal waits for the
-    // next turn.
+    // Applying an entry can run a callback that immediately proposes again. Do not re-enter: that proposal waits for
+    // the next event-loop turn.
     if (this.#draining || this.#stopped) return;
     this.#draining = true;
     try {
@@ -512,7 +512,7 @@ export class ReadyLoop {
     };
     this.#pending.push(pending);
     if (rd.snapshot !== undefined) {
-      // Step 2 in the order at the top of this file.
+      // Step 2 (see the top of this file): save the received snapshot.
       this.#saveReceivedSnapshot(rd, rd.snapshot, pending);
     } else {
       // Step 3: write entries and hard state to the WAL.
@@ -660,8 +660,8 @@ export class ReadyLoop {
   }
 
   /**
-   * Step 2: saves a received snapshot (D-8): file, then WAL record, then hard state. Nothing else is written to the WAL
-   * meanwhile. The database file was already made durable when it arrived.
+   * Step 2: saves a received snapshot (rule D-8): file, then WAL record, then hard state. Nothing else is written to
+   * the WAL meanwhile. The database file was already made durable when it arrived.
    */
   #saveReceivedSnapshot(rd: Ready, snapshot: Snapshot, pending: PendingReady): void {
     const { log, snapshots, logger } = this.#options;
@@ -766,8 +766,7 @@ export class ReadyLoop {
       index: entry.Index,
       applied: this.#applied,
     });
-    // D-6: after a received snapshot was installed, the backend may already contain the effect of
-    // this entry.
+    // After a received snapshot was installed, the backend may already contain the effect of this entry (rule D-6).
     if (entry.Index > backend.consistentIndex) {
       if (entry.Type === EntryType.EntryNormal) {
         this.#unfinished = undefined;
@@ -785,8 +784,8 @@ export class ReadyLoop {
       } else {
         events.applyConfChange(entry);
       }
-      // D-4: set the index in the same event-loop turn as the effect, so that a backend commit contains both or
-      // neither. Failed entries advance the index, too.
+      // Set the consistent index in the same event-loop turn as the entry's effect, so that a backend commit contains
+      // both or neither (rule D-4). Failed entries advance the index, too.
       backend.setConsistentIndex(entry.Index, entry.Term);
     } else if (entry.Type !== EntryType.EntryNormal) {
       events.confChangeInStore(entry);
@@ -824,8 +823,7 @@ export class ReadyLoop {
   }
 
   /**
-   * Step 6: saves a snapshot of this member (D-7). Only one is written at a time; applying
-   * continues meanwhile.
+   * Step 6: saves a snapshot of this member (rule D-7). Only one is written at a time; applying continues meanwhile.
    */
   #saveOwnSnapshot(): void {
     if (this.#savingOwnSnapshot || this.#applied <= this.#snapshotIndex) return;
@@ -884,8 +882,8 @@ export class ReadyLoop {
     cuts.push({ index: this.#applied, bytes: this.#appliedBytes });
     const neededAfter = this.#retention.neededAfter(this.#clock.mono());
     const alone = this.#raft.isLone;
-    // A member without peers keeps entries for a member that may be added. If the first ones are
-    // already gone, that member needs a snapshot anyway.
+    // A member without peers keeps its entries in case a second member is added. Once the first entries have been
+    // compacted, a new member needs a snapshot anyway, so none are kept.
     let upTo = Math.min(
       neededAfter,
       this.#applied - (alone && this.#raft.firstIndex > 1 ? 0 : this.#options.snapshotCatchupEntries),

@@ -11,21 +11,21 @@
 import type { MemberId } from '../../raft/types.ts';
 
 const two32 = 4294967296;
-/** The milliseconds in an id wrap around after this many: 34 years. */
+/** The timestamp in an ID wraps around after this many milliseconds (34 years). */
 const msRange = 2 ** 40;
 /**
- * How far ahead of the clock ids begin after startup. Longer than the newest timestamp may remain unsaved, and longer
- * than a typical backward clock adjustment.
+ * How far ahead of the clock the timestamps in IDs begin after startup. It exceeds both the interval at which the
+ * newest timestamp is saved and a typical backward clock adjustment.
  */
 const aheadMs = 10_000;
 /**
- * If the saved timestamp was lost, earlier ids may be ahead of the clock, which may have been set back by up to this
- * many ms.
+ * The largest backward clock adjustment to allow for, ms. If the saved timestamp was lost, IDs from earlier runs may be
+ * this far ahead of the clock.
  */
 const setBackMs = 600_000;
 
 export class RequestIdGenerator {
-  /** The upper 16 bits, at their position in the high word. */
+  /** The upper 16 bits of every ID (from the member ID), shifted to their position in the high 32-bit word. */
   readonly #prefix: number;
   /** The timestamp in the newest id, Unix ms, and its counter. */
   #idMs: number;

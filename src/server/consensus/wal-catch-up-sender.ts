@@ -87,7 +87,7 @@ export class WalCatchUpSender {
     const { raft, clock } = this.#options;
     const { term } = raft;
     const match = (): number | undefined => this.#match(to, term);
-    /** The last entry that was sent. At first, the one after which the member's log probably ends. */
+    /** The last entry that was sent. Initially, the entry at which the member's log is assumed to end. */
     let [last, ...read] = (await history.next()) ?? [];
     if (last?.Index !== after) return false;
     if ((match() ?? after) < after) {

@@ -1,4 +1,4 @@
-/** Records until when this member had a leader while it had no connection with another member. */
+/** Records, for each disconnected peer, the last time at which this member's cluster had a leader without that peer. */
 import type { Clock } from '../../base/clock.ts';
 import type { MemberId } from '../../raft/types.ts';
 import { byId, hasServedIn, leaderlessMs } from './decide.ts';
@@ -14,19 +14,25 @@ export interface AbsenceLogOptions {
   readonly memberId: MemberId;
   readonly members: () => Members;
   readonly transport: Pick<FencingTransport, 'activeSince' | 'hasEverConnected'>;
-  /** Whether there is a leader, which is connected to this member or, if it is this one, to a majority. */
+  /**
+   * Whether the cluster has a working leader: another member that is connected to this one, or this member with a
+   * connected majority.
+   */
   readonly isLed: () => boolean;
 }
 
 export class AbsenceLog {
-  /** False if the member has served with others without this file: they may have had a leader at any time. */
+  /**
+   * False if this member has served in a multi-member cluster without keeping this log. It then cannot know when the
+   * cluster had a leader without a given peer.
+   */
   readonly isComplete: boolean;
   readonly #options: AbsenceLogOptions;
   readonly #until: Map<MemberId, number>;
   readonly #startedMs: number;
   #isCreated: boolean;
   #savedSeconds = 0;
-  /** Since when there has been a leader, monotonic ms. */
+  /** Since when the cluster has had a leader, monotonic ms. */
   #leaderSinceMs: number | undefined;
 
   constructor(options: AbsenceLogOptions) {
@@ -43,11 +49,11 @@ export class AbsenceLog {
   /** For each absent member, how long ago the cluster last had a leader without it, in seconds. */
   get secondsAgo(): MemberTimes {
     this.update();
-    // A time in the future means that the clock is wrong.
+    // A recorded time in the future means that the clock is wrong, so clamp the age to 0.
     return new Map([...this.#until].map(([id, until]) => [id, Math.max(0, this.#nowSeconds - until)]));
   }
 
-  /** For how long there has been a leader since this member started, in seconds. */
+  /** How long the cluster has had a leader without interruption since this member started, in seconds. */
   get secondsWithLeader(): number {
     this.update();
     return this.#leaderSinceMs === undefined ? 0 : (this.#options.clock.mono() - this.#leaderSinceMs) / 1000;
@@ -57,7 +63,8 @@ export class AbsenceLog {
   update(): void {
     const { clock, memberId, members, transport, isLed } = this.#options;
     const [now, all, hasLeader] = [this.#nowSeconds, members(), isLed()];
-    // Shortly after a start, a peer that has not connected yet may have been forced because the cluster was lost.
+    // Shortly after startup, a peer that has never connected does not count as absent: it may have rightly forced a new
+    // cluster while this member was down.
     const isEstablished = clock.mono() - this.#startedMs >= leaderlessMs;
     this.#leaderSinceMs = hasLeader ? (this.#leaderSinceMs ?? clock.mono()) : undefined;
     const before = [...this.#until.keys()].join();
@@ -66,7 +73,7 @@ export class AbsenceLog {
       if (transport.activeSince(id) !== undefined) this.#until.delete(id);
       else if (hasLeader && (isEstablished || transport.hasEverConnected(id))) this.#until.set(id, now);
     }
-    // Without a member list, the store has not been read.
+    // Forget peers that are no longer members. An empty member list only means that the store has not been read yet.
     if (all.length > 0) for (const id of this.#until.keys()) if (!all.some(byId(id))) this.#until.delete(id);
     const isDue = this.#until.size > 0 && Math.abs(now - this.#savedSeconds) >= saveSeconds;
     if ([...this.#until.keys()].join() !== before || (hasLeader && (isDue || !this.#isCreated))) this.#save();

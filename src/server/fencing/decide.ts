@@ -1,6 +1,6 @@
 /**
- * The decision table. A pure function, so that tests can stage every row; README.md explains the rows, and the
- * simulator has an accident for each.
+ * The decision table for fencing: whether to accept a start or a peer's message. It is a pure function, so that tests
+ * can exercise every row. README.md explains the rows, and the simulator has a failure scenario for each.
  */
 import type { MemberId } from '../../raft/types.ts';
 import { hasServed } from '../membership/cluster.ts';
@@ -14,11 +14,11 @@ export const peerGraceMs = 5000;
  * a start.
  */
 export const leaderlessMs = 30_000;
-/** How long a cluster may take to return when a machine needs repair, or a store is large, ms. */
+/** How long a cluster may take to recover when a machine needs repair or a store is large, ms. */
 const outageMs = 10 * 60_000;
 /**
- * Two times within this many seconds of each other cannot be ordered: clocks are adjusted, and a killed member
- * has not saved its latest time.
+ * Two timestamps within this many seconds of each other cannot be ordered reliably: clocks get adjusted, and a killed
+ * member has not saved its latest timestamp.
  */
 const slackSeconds = 10;
 
@@ -27,11 +27,11 @@ type Action = 'accept' | 'wait' | 'ignore' | 'stop';
 interface Rule<E> {
   readonly action: Action;
   when(evidence: E): boolean;
-  /** The action is `wait` while this holds. */
+  /** While this returns true, the rule's action is replaced by `wait`. */
   isEarly?(evidence: E): boolean;
 }
 
-/** In each situation, the first row that applies decides. */
+/** The fencing rules, grouped by situation. Within a situation, the first matching rule decides. */
 export const rules = {
   emptyStart: {
     emptied: { action: 'stop', when: (e) => hasServedIn(e.theirs, e.memberId) },
@@ -78,13 +78,15 @@ export const rules = {
     },
     'foreign-leader': {
       action: 'stop',
-      // A leader does not list a member that was removed, which learns that from a notice.
+      // A removed member does not match this rule, since the leader no longer lists it. It is stopped by a removal
+      // notice instead.
       when: (e) => e.role === 'leader' && listsAsNew(e.memberId)(e.theirs),
       isEarly: (e) => e.elapsedMs < peerGraceMs,
     },
     'emptied-voter': {
       action: 'wait',
-      // If no other member has data, or most have lost theirs, this member's data is the best that is left.
+      // Accept the vote of an emptied voter if no other voter has data, or most have lost theirs: this member's data is
+      // then the best that is left.
       when: ({ role, emptied, peerId, memberId, own }) =>
         role === 'voter' &&
         emptied.has(peerId) &&
@@ -125,7 +127,8 @@ export const rules = {
     'lacks-backup': { action: 'stop', when: (e) => e.newest > e.revision },
     'leader-lacks-backup': {
       action: 'stop',
-      // While clients write, a leader may stay behind. If it has the same rows up to the backup, it has the backup.
+      // While clients write, the leader's revision may keep lagging. An equal hash at the backup's revision proves that
+      // the leader has the backup anyway.
       when: (e) => e.restoredRev > 0 && !e.isLeader && (e.theirs ?? Infinity) < e.revisionBefore && e.hash !== 'equal',
       isEarly: (e) => e.elapsedMs < peerGraceMs,
     },
@@ -144,7 +147,7 @@ export const rules = {
 
 export interface Verdict<S extends keyof Evidence> {
   readonly action: Action;
-  /** The row that has decided; undefined for `accept`. */
+  /** The name of the rule that matched; undefined for `accept`. */
   readonly rule: keyof (typeof rules)[S] | undefined;
 }
 
@@ -158,28 +161,29 @@ export const byId = (id: MemberId) => (m: ClusterMember) => m.id === id;
 export const voters = (members: Members): Members => members.filter((m) => !m.isLearner);
 export const isMajority = (count: number, members: Members): boolean => count > voters(members).length / 2;
 export const hasServedIn = (list: Members | undefined, id: MemberId): boolean => hasServed(list?.find(byId(id)));
-/** Whether a list has this member as one that has never served. */
+/** Whether a member list contains member `id` as a member that has never served clients. */
 export const listsAsNew = (id: MemberId) => (list: Members | undefined) =>
   list?.some((m) => m.id === id && !hasServed(m)) === true;
 
 /**
- * Whether a list has this member from `member add`, which proves a common history: such an ID includes the time,
- * so no bootstrap or restore repeats it. Members of a bootstrap or restore have a name before they serve.
+ * Whether a member list shows that member `id` was created by `member add`. That proves a common history: such an ID is
+ * derived from the time, so no bootstrap or restore repeats it. An added member has no name until it serves, unlike a
+ * bootstrapped or restored one.
  */
 export const listsAsAdded = (list: Members | undefined, id: MemberId): boolean => list?.find(byId(id))?.name === '';
 
-/** Whether a voter has served, and does not know that this member has. */
+/** Whether the peer is a voter that has served clients, but does not know that this member has served, too. */
 export const missedFirstStart = (e: Pick<Evidence['message'], 'role' | 'theirs' | 'peerId' | 'memberId'>): boolean =>
   e.role === 'voter' && hasServedIn(e.theirs, e.peerId) && !hasServedIn(e.theirs, e.memberId);
 
 /**
- * The member that removed this one when it was forced after the cluster had been lost. It need not be the sender:
- * members that have joined it since send the same notice.
+ * Finds the member that removed this member by forcing a new cluster after the old cluster had lost its leader. It need
+ * not be the sender of the removal notice: members that joined the new cluster later send the same notice.
  */
 export const findForcingMember = (e: Evidence['notice']): MemberId | undefined =>
   [...e.reports].find(([id, { forcedOut }]) => forcedOut.has(e.memberId) && !wasForcedWhileLed(e, id))?.[0];
 
-/** The reports of members that had a leader without this one. */
+/** The reports of those members whose cluster had a leader while member `id` was disconnected. */
 const ledWithout = ({ reports }: Evidence['notice'], id: MemberId): PartitionReport[] =>
   [...reports.values()].filter(({ goneOnWithout }) => goneOnWithout.has(id));
 
@@ -190,7 +194,8 @@ function wasForcedWhileLed(e: Evidence['notice'], id: MemberId): boolean {
   if (e.secondsWithLeader > forcedAgo + 1) return true;
   return ledWithout(e, id).some(({ goneOnWithout, nowSeconds }) => {
     const ledAgo = goneOnWithout.get(id) ?? Infinity;
-    // A clock may be wrong while a machine starts, so either measure is enough to keep this member running.
+    // Compare both by age and by date, since a clock may be wrong while a machine boots. This member keeps running if
+    // either comparison shows a leader after the peer forced a new cluster.
     const mayBeLaterByAge = ledAgo <= forcedAgo + slackSeconds;
     const mayBeLaterByDate = nowSeconds - ledAgo + slackSeconds >= forced.nowSeconds - forcedAgo;
     return mayBeLaterByAge || mayBeLaterByDate;

@@ -1,31 +1,33 @@
-/** What is gathered for each decision in `decide.ts`, and how peers are asked for it. */
+/**
+ * The facts on which the fencing decisions in `decide.ts` are based, and the interface for requesting them from peers.
+ */
 import type { MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 
 export type Members = readonly ClusterMember[];
-/** Seconds by member: since 1970 in a marker file, before now in a report. */
+/** A time in seconds for each member: a Unix time in a marker file, or an age in a `PartitionReport`. */
 export type MemberTimes = ReadonlyMap<MemberId, number>;
 
-/** What a member reports about others. */
+/** A member's report on the peers that it removed or lost contact with. */
 export interface PartitionReport {
-  /** Members that it removed when it was forced to form a new cluster. */
+  /** The members that the reporting member removed when it forced a new cluster. */
   readonly forcedOut: MemberTimes;
-  /** Members without which its cluster had a leader. */
+  /** The members that were disconnected while the reporting member's cluster had a leader. */
   readonly goneOnWithout: MemberTimes;
-  /** The time by its clock, in seconds since 1970; NaN if unknown. */
+  /** The reporting member's current time, in Unix seconds; NaN if unknown. */
   readonly nowSeconds: number;
 }
 
 export interface PeerNewestWrite {
   readonly revision: number;
-  /** The record of its first row; undefined if the peer does not have it, or runs etcd. */
+  /** The first key-value record of that revision; undefined if the peer does not have it, or runs etcd. */
   readonly row: Uint8Array | undefined;
 }
 
-/** Requests to the peers of a running member. `done` gets undefined without an answer. */
+/** Requests that a running member sends to its peers. `done` receives undefined if the peer does not respond. */
 export interface FencingTransport {
   requestMembers(id: MemberId, done: (members: Members | undefined) => void): void;
-  /** An etcd gives no report. */
+  /** Fetches a peer's report. etcd members do not provide one. */
   requestPartitionReport(id: MemberId, done: (report: PartitionReport | undefined) => void): void;
   /** @param from  see `PeerTransport.revisions` */
   newestWrite(id: MemberId, from: number, done: (newest: PeerNewestWrite | undefined) => void): void;
@@ -34,35 +36,43 @@ export interface FencingTransport {
   hasEverConnected(id: MemberId): boolean;
 }
 
-/** `own` is always this member's list of members, and `theirs` that of a peer. */
+/** The facts for each fencing situation. `own` is always this member's member list, and `theirs` is a peer's. */
 export interface Evidence {
-  /** A start with an empty data directory. */
+  /** The member starts with an empty data directory. */
   readonly emptyStart: { readonly memberId: MemberId; readonly theirs: Members };
-  /** A start with data. */
+  /** The member starts with existing data. */
   readonly dataStart: {
-    /** Where another process answers as this member. */
+    /** The address at which another process is running with this member's ID, if any. */
     readonly runningAt: string | undefined;
-    /** If this member is alone: the member that its former cluster has added at its address. */
+    /**
+     * If this member is alone in its cluster: the replacement that its former cluster has added at this member's
+     * address.
+     */
     readonly successor: ClusterMember | undefined;
   };
-  /** A start with `--force-new-cluster`, or one after a rescue while nothing has been written since. */
+  /** The member starts with `--force-new-cluster`, or after `cluster rescue` with no writes since. */
   readonly forcedStart: {
     readonly memberId: MemberId;
     readonly own: Members;
     readonly hasFlag: boolean;
-    /** Whether the log has removed the others already. */
+    /** Whether this member's raft log already contains the removal of the other members. */
     readonly hasLeft: boolean;
-    /** The copy from before the rescue, if the member has run with it since. */
+    /** The copy of the data directory made by `cluster rescue`, if the member has run from that copy since. */
     readonly newerCopy: string | undefined;
-    /** False for a copy at another address, which the others never connect to. */
+    /**
+     * False if this process runs on a copy of the data at another address, to which the other members never connect.
+     */
     readonly isAtOwnAddress: boolean;
     readonly serving: { readonly url: string; readonly theirs: Members | undefined } | undefined;
     /** The other members that are running with their data. */
     readonly running: Members;
-    /** The members that were running when an earlier start was refused: `stopped` if they refuse connections. */
+    /**
+     * The state of the members that were running when an earlier start was refused: `stopped` if they now refuse
+     * connections, `none` if no start was refused.
+     */
     readonly earlier: 'none' | 'stopped' | 'unknown';
   };
-  /** The first raft message of a peer in a role. */
+  /** A peer sends its first raft message in a given role. */
   readonly message: {
     readonly memberId: MemberId;
     readonly peerId: MemberId;
@@ -75,16 +85,24 @@ export interface Evidence {
     readonly own: Members;
     readonly theirs: Members | undefined;
     readonly elapsedMs: number;
-    /** Whether an earlier answer of the peer was a reason to wait. */
+    /** Whether an earlier response from the peer led to the action `wait`. */
     readonly wasDoubted: boolean;
-    /** Voters that have served, and now list no member as having served. */
+    /** Voters that have lost their data: they have served clients, but now list no member as having served. */
     readonly emptied: ReadonlySet<MemberId>;
-    /** The newest write of a voter that missed this member's first start, looked up in the store here. */
+    /**
+     * Whether the local store contains the peer's newest write. Checked for a voter that missed this member's first
+     * start.
+     */
     readonly write: 'present' | 'missing' | 'compacted' | 'unknown';
-    /** The lists of the other voters, if the peer claims to have served and this member has no record of that. */
+    /**
+     * The member lists of the other voters. Fetched if the peer claims to have served clients and this member has no
+     * record of that.
+     */
     readonly witnesses: readonly (Members | undefined)[];
   };
-  /** An unknown member calls one that is alone, and knows it as one that has served. */
+  /**
+   * This member is alone in its cluster, and is contacted by an unknown member that lists it as having served clients.
+   */
   readonly caller: { readonly isAloneByChoice: boolean };
   /** A peer says that this member was removed. */
   readonly notice: {
@@ -92,38 +110,52 @@ export interface Evidence {
     readonly peerId: MemberId;
     readonly own: Members;
     readonly isDiverged: boolean;
-    /** Whether the peer was found to be possibly forced at an earlier notice. */
+    /** Whether an earlier removal notice from this peer suggested that it may have forced a new cluster. */
     readonly isSuspect: boolean;
     /** True unless this member has just started: its cluster may have been abandoned while it was down. */
     readonly isEstablished: boolean;
     readonly hasOtherLeader: boolean;
-    /** How many peers have sent a notice since there is no leader, and for how long. */
+    /**
+     * The number of peers that have sent a removal notice since the leader was lost, and the time since the first
+     * notice.
+     */
     readonly senders: number;
     readonly elapsedMs: number;
     /** The reports of this member and of the peers that answered. */
     readonly reports: ReadonlyMap<MemberId, PartitionReport>;
     readonly secondsWithLeader: number;
-    /** False if the member has run without an absence log: it could not be written, or an older release ran. */
+    /**
+     * False if this member has run without an `AbsenceLog`, because the file could not be written or an older release
+     * ran.
+     */
     readonly hasAbsenceLog: boolean;
   };
-  /** A member is about to serve for the first time. */
+  /** This member is about to serve clients for the first time. */
   readonly firstService: {
-    /** The revision with which it started if it was restored, else 0. */
+    /** The revision at which this member started if it was restored from a backup; otherwise 0. */
     readonly restoredRev: number;
     readonly isLeader: boolean;
-    /** Its revision before the peers were asked, and after a linearizable read since. */
+    /** This member's revision before the peers were asked for theirs, and after a later linearizable read. */
     readonly revisionBefore: number;
     readonly revision: number;
-    /** The newest revision of any peer, and that of the leader or, for the leader, of any follower. */
+    /**
+     * `newest` is the highest revision of any peer. `theirs` is the leader's revision or, if this member leads, the
+     * highest revision of any follower.
+     */
     readonly newest: number;
     readonly theirs: number | undefined;
-    /** Time since the leader became known. The leader may apply entries later than this member, so one comparison proves nothing. */
+    /**
+     * Time since the leader became known. The leader may apply entries later than this member, so a single comparison
+     * of revisions proves nothing.
+     */
     readonly elapsedMs: number;
     readonly hasMajorityRestored: boolean;
     readonly hasEmptyPeers: boolean;
-    /** How long an empty peer has received only log entries, which do not contain the backup. */
+    /**
+     * How long a follower that lacks the backup has been sent only log entries, which cannot give it the backup's data.
+     */
     readonly emptyFollowerMs: number;
-    /** The hash at `restoredRev`, compared with the leader's. */
+    /** Whether this member's hash at `restoredRev` equals the leader's. */
     readonly hash: 'equal' | 'different' | 'unknown';
   };
 }

@@ -1,9 +1,10 @@
 /**
- * Guards a member that is alone in its cluster and is called by a member that it does not know.
+ * Handles peer requests from unknown members while this member is alone in its cluster.
  *
- * If the first member of a cluster that has since grown loses its disk, or is given an old copy of it, it knows no peer
- * to ask, but the others keep connecting to it. So do the members of the former cluster after a restore or a forced
- * start. They are refused permanently: once this cluster has grown again, this member's vote could otherwise elect one.
+ * This happens if the first member of a cluster that has since grown loses its disk, or gets an old copy of it: it
+ * knows no peer to ask, but the other members keep connecting to it. It also happens after a restore or
+ * `--force-new-cluster`, when the members of the former cluster keep connecting. Those members are refused permanently.
+ * Otherwise, once this cluster has grown again, this member's vote could elect one of them.
  */
 import type { Log } from '../../base/log.ts';
 import type { RaftConfig } from '../../raft/machine.ts';
@@ -15,16 +16,16 @@ import { decide, hasServedIn } from './decide.ts';
 import type { Markers } from './markers.ts';
 import { isForcedStartEntry, wasRestored } from './raft-log.ts';
 
-/** How long to wait for the answer of a caller, ms. */
+/** Timeout for fetching the member list of an unknown peer that has contacted this member, ms. */
 const callerProbeTimeoutMs = 1000;
-/** Maximum number of callers that are asked; more than a cluster has members. */
+/** Maximum number of unknown peers that are probed; more than any cluster has members. */
 const callersMax = 64;
 
 type Headers = Pick<ReadonlyMap<string, string>, 'get'>;
 
 export interface LocalMemberInfo extends MemberIdentity {
   readonly cluster: Pick<ClusterMembership, 'members' | 'isRemoved'>;
-  /** The number of members in its configuration if that describes a new cluster, else 0. */
+  /** The number of members in the initial cluster if the configuration bootstraps a new cluster; otherwise 0. */
   readonly bootstrapSize: number;
   /** Whether the operator has asked for this start: `--force-new-cluster` with data, or `--unsafe-skip-fencing`. */
   readonly isForced: boolean;
@@ -60,12 +61,16 @@ export class LoneMemberGuard {
     this.#own = own;
     this.#hasHadOthers =
       first === undefined ? own.bootstrapSize !== 1 : first.id !== own.memberId || second !== undefined;
-    // Until a restored member has served clients, it has nothing to lose, and stops at each start while others run.
+    // A restored member counts as deliberately alone only once it has served clients. Until then it has no writes to
+    // lose, so it exits at each start while members of its former cluster are running.
     this.#isAloneByChoice ||= own.isForced || (wasRestored(own.raft) && !own.raft.entries.every(isForcedStartEntry));
     for (const headers of this.#earlyRequests.splice(0)) this.refuses({ headers });
   }
 
-  /** Whether to refuse a request at the peer port. An unknown caller is asked whether this member has served. */
+  /**
+   * Whether to refuse a request on the peer port. An unknown sender is asked whether it lists this member as having
+   * served clients.
+   */
   refuses({ headers }: { readonly headers: Headers }): boolean {
     const own = this.#own;
     if (own === undefined) {
@@ -84,7 +89,10 @@ export class LoneMemberGuard {
     return true;
   }
 
-  /** Must be awaited when this member has applied its log, which may add others, and before it serves clients. */
+  /**
+   * Probes the unknown peers seen so far. Await this after the member has applied its log, which may add members, and
+   * before it serves clients.
+   */
   async started(): Promise<void> {
     const own = this.#own;
     this.#hasStarted = true;
@@ -109,7 +117,7 @@ export class LoneMemberGuard {
     const [from = '', urls = ''] = caller.split(' ');
     const list = urls.split(',').filter((url) => /^(https?|unixs?):\/\/\S+$/.test(url));
     const found = await this.#remote?.members(list, callerProbeTimeoutMs, true);
-    // Ask again at the next call: the other member may have just started.
+    // Probe this peer again at its next request, since it may have only just started.
     if (found?.clusterId !== own.clusterId || !hasServedIn(found.members, own.memberId))
       return void this.#callers.delete(caller);
     if (!this.#isAlone(own)) return;

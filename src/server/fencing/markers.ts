@@ -1,4 +1,7 @@
-/** Reads and writes the marker files in a member's directory: a title, then one line for each member. */
+/**
+ * Reads and writes the fencing marker files in a member's directory. Each has a title line, then one line per member
+ * ID.
+ */
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
@@ -21,7 +24,7 @@ export const markerFileNames = Object.keys(titles) as readonly MarkerName[];
 
 /** Longest file that is read, in bytes: enough for several hundred members. */
 const fileBytesMax = 16_384;
-/** Size of the absence log, in bytes. It is padded and overwritten in place, which works on a full disk. */
+/** Size of the `AbsenceLog` file, in bytes. It is padded and overwritten in place, which works even on a full disk. */
 const reservedBytes = 1024;
 
 export class Markers {
@@ -40,14 +43,17 @@ export class Markers {
     return this.#disk.stat(`${this.#dir}/${name}`)?.isDirectory === false;
   }
 
-  /** The members in a file, with their times or 0. Empty if it cannot be read: the member must start anyway. */
+  /**
+   * Reads the member IDs in a marker file, each with its time or 0. Returns an empty map if the file is unreadable,
+   * since the member must start anyway.
+   */
   read(name: MarkerName): Map<MemberId, number> {
     const path = `${this.#dir}/${name}`;
     try {
       if (this.#disk.stat(path) === undefined) return new Map();
       return parseMemberTimes(readFileHeadText(this.#disk, path, fileBytesMax).split('\n'));
     } catch (error) {
-      // Without this file, the members that it lists would be accepted again.
+      // This marker is essential: without it, the former members that it lists would be accepted again.
       if (name === 'sole-by-choice') throw error;
       this.#log.warn('failed to read a marker file; continuing without it', { path, error: String(error) });
       return new Map();
@@ -79,7 +85,8 @@ export class Markers {
     try {
       this.write(name, ...rest);
     } catch (error) {
-      // Outdated times would imply that the cluster has had no leader since.
+      // Delete the file that could not be updated: its stale times would wrongly imply that the cluster has had no
+      // leader since.
       if (name === 'gone-on-without') tryUnlink(this.#disk, path);
       const message = 'failed to write a marker file: after a restart, this member may misjudge its peers';
       if (!this.#warned.has(name)) this.#log.warn(message, { path, error: String(error) });
@@ -88,7 +95,9 @@ export class Markers {
   }
 }
 
-/** The lines of a marker file; the headers of a partition report have the same, joined by commas. */
+/**
+ * Formats the lines of a marker file. The HTTP headers of a `PartitionReport` contain the same lines, joined by commas.
+ */
 export const formatMemberTimes = (times: MemberTimes): string[] =>
   [...times].map(([id, seconds]) => `${formatIdAsHex(id)} ${seconds}`);
 

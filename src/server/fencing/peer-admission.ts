@@ -8,16 +8,16 @@ import { hasServed } from '../membership/cluster.ts';
 import { decide, hasServedIn, listsAsAdded, listsAsNew, missedFirstStart, type Verdict, voters } from './decide.ts';
 import type { Evidence, FencingTransport, Members, PeerNewestWrite } from './evidence.ts';
 
-/** Maximum number of messages that wait for one answer. Raft resends dropped messages. */
+/** Maximum number of raft messages held back while waiting for a peer's member list. Raft resends dropped messages. */
 const waitingMax = 64;
 
 type Role = Evidence['message']['role'];
 
 export interface PeerAdmissionOptions {
   readonly memberId: MemberId;
-  /** `new`: it has never seen a leader. `restored`: it has seen one since its restore, but has not served. */
+  /** `new`: this member has never seen a leader. `restored`: it has seen one since its restore, but has not served. */
   readonly past: 'new' | 'restored' | 'served';
-  /** Whether it was restored, and its log did not contain its client URLs at the start. */
+  /** Whether this member was restored from a backup, and its log did not contain its client URLs at startup. */
   readonly isFreshRestore: boolean;
   readonly clock: Pick<Clock, 'mono'>;
   readonly log: Pick<Log, 'warn'>;
@@ -28,7 +28,7 @@ export interface PeerAdmissionOptions {
   /** See `LogBackend.rowCopy`. */
   readonly rowCopy: (revision: Revision) => Uint8Array | undefined;
   readonly step: (m: Message) => void;
-  /** Called once. No message is accepted after that. */
+  /** Called once if this member must stop. No raft message is accepted afterwards. */
   readonly onStop: () => void;
 }
 
@@ -41,7 +41,7 @@ interface Check {
 
 export class PeerAdmission {
   readonly #options: PeerAdmissionOptions;
-  /** By role and id. */
+  /** The state of each peer's check, keyed by the peer's role and ID. */
   readonly #checks = new Map<string, Check>();
   readonly #emptied = new Set<MemberId>();
   /** Peers that are known to share this member's history. */
@@ -90,7 +90,8 @@ export class PeerAdmission {
     const answers = await this.#gather(peerId, role);
     const waiting = check.waiting.splice(0);
     if (this.#isStopped) return;
-    // If a leader appeared in the meantime, this member may already have published its client URLs.
+    // Drop the check if a leader appeared meanwhile: this member may then have published its client URLs, so the peer
+    // may rightly list it as having served.
     if (role !== 'other' && !this.#isStarting()) {
       for (const m of waiting) this.step(m);
       return;
@@ -131,7 +132,8 @@ export class PeerAdmission {
     const write = missedFirstStart({ role, theirs, peerId, memberId })
       ? await this.#findNewestWrite(peerId)
       : 'unknown';
-    // Ask again: the write predates this member's first start only if the peer has not caught up in the meantime.
+    // Fetch the peer's member list again: its write predates this member's first start only if the peer has not caught
+    // up meanwhile.
     const now = write === 'missing' || write === 'compacted' ? await call(peerId) : theirs;
     return { theirs: now ?? theirs, write: now === undefined ? 'unknown' : write, witnesses };
   }

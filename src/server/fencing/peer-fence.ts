@@ -1,4 +1,7 @@
-/** Stands between a running member and its transport: every raft message and removal notice passes here. */
+/**
+ * Filters the traffic from the peer transport to a running member: every raft message and removal notice passes through
+ * here.
+ */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import { type MemberId, type Message, noMemberId } from '../../raft/types.ts';
@@ -18,7 +21,9 @@ export interface PeerFenceOptions extends Pick<RemovalNoticeHandlerOptions, 'onR
   readonly markers: Markers;
   readonly clock: Pick<Clock, 'mono' | 'wall' | 'every'>;
   readonly log: Log;
-  /** Undefined if messages are not checked: the member is joining, or fencing is skipped. */
+  /**
+   * Options for checking peers' raft messages; undefined if the member is joining or `--unsafe-skip-fencing` is set.
+   */
   readonly admission: Pick<PeerAdmissionOptions, 'past' | 'isFreshRestore' | 'rowCopy' | 'onStop'> | undefined;
 }
 
@@ -35,7 +40,8 @@ export function createPeerFence(options: PeerFenceOptions): PeerFence {
   const { memberId } = member;
   const members = (): Members => member.cluster.members();
   const isConnected = (id: MemberId): boolean => id === memberId || transport.activeSince(id) !== undefined;
-  // A learner never forgets its leader, and a leader that was cut off notices that only after a while.
+  // Check the connections, too: a learner never forgets its leader, and a partitioned leader steps down only after a
+  // delay.
   const leader = (): MemberId => (isConnected(member.leader) ? member.leader : noMemberId);
   const isFollowed = (): boolean => isMajority(voters(members()).filter((m) => isConnected(m.id)).length, members());
   const isLed = (): boolean => leader() !== noMemberId && (leader() !== memberId || isFollowed());
@@ -44,7 +50,7 @@ export function createPeerFence(options: PeerFenceOptions): PeerFence {
   const forcedOut = markers.read('forced-out');
   const report = (): PartitionReport => {
     const nowSeconds = clock.wall() / 1000;
-    // A time in the future shows that this clock is or was wrong; nothing is known then.
+    // Omit removals with a time in the future: the local clock is or was wrong, so their age is unknown.
     const ages = [...forcedOut].map(([id, at]) => [id, Math.floor(nowSeconds) - at] as const);
     return { forcedOut: new Map(ages.filter(([, ago]) => ago >= 0)), goneOnWithout: absences.secondsAgo, nowSeconds };
   };

@@ -1,4 +1,6 @@
-/** What a member's raft log shows about its past: whether it is new, restored, or was forced to form a new cluster. */
+/**
+ * Infers a member's past from its raft log: whether it is new, was restored from a backup, or has forced a new cluster.
+ */
 import { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import type { RaftConfig } from '../../raft/machine.ts';
@@ -10,7 +12,10 @@ import type { Markers } from './markers.ts';
 
 type RaftLog = RaftConfig['initial'];
 
-/** Only a restore makes a snapshot of term 1: the first leader of a cluster has a later term. */
+/**
+ * Whether the member was restored from a backup. Only a restore creates a snapshot at term 1, since a cluster's first
+ * leader has a later term.
+ */
 export const wasRestored = ({ snapshotTerm }: Pick<RaftLog, 'snapshotTerm'>): boolean => snapshotTerm === 1;
 
 /**
@@ -31,14 +36,15 @@ export const hasPublished = ({ entries }: Pick<RaftLog, 'entries'>, memberId: Me
       InternalRaftRequest.decode(Data).clusterMemberAttrSet?.memberID === memberId,
   );
 
-/** Records which members the entries of a forced start remove, and when. @throws DiskError */
+/** Records in a marker file which members were removed by forcing a new cluster, and when. @throws DiskError */
 export function recordForcedRemovals(markers: Markers, added: readonly Entry[], nowMs: number): void {
   const removed = findRemovals(added).map(({ nodeId }) => [nodeId, Math.floor(nowMs / 1000)] as const);
-  // With the flag left in its configuration, a member that is already alone is forced again at each start.
+  // There may be no removals: if `--force-new-cluster` is left in the configuration, this runs at every start of a
+  // member that is already alone.
   if (removed.length > 0) markers.write('forced-out', new Map([...markers.read('forced-out'), ...removed]));
 }
 
-/** The members that a forced start has removed in the log, and that the store still contains. */
+/** The members whose removal by forcing a new cluster is in the raft log, but not yet applied to the store. */
 export function findUnappliedForcedRemovals(
   markers: Pick<Markers, 'read'>,
   { entries, hardState, applied }: Pick<RaftLog, 'entries' | 'hardState' | 'applied'>,
@@ -56,14 +62,14 @@ function findRemovals(entries: readonly Entry[]): ReturnType<typeof ConfChangeCo
 }
 
 /**
- * Returns the members that this one removed when it was forced, if nothing has been written in its cluster
- * since: it can still rejoin them without losing anything. They are read from the log, since the store drops
- * them early, and may be in a different directory than the log.
+ * Returns the members that this member removed by forcing a new cluster, provided that nothing has been written since:
+ * it can then rejoin them without losing data. They are read from the raft log, since the store forgets them early, and
+ * may be in a different directory than the log.
  */
 export function findRejoinableMembers(entries: readonly Entry[]): readonly ClusterMember[] {
   const since = entries.slice(entries.findLastIndex((entry) => !isForcedStartEntry(entry)) + 1);
   return findRemovals(since).map(({ nodeId, context }) =>
-    // An etcd and older releases do not record the member's URLs.
+    // etcd and older tsetcd releases do not record the removed member's URLs.
     context.length > 0
       ? decodeMemberContext(context).member
       : { id: nodeId, name: '', peerUrls: [], clientUrls: [], isLearner: false },
@@ -71,9 +77,9 @@ export function findRejoinableMembers(entries: readonly Entry[]): readonly Clust
 }
 
 /**
- * Requests that can be discarded without loss: reads, and what a leader proposes by itself, such as revoking
- * an expired lease. A client may also request some of the latter, but the other members reach the same state
- * on their own.
+ * Requests that can be discarded without losing data: reads, and requests that a leader proposes by itself, such as
+ * revoking an expired lease. A client may also send some of the latter, but the other members reach the same state on
+ * their own.
  */
 const discardableRequests: ReadonlySet<string> = new Set<keyof InternalRaftRequest>([
   'ID',
@@ -94,7 +100,9 @@ const discardableRequests: ReadonlySet<string> = new Set<keyof InternalRaftReque
   'alarm',
 ]);
 
-/** Whether a forced member may have this entry even though no client has written to it. */
+/**
+ * Whether this entry can appear in the log of a forced new cluster even though no client has written to that cluster.
+ */
 export function isForcedStartEntry({ Type, Data }: Entry): boolean {
   if (Type === EntryType.EntryConfChange) return ConfChangeCodec.decode(Data).id === 0n;
   if (Type !== EntryType.EntryNormal) return false;

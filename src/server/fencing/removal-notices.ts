@@ -1,6 +1,7 @@
 /**
- * Handles peers that say that this member was removed. A member that was forced to form a new cluster says so to
- * all others: rightly if the majority was lost, and wrongly if it was only cut off.
+ * Handles removal notices: reports from peers that this member was removed from the cluster. A member that forced a new
+ * cluster sends this notice to all its former peers. The notice is valid if the quorum was really lost, but not if that
+ * member was only partitioned.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
@@ -11,8 +12,9 @@ import type { Evidence, FencingTransport, Members, PartitionReport } from './evi
 import type { Markers } from './markers.ts';
 
 /**
- * How long a connection must last to prove that both sides are in one cluster, ms. A leader disconnects a removed
- * member as soon as it has applied that, and a forced etcd connects for a moment before it removes the others.
+ * How long a connection must last to prove that both sides are in the same cluster, ms. Shorter ones prove nothing: a
+ * leader disconnects a removed member only once it has applied the removal, and an etcd with `--force-new-cluster`
+ * connects briefly before it removes the others.
  */
 const connectedMs = 10_000;
 
@@ -27,13 +29,16 @@ export interface RemovalNoticeHandlerOptions {
   readonly members: () => Members;
   readonly absences: Pick<AbsenceLog, 'secondsWithLeader' | 'isComplete'>;
   readonly report: () => PartitionReport;
-  /** `forcedBy`: the forced member that has removed this one; `noMemberId` if no peer reports one. */
+  /**
+   * Called when the removal is accepted. `forcedBy` is the member that removed this one by forcing a new cluster;
+   * `noMemberId` if no peer reports one.
+   */
   readonly onRemoved: (forcedBy: MemberId) => void;
 }
 
 export class RemovalNoticeHandler {
   readonly #options: RemovalNoticeHandlerOptions;
-  /** Peers that were forced while this member's cluster had a leader. */
+  /** Peers that forced a new cluster while this member's cluster still had a leader. */
   readonly #diverged: Set<MemberId>;
   readonly #suspects = new Set<MemberId>();
   readonly #warned = new Set<MemberId>();
@@ -49,7 +54,7 @@ export class RemovalNoticeHandler {
     this.#diverged = new Set(options.markers.read('split-off').keys());
   }
 
-  /** Must be called for each notice; peers repeat them. */
+  /** Must be called for every removal notice, including repeated ones. */
   received(peerId: MemberId): void {
     const { memberId, clock, leader, members, absences } = this.#options;
     const nowMs = clock.mono();
@@ -76,14 +81,17 @@ export class RemovalNoticeHandler {
       hasAbsenceLog: absences.isComplete,
     };
     const { action, rule } = decide('notice', evidence);
-    // The later rows need the reports.
+    // Before stopping, fetch the peers' `PartitionReport`s, which the remaining rules of the decision table need.
     if (action === 'stop') return this.#decideWithReports(evidence);
     if (rule !== 'has-leader') return;
     this.#warn(peerId);
     if (nowMs - (this.#senders.get(peerId) ?? nowMs) >= connectedMs) this.#markDiverged(peerId);
   }
 
-  /** Forgets diverged peers that have rejoined with their former data: a later forced start may be legitimate. */
+  /**
+   * Forgets diverged peers that have rejoined with their former data. If such a peer forces a new cluster again later,
+   * that may be legitimate.
+   */
   forgetRejoined(): void {
     const { clock, transport, markers } = this.#options;
     const back = [...this.#diverged].filter(

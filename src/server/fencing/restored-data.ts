@@ -19,16 +19,16 @@ import { decide, hasServedIn, isMajority, peerGraceMs, voters } from './decide.t
 import type { Evidence, FencingTransport, Members } from './evidence.ts';
 
 /**
- * Largest database whose content is compared, in bytes: reading it delays the start. Different
- * backups that end at the same revision by accident are small.
+ * Largest database whose hash is compared with the leader's, in bytes, since hashing delays startup. Only small backups
+ * are likely to differ and still end at the same revision.
  */
 const hashedBytesMax = 64 * 1024 * 1024;
 /** Pause before an undecided comparison is repeated, ms. */
 const retryDelayMs = 50;
 /**
- * How long an etcd may scan its rows to report its newest revision, ms: enough for about 10 GB. It only
- * reads them when it has data that this member lacks. Most likely it was restored then, so its silence
- * must not count as agreement.
+ * How long an etcd member may take to report its newest revision, ms: enough to scan about 10 GB. It scans only if it
+ * has data that this member lacks, most likely from a restore. So a slow response must not be taken to mean that the
+ * data is equal.
  */
 const etcdReadMs = 60_000;
 
@@ -51,11 +51,17 @@ export interface RestoredDataCheckOptions {
 
 export interface DataMismatch {
   readonly message: string;
-  /** Whether this member lacks data. It must not vote again then: it could elect a member that lacks the same data. */
+  /**
+   * Whether this member lacks data. If so, it must not vote again, since it could elect a member that lacks the same
+   * data.
+   */
   readonly isLacking: boolean;
 }
 
-/** Resolves when this member has the data of the others, or is stopped; or with why it must not serve. */
+/**
+ * Resolves with the reason why this member must not serve; with undefined if its data matches its peers', or if it is
+ * stopped first.
+ */
 export async function findDataMismatch(options: RestoredDataCheckOptions): Promise<DataMismatch | undefined> {
   const { member, clock, restoredRev } = options;
   let startMs = clock.mono();
@@ -76,7 +82,7 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
       startMs = clock.mono();
       continue;
     }
-    // A member that leads without peers is the only one.
+    // A leader without peers is the only member, so there is nothing to compare.
     if (revisions.size === 0 && isLeader) return undefined;
     const ahead = [...revisions].flatMap(([id, revision = 0]) => (revision > member.kv.currentRev ? id : []));
     const mayHaveServed = restoredRev > 0 ? await findPossiblyServed(options, ahead) : [];
@@ -107,7 +113,7 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
       hash: 'unknown',
     };
     const { action, rule } = decide('firstService', evidence);
-    // Connections may come up later than the leader is known.
+    // The leader may be known before the connections to the peers are up, so give them time to respond.
     const mayAnswerSoon = evidence.theirs === undefined && evidence.elapsedMs < peerGraceMs;
     if (action === 'wait' || (action === 'accept' && mayAnswerSoon)) continue;
     const isHashed =
@@ -123,7 +129,10 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
   return undefined;
 }
 
-/** Members of a restored cluster must have the backup. Others only matter if they have more than this one. */
+/**
+ * Fetches the peers' revisions. If this member was restored, what matters is whether they have reached the backup's
+ * revision; otherwise, whether they are ahead of this member.
+ */
 function fetchRevisions(options: RestoredDataCheckOptions): Promise<ReadonlyMap<MemberId, number | undefined>> {
   const { member, transport, restoredRev } = options;
   return new Promise((resolve) => {
@@ -156,7 +165,7 @@ async function compareHashWithLeader(options: RestoredDataCheckOptions): Promise
 }
 
 function describeMismatch(memberId: MemberId, isLacking: boolean): DataMismatch {
-  // The others have acknowledgements of this member, so it must not come back empty as the same one.
+  // The other members rely on this member's raft acknowledgements, so it must not restart empty under the same ID.
   const rejoin = `remove this member, and join it with an empty data directory: tsetcd member remove ${formatIdAsHex(memberId)}; tsetcd server --join`;
   const message = isLacking
     ? 'the other members were restored from a backup, and this one lacks data from it: it was started with an empty data directory before they were running, or restored from an older backup. ' +

@@ -1,6 +1,6 @@
 /**
- * Asks the other members before raft starts. Each check returns why the start is refused, or undefined; with
- * `--unsafe-skip-fencing`, none refuses.
+ * Startup checks that query the other members before raft starts. Each returns the reason to refuse the start, or
+ * undefined. With `--unsafe-skip-fencing`, no check refuses.
  */
 import { utf8Bytes } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
@@ -17,7 +17,7 @@ import { byId, decide, peerGraceMs, type Verdict } from './decide.ts';
 import type { Evidence, Members } from './evidence.ts';
 import { Markers } from './markers.ts';
 
-/** How long an ordinary start waits for an answer, ms: the machines of other members may be off. */
+/** How long an ordinary start waits for a peer's response, ms. It is short, since the peers' machines may be down. */
 const quickProbeMs = 1000;
 
 export interface StartCheckOptions {
@@ -40,7 +40,7 @@ export async function checkEmptyStart(
   const id = formatIdAsHex(memberId);
   const elsewhere = peerUrls.filter((url) => !config.listenPeerUrls.includes(url));
   const [there, serving] = await Promise.all([
-    // This process does not list members yet, so another one answers.
+    // This process does not serve a member list yet, so any response at these URLs comes from another process.
     remote?.members(elsewhere, peerGraceMs, true),
     remote?.serves === undefined ? 'unknown' : remote.serves(clusterId, otherUrls(members, memberId), peerGraceMs),
   ]);
@@ -58,7 +58,10 @@ export async function checkEmptyStart(
   );
 }
 
-/** Checks a start with data. @param initialUrls  the peer URLs of the others in `--initial-cluster` */
+/**
+ * Checks the start of a member with existing data. @param initialUrls  the other members' peer URLs from
+ * `--initial-cluster`
+ */
 export async function checkDataStart(
   options: StartCheckOptions,
   own: MemberIdentity,
@@ -71,7 +74,8 @@ export async function checkDataStart(
   // The store of a member that is still joining may list only the first member.
   const isAlone = members.length === 1 && members[0]?.id === own.memberId;
   const now = await fetchCurrentMembers(options, own, isAlone ? initialUrls : otherUrls(members, own.memberId));
-  // A forced member has removed the others, so it would never learn that it was replaced, and clients would write to it.
+  // After forcing a new cluster, a member has no peers. Without this check it would never learn that its former cluster
+  // has replaced it, and clients would keep writing to it.
   const hasLeft = isAlone && now.length > 0 && !now.some(byId(own.memberId));
   const isHere = (m: ClusterMember): boolean => m.peerUrls.some((url) => config.initialAdvertisePeerUrls.includes(url));
   const successor = hasLeft ? now.find((m) => !hasServed(m) && isHere(m)) : undefined;
@@ -107,7 +111,8 @@ async function fetchCurrentMembers(
     return found.members;
   });
   const now = await Promise.any(answers).catch((): Members => []);
-  // Members that start empty compute the original member IDs from their flags.
+  // Detect peers that lost their data: they compute the original member IDs from their flags, so they may list a member
+  // that was removed.
   const wasRemoved = ({ id }: ClusterMember): boolean =>
     backend.get('members_removed', utf8Bytes(formatIdAsHex(id))) !== undefined;
   if (now.some(byId(memberId)) || !now.some((m) => !hasServed(m) && wasRemoved(m))) return now;
@@ -120,7 +125,10 @@ async function fetchCurrentMembers(
   return [];
 }
 
-/** Where another process answers as this member. Its address may have changed since the data was copied. */
+/**
+ * Finds the address at which another process is running with this member's ID. That address may have changed since the
+ * data directory was copied.
+ */
 async function findRunningTwin(
   { config: { join, listenPeerUrls }, remote }: StartCheckOptions,
   own: MemberIdentity,
@@ -132,21 +140,22 @@ async function findRunningTwin(
   // A copy of a single-member cluster is harmless, unless it is going to join a cluster.
   if (members.length < 2 && join === undefined) return undefined;
   const urls = new Set([...members, ...now].filter(byId(own.memberId)).flatMap((m) => m.peerUrls));
-  // No other process can listen where this one listens.
+  // Skip this process's own listen URLs, since no other process can be listening there.
   for (const url of listenPeerUrls) urls.delete(url);
   return urls.size === 0 ? undefined : remote?.findRunningUrl?.(own, [...urls], quickProbeMs);
 }
 
 interface ForcedMember extends MemberIdentity {
-  /** The members that a forced start has removed, if nothing was written since. */
+  /** The members that were removed by forcing a new cluster, if nothing was written since. */
   readonly left: Members;
   readonly newerCopy?: string | undefined;
 }
 
 /**
- * Checks a start that would remove the others: `--force-new-cluster` is often left in the configuration, and machines
- * that were considered lost may return after a rescue. A refusal is recorded, since a supervisor keeps restarting
- * the member, and one of those starts could coincide with a network partition.
+ * Checks a start that would remove the other members, which may be running: `--force-new-cluster` is often left in the
+ * configuration, and machines considered lost may return after `cluster rescue`. A refusal is recorded in a marker
+ * file, since a supervisor keeps restarting the member, and a later start could pass this check during a network
+ * partition.
  */
 export async function checkForcedStart(options: StartCheckOptions, forced: ForcedMember): Promise<string | undefined> {
   const { config, disk, paths, log } = options;
@@ -167,7 +176,7 @@ export async function checkForcedStart(options: StartCheckOptions, forced: Force
   return undefined;
 }
 
-/** @param ranBefore  the members in the marker; the marker of an older release lists none */
+/** @param ranBefore  the members listed in the `others-ran` marker file; empty if an older release wrote the file */
 async function gatherForcedStart(
   { config, remote, backend, log }: StartCheckOptions,
   { memberId, clusterId, left, newerCopy }: ForcedMember,
@@ -196,7 +205,8 @@ async function gatherForcedStart(
     .flatMap((m) => m.peerUrls);
   // Send all requests at once: each request to an unreachable machine takes the full timeout.
   const [isAtOwnAddress = false, url, areRunning, areStopped] = await Promise.all([
-    // The advertised address has no effect after the first start, so it may differ from the real one.
+    // `--initial-advertise-peer-urls` has no effect after the first start, so it may differ from the member's real
+    // URLs. In that case, probe those URLs.
     [...ownUrls].sort().join() === [...config.initialAdvertisePeerUrls].sort().join() ||
       requested?.isStartingAt?.(ownUrls, peerGraceMs),
     requested?.serves?.(clusterId, urls, peerGraceMs),
@@ -249,21 +259,24 @@ function describeForcedStartRefusal(
   return `the other members are serving, according to ${serving?.url}: ${what} would remove them, and lose the writes that this member has missed. ${remedy}. ${override}`;
 }
 
-/** A restored member has the same ids and a shorter log, so a copy from before the restore seems to be newer. */
+/**
+ * Explains a possible false alarm: a restore keeps the member's IDs but shortens its log, so a copy of the data
+ * directory from before the restore appears to be newer.
+ */
 export const outdatedDataCopyMessage = (dataDir: string): string =>
   `But if ${dataDir} was restored from a backup after that copy was last used, the copy is the older one. In that case, or to continue with ${dataDir} anyway, move the copy elsewhere`;
 
-/** How to start with the data from before the rescue. */
+/** Advice on starting the member with the copy of its data that `cluster rescue` made. */
 function preRescueCopyAdvice({ config: { dataDir, walDir }, disk }: StartCheckOptions): string {
   const beside = `${dataDir.replace(/(?<=.)\/+$/, '')}.before-rescue`;
-  // This directory may itself be such a copy: it was rescued later, or was started with the WAL that the
+  // This directory may itself be a pre-rescue copy that was later rescued too, or was started with the WAL that the
   // rescue changed.
   const copy =
     disk.stat(beside) === undefined ? beside.replace(/\.before-rescue(\.\d+)?(?=\.before-rescue$)/, '') : beside;
   const log = walDir === '' ? '' : `, and with --wal-dir set to the copy of its WAL (${copy}.wal)`;
   return (
     `Start it with the copy of its data directory that the rescue kept: ${copy}, or before-rescue inside the data directory (if there are several, the one with the highest number)${log}. ` +
-    // --force-new-cluster keeps no copy.
+    // Unlike `cluster rescue`, --force-new-cluster makes no copy of the data directory.
     'Without a copy, replace this member: tsetcd cluster replace'
   );
 }

@@ -19,14 +19,14 @@ export function parseListenAddress(url: string, hostsFile?: string): ListenAddre
   return { host: host === '0.0.0.0' || host === '::' ? '' : host, port };
 }
 
-/** `host:port` as etcd logs a listener. */
+/** Formats a listen URL as `host:port`, as in etcd's log. */
 export function formatListenAddress(url: string): string {
   return url.replace(/^[a-z]+:\/\//, '');
 }
 
 /**
- * A port that is bound at the start of the program, so that a conflict shows before any data is
- * changed, and is served once the member is ready.
+ * A port that is bound at program start, so that an address conflict is detected before any data is changed. It is
+ * served once the member is ready.
  */
 export class ReservedPort extends BoundPort {
   readonly url: string;

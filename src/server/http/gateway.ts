@@ -28,14 +28,13 @@ import { messageToJsonChunks, messageFromJson, messageToJson } from './proto-jso
 export interface JsonGatewayOptions extends Omit<GrpcServerOptions, 'limits'> {
   /** The largest request as protobuf: --max-request-bytes plus overhead. */
   readonly requestBytesMax: number;
-  /** Memory that large list responses may use while they are sent, bytes. Above this, further ones wait. */
+  /**
+   * Memory that large list responses may use while they are sent, in bytes. Above this limit, further responses wait.
+   */
   readonly heldBytesMax?: number | undefined;
 }
 
-/**
- * A JSON request may be this many times larger than in protobuf, because of base64, names and
- * spaces.
- */
+/** A request may be this many times larger in JSON than in protobuf, because of base64, field names and whitespace. */
 const jsonInflation = 2;
 const jsonType = 'application/json';
 const responseHeaders: HttpHeaders = { 'Content-Type': jsonType, 'Grpc-Metadata-Content-Type': 'application/grpc' };
@@ -152,7 +151,7 @@ export class JsonGateway {
     }
     if (refused !== undefined) throw refused;
     const { requestBytesMax } = this.#options;
-    // Only measure messages that may be too large.
+    // Encode the message to measure it only if the JSON text is long enough to exceed the limit.
     if (text.length > requestBytesMax) {
       const bytes = method.request.encode(message).length;
       if (bytes > requestBytesMax)
@@ -293,7 +292,7 @@ function decodeUtf8Body(body: Uint8Array): { readonly text: string; readonly bad
   } catch {
     const text = new TextDecoder().decode(body);
     let badAt = text.indexOf('\ufffd');
-    // The replacement character may also occur in valid text.
+    // Skip U+FFFD characters that were validly encoded in the body, rather than inserted for invalid bytes.
     while (isSound(body, Buffer.byteLength(text.slice(0, badAt)))) badAt = text.indexOf('\ufffd', badAt + 1);
     return { text, badAt };
   }

@@ -20,7 +20,7 @@ export interface HealthMetrics {
   readonly check: MetricFamily<Gauge>;
   /** Labels: name, status, type. */
   readonly checks: MetricFamily<Counter>;
-  /** Called for each range that a check reads. */
+  /** Called for each range read that a health check performs. */
   readonly ranged: (ok: boolean, ms: number) => void;
 }
 
@@ -72,7 +72,7 @@ export class HealthPages {
       if (check === undefined && path !== root) return false;
       if (rejectDisallowedMethod(request, response)) return true;
       if (check === undefined) {
-        // etcd has no such check, so it is listed only when it fails.
+        // etcd has no `serving_clients` check, so it appears in the output only when it fails.
         if (type === 'readyz' && !this.#servesClients())
           sendTextResponse(response, 503, `[-]serving_clients failed: ${notServing}\n`);
         else this.#run(type, checks, query, response);
@@ -130,7 +130,7 @@ export class HealthPages {
         this.#member.kv.range({ ...openEndedKeyRange(new Uint8Array(1)), rev: 0, limit: 1, countOnly: false });
         done(undefined);
       } catch (error) {
-        // The member serves all keys except the corrupt one, so a supervisor must not kill it.
+        // Report success: the member can serve all keys except the corrupt one, so a supervisor must not kill it.
         if (error instanceof CorruptRowError) done(undefined);
         else if (error instanceof CompactedError || error instanceof FutureRevisionError) done(error.message);
         else throw error;

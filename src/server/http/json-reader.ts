@@ -62,7 +62,7 @@ export function formatJsonPosition(text: string, at: number): string {
 }
 
 const digits = /[0-9]*/y;
-/** Characters of `\u0000`. */
+/** The length of a `\uXXXX` escape sequence. */
 const escapeLength = 6;
 const surrogate = /^d[89a-f]/i;
 const surrogatePair = /^\\ud[89ab]..\\u(d[c-f][0-9a-f]{2})$/i;
@@ -80,13 +80,13 @@ const escapes: Readonly<Record<string, string>> = {
 
 export class JsonReader {
   readonly #text: string;
-  /** Where the bytes were first invalid UTF-8. */
+  /** The position of the first invalid UTF-8 in the input. */
   readonly #badAt: number;
   /** Where to look for the next value. */
   position: number;
   /**
-   * The first string of the last value that is valid JSON, but not valid text: it has bytes that
-   * are not UTF-8, or half of a surrogate pair. Protobuf refuses it when it reads that far.
+   * The error for the first string in the last parsed value that is valid JSON but not valid Unicode: it has invalid
+   * UTF-8 or an unpaired surrogate. Go's protobuf decoder reports this error only when it reaches that string.
    */
   refused: JsonError | undefined;
   /**
@@ -180,7 +180,7 @@ export class JsonReader {
     let end = at + (c === '-' ? 1 : 0);
     const run = (where: string): void => {
       digits.lastIndex = end;
-      // Also matches without digits; the match then ends where it began.
+      // The regex also matches zero digits, in which case `lastIndex` does not advance.
       digits.test(text);
       this.position = end;
       if (digits.lastIndex === end) this.#unexpected(where);

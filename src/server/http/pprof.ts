@@ -137,7 +137,7 @@ function serveLogLevel(log: PprofOptions['log'], request: HttpRequest, response:
     return answer(405, { error: 'only GET, PUT and POST are supported' });
   let body = '';
   request.onData = (chunk) => {
-    // Read no more than a log level can need.
+    // Limit the body size, since a log level needs only a few bytes.
     if (body.length < 1000) body += Buffer.from(chunk).toString('latin1');
   };
   request.onEnd = () => {

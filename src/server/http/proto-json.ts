@@ -95,7 +95,7 @@ const listTypes = new Map<string, boolean>();
 function hasRepeatedFields(typeName: string): boolean {
   let known = listTypes.get(typeName);
   if (known === undefined) {
-    // Set first, since a recursive type asks for itself.
+    // Cache a provisional result first, so that a recursive message type does not cause infinite recursion.
     listTypes.set(typeName, false);
     known = getMessageShape(typeName).rows.some(
       (row) => row[5] === 1 || (row[3] === 'message' && hasRepeatedFields(row[4])),
@@ -258,7 +258,7 @@ const ranges = {
 } as const;
 
 const numberText = /^(-?)(0|[1-9][0-9]*)(?:\.([0-9]+))?(?:[eE]([+-]?[0-9]+))?$/;
-/** More digits than any 64-bit number has; larger exponents would only cause work. */
+/** More digits than any 64-bit number has. Larger exponents are not evaluated, since that would only waste time. */
 const digitsMax = 40;
 
 /**

@@ -100,7 +100,7 @@ export function createMetricsHttpHandler(options: HttpRoutesOptions): HttpHandle
   };
 }
 
-/** Refuses a path that is not escaped properly, before anything else is looked at, as Go's server does. */
+/** Rejects a path with invalid percent-encoding before any other check, as Go's HTTP server does. */
 function rejectInvalidPath(request: HttpRequest, response: HttpResponse): boolean {
   if (!/%(?![0-9a-fA-F]{2})/.test(splitRawTarget(request.path).path)) return false;
   sendHttpResponse(response, 400, plainTextContentType, '400 Bad Request', { connection: 'close' });
@@ -156,8 +156,8 @@ function acceptsGzip(accepted: string): boolean {
 }
 
 /**
- * A member that was paused or partitioned does not know what the others have written since, so it responds only after a
- * linearizable read.
+ * Responds with the revision at a given time, after a linearizable read: a member that was paused or partitioned does
+ * not know what the others have written since.
  */
 function serveRevision(
   { member, revisionAt }: HttpRoutesOptions,

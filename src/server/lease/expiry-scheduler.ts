@@ -19,9 +19,9 @@ export class LeaseExpiryScheduler<T extends { readonly owedTtl: number }> {
   readonly #spreads: boolean;
   /** Called for each lease with its expiry time, in ms after this member became leader. */
   readonly #setExpiry: (lease: T, ms: number) => void;
-  /** Leases that are not grouped yet. Some may be granted or revoked meanwhile. */
+  /** Leases that are not grouped by TTL yet. Leases may be granted or revoked during the iteration. */
   readonly #unsorted: Iterator<T>;
-  /** By TTL in seconds. */
+  /** The leases, grouped by TTL in seconds. */
   readonly #groups = new Map<number, T[]>();
   /** TTLs whose leases still need an expiry time, the lowest last; undefined while leases are being grouped. */
   #ttls: number[] | undefined;
@@ -87,7 +87,7 @@ export class LeaseExpiryScheduler<T extends { readonly owedTtl: number }> {
     }
     this.#inRun++;
     if (this.#inRun <= spreadPerSecond) return 0;
-    // A lease that expires later than the first one of the run needs less delay.
+    // Subtract the time by which this lease already expires later than the first lease of the current run.
     const delay = (1000 * this.#inRun) / spreadPerSecond - (ms - this.#base);
     this.#next = this.#base + delay;
     return delay;

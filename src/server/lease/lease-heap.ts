@@ -3,7 +3,7 @@
  * its index, so it can be moved or removed in O(log n).
  */
 export interface LeaseHeapItem {
-  /** Milliseconds on the monotonic clock. Change it only through `LeaseHeap.set`. */
+  /** When the lease must next be checked, monotonic ms. Change it only through `LeaseHeap.set`. */
   wakeAt: number;
   /** Index in the heap; −1 when it is not in the heap. */
   heapIndex: number;

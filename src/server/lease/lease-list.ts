@@ -27,7 +27,7 @@ export class SortedLeaseLister<T extends ListedLease> {
   readonly #found: T[] = [];
   readonly #ends: Float64Array;
   readonly #turns: Float64Array;
-  /** Number of the last lease that was read. */
+  /** The sequence number of the last lease that was read. */
   #reached = -1;
 
   /**

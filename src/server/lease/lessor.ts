@@ -33,22 +33,19 @@ const takeOverSliceMs = 2;
 const takeOverStep = 256;
 /** Number of leases read from the store between clock checks. */
 const readStep = 512;
-/**
- * Remaining time that members other than the leader report: Go's longest duration in seconds, as in
- * etcd.
- */
+/** The remaining TTL that followers report: Go's maximum duration in seconds, as in etcd. */
 const foreverSeconds = 9_223_372_036;
 
 export interface LessorOptions {
   readonly clock: Pick<Clock, 'mono' | 'defer'>;
   readonly backend: Pick<Backend, 'put' | 'delete' | 'eachValue'>;
-  /** Seconds; shorter grants are raised to it. See `minLeaseTtl`. */
+  /** The minimum TTL in seconds; shorter TTLs are raised to it. See `minLeaseTtl`. */
   readonly minTtl: number;
   /** Time between checkpoints of one lease; undefined = no checkpoints are made. Etcd: 5 min. */
   readonly checkpointIntervalMs?: number | undefined;
   /**
-   * Whether checkpoints are stored: from cluster version 3.6 on, or by flag. All members
-   * decide the same at the same entry of the log. Default: yes.
+   * Whether lease checkpoints are persisted: from cluster version 3.6 on, or if a flag enables it. All members must
+   * decide the same at a given log entry. Default: true.
    */
   readonly persistCheckpoints?: (() => boolean) | undefined;
 }
@@ -72,11 +69,14 @@ class LeaseState implements Lease, LeaseHeapItem {
   remainingTtl: number;
   /** A sequence number, which increases with each grant. */
   readonly number: number;
-  /** The leader epoch in which the fields below are valid. Read them through `Lessor.#current`. */
+  /**
+   * The period of leadership (epoch) in which the fields below were set; they are invalid in any other. Read them
+   * through `Lessor.#current`.
+   */
   reign = 0;
   /** The expiry time; Infinity on a new leader that has not assigned it yet. */
   endsAt = Infinity;
-  /** Breaks ties of `endsAt` in the order of grants and renewals. */
+  /** A counter that orders leases with equal `endsAt` by their last grant or renewal. */
   turn = 0;
   wakeAt = Infinity;
   heapIndex = -1;
@@ -113,14 +113,14 @@ export class Lessor {
   readonly #checkpointIntervalMs: number | undefined;
   readonly #persistCheckpoints: () => boolean;
   readonly #turns: CooperativeScheduler;
-  /** In the order of their sequence numbers. */
+  /** All leases by ID, in the order of their sequence numbers. */
   #leases: Map<bigint, LeaseState>;
   #lastNumber = 0;
   /** Lease listings that are in progress over several event-loop turns. */
   readonly #lists = new Set<SortedLeaseLister<LeaseState>>();
   #expiries = new LeaseHeap<LeaseState>();
   #checkpoints = new LeaseHeap<Checkpoint>();
-  /** Renewals of expired leases. They wait until the lease is revoked, or this member loses leadership. */
+  /** Renewal requests for expired leases. They wait until the lease is revoked, or this member loses leadership. */
   readonly #revokeWaiters = new Map<bigint, (() => void)[]>();
   #turn = 0;
   #primary = false;
@@ -170,8 +170,8 @@ export class Lessor {
   }
 
   /**
-   * Removes only the lease itself. Apply deletes its keys (`backend.leaseKeys`) in the same turn,
-   * sorted, in one revision.
+   * Removes only the lease itself. The applier deletes its keys (`backend.leaseKeys`) in the same event-loop turn, in
+   * key order and in one revision.
    */
   revoke(id: bigint): Status | undefined {
     const lease = this.#leases.get(id);
@@ -207,10 +207,9 @@ export class Lessor {
   }
 
   /**
-   * Renews a lease; only on the leader. Returns the TTL in seconds; undefined if the lease does not
-   * exist or has expired (see `isEnded`). A lease with a checkpointed or pending `remainingTtl`
-   * must first get a checkpoint of 0 through raft. Otherwise the next leader would expire it
-   * earlier than this renewal promises (G-L-1).
+   * Renews a lease; only on the leader. Returns the TTL in seconds; undefined if the lease does not exist or has
+   * expired (see `isEnded`). A lease with a checkpointed or pending `remainingTtl` must first get a checkpoint of 0
+   * through raft. Otherwise the next leader would expire it earlier than this renewal promises (rule G-L-1).
    */
   renew(id: bigint): number | undefined {
     const lease = this.#leases.get(id);
@@ -273,8 +272,8 @@ export class Lessor {
   }
 
   /**
-   * Call this when the member becomes leader: extends every lease, since the last renewals may be
-   * unknown here (G-L-4).
+   * Call this when the member becomes leader. Extends every lease, since this member may not know of the latest
+   * renewals (rule G-L-4).
    */
   promote(extendMs: number): void {
     this.#beginLeaderEpoch(true);

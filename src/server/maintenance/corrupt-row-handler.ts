@@ -22,7 +22,7 @@ const markKey = utf8Bytes(corruptRowsMetaKey);
 
 /** Maximum number of corrupt rows that are logged. */
 const loggedRowsMax = 1000;
-/** How often a failed proposal of the alarm is repeated, and the pause between attempts. */
+/** Maximum number of attempts to propose the CORRUPT alarm, and the delay between attempts. */
 const triesMax = 60;
 const retryMs = 1000;
 /** Longest time that adding a member waits for the scan of all rows, ms: enough for about 3 million small rows. */
@@ -98,15 +98,15 @@ export class CorruptRowHandler {
     }
     if (this.#hasContinued) return;
     this.#hasContinued = true;
-    // Deferred, since this may be in the middle of applying an entry.
+    // Defer raising the alarm, since the corrupt row may have been found while an entry is being applied.
     clock.defer(() => {
       this.#raiseAlarm(triesMax);
-      // One corrupt row suggests that there are others.
+      // One corrupt row suggests that there are others, so scan the whole store.
       if (!this.#closed) this.#inspect(() => undefined);
     });
   }
 
-  /** Proposes the alarm. Repeats that, since a member that has just started has no leader yet. */
+  /** Proposes the CORRUPT alarm. Retries on failure, since a member that has just started has no leader yet. */
   #raiseAlarm(tries: number): void {
     if (this.#closed) return;
     const { clock } = this.#options;

@@ -56,7 +56,7 @@ export class CorruptionMonitor {
   readonly #log: Log;
   readonly #clock: Clock;
   readonly #timers: Timer[] = [];
-  /** All compactions up to this revision were compared, and are equal. */
+  /** The members' hashes are known to match for all compactions up to this revision. */
   #checkedRev = 0;
   #busy = false;
 
@@ -185,8 +185,8 @@ export class CorruptionMonitor {
   }
 
   /**
-   * Compares the hashes of compactions, newest first; only on the leader. If one is equal, so are
-   * all earlier ones.
+   * Compares the members' hashes of past compactions, newest first; only on the leader. If the hashes of one compaction
+   * match, so do those of all earlier ones.
    */
   async checkCompactions(): Promise<void> {
     const hashes = [...this.#member.kv.compactionHashes()]

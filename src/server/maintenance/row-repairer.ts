@@ -85,7 +85,7 @@ export class PeerRowRepairer {
     this.#options.log.warn('a record is corrupt; fetching it from another member', { ...fields, error: error.message });
     const row = { error, revision, store, fields, isRefused: false, triesSinceRefusal: 0, isLost: false };
     this.#rows.set(location, row);
-    // Deferred, since this may be in the middle of applying an entry.
+    // Defer the request, since the corrupt row may have been found while an entry is being applied.
     this.#options.clock.defer(() => this.#requestRow(location, row));
     return true;
   }

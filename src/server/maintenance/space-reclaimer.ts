@@ -34,8 +34,8 @@ export class AutoSpaceReclaimer {
   /** Whether the last check found nothing to free. */
   #wasFull = false;
   /**
-   * Whether the store was compacted since the last defragmentation. Then it is not compacted again
-   * before the next one: with steady writes, there would always be more to remove.
+   * Whether the store was compacted since the last defragmentation. If so, it is defragmented before it is compacted
+   * again: with steady writes, there would always be more to compact.
    */
   #hasCompacted = false;
   #next: Timer | undefined;
@@ -71,8 +71,8 @@ export class AutoSpaceReclaimer {
     }
     this.#hasCompacted = false;
     if (backend.sizeInUseBytes > (1 - freeShare) * backend.sizeBytes) {
-      // A follower may check before it has applied the leader's compaction, so it needs a second
-      // check.
+      // A follower may run this check before it has applied the leader's compaction, so it concludes that the store is
+      // full only after a second check.
       const isSure = this.#member.isLeader || this.#wasFull;
       this.#wasFull = true;
       if (!isSure) return;
@@ -97,8 +97,8 @@ export class AutoSpaceReclaimer {
   }
 
   /**
-   * Proposes a compaction, only on the leader; the others apply the same. Returns false when no
-   * revision may be removed.
+   * Proposes a compaction if this member is the leader; followers get it through raft. Returns false if no revision may
+   * be compacted.
    */
   #compact(): boolean {
     const revision = this.#compaction.allowedRevision();

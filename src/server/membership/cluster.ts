@@ -29,7 +29,10 @@ const noDowngrade = { enabled: false, targetVersion: '' };
 
 type Buckets = Pick<Backend, 'get' | 'put' | 'delete' | 'entries'>;
 
-/** Whether a member has ever served clients. Until then, it has promised them nothing. */
+/**
+ * Whether a member has ever served clients, which it does only after publishing its client URLs. Until then, it has
+ * acknowledged no writes.
+ */
 export const hasServed = (m: ClusterMember | undefined): boolean => m !== undefined && m.clientUrls.length > 0;
 
 export class ClusterMembership {

@@ -1,8 +1,7 @@
 /**
- * Compares raft's configuration with the members in the store, which are authoritative. A change
- * may have been committed, but refused when it was applied. It is then in the log, although no
- * member was added. If such an id counted as a voter, it would belong to every quorum and never
- * answer.
+ * Compares raft's ConfState with the member list in the store, which is authoritative. A configuration change may be
+ * committed but then rejected when it is applied, so the log can name a member that was never added. If such an ID
+ * counted as a voter, it would count towards every quorum but never respond.
  */
 import { utf8Text } from '../../base/bytes.ts';
 import type { ConfState, MemberId } from '../../raft/types.ts';

@@ -73,7 +73,10 @@ function attributeFields(m: ClusterMember): string[] {
   return out;
 }
 
-/** Inside a JSON string every quote is escaped, so that `"id":1` can only be a member's id. */
+/**
+ * Quotes member IDs, so that JSON.parse does not round them. Quotes inside JSON strings are escaped, so `"id":1` can
+ * only be a member's ID.
+ */
 const quoteMemberIds = (text: string): string => text.replace(/"id"\s*:\s*(\d+)/g, '"id":"$1"');
 
 function parse(text: string): Record<string, unknown> {

@@ -9,8 +9,8 @@ import type { ClusterMember } from './member-json.ts';
 import { hasMajority } from '../../base/majority.ts';
 
 /**
- * Counts the voters after a change. `left`: the removed one; `joins`: the number of new ones;
- * `joinsStarted`: how many of them count as started.
+ * Whether enough voters are started after a change. `left`: the removed member; `joins`: the number of new voters;
+ * `joinsStarted`: how many of the new voters count as started.
  */
 function enoughStarted(
   members: readonly ClusterMember[],

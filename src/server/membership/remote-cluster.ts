@@ -4,13 +4,13 @@ import type { MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from './member-json.ts';
 
 /**
- * A member of 3.7 publishes its name with an entry that crashes members of 3.4, again at each
- * start, since the entry stays in the log. Members of 3.5 publish their names with an entry that
- * members of 3.7 cannot read.
+ * The oldest cluster version that this member may join. A 3.7 member publishes its name with an entry that crashes 3.4
+ * members, and again at every restart, since the entry stays in the log. 3.5 members publish their names with an entry
+ * that 3.7 members cannot read.
  */
 const oldestToJoin = '3.6.0';
 /**
- * A cluster has this version until its leader has seen all members once, so it says nothing about the members' actual
+ * The cluster version until the leader has learned every member's version. It says nothing about the members' actual
  * versions.
  */
 const initialClusterVersion = '3.0.0';
@@ -23,8 +23,8 @@ export const peerStartingMessage = 'the member is starting\n';
 export const peerStartingEmptyMessage = 'the member is starting without data\n';
 
 /**
- * Member ids are computed from a member's initial URLs. So if another cluster reuses the address, its member may have
- * the same member id.
+ * Identifies a member by both IDs. The member ID alone is ambiguous: it is computed from the member's initial URLs, so
+ * a member of another cluster at the same address may have the same ID.
  */
 export interface MemberIdentity {
   readonly memberId: MemberId;

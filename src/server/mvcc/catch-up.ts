@@ -21,13 +21,13 @@ import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from '
 import { watchEventBytes } from './pending-events.ts';
 
 /**
- * Maximum number of watchers in one pass. It limits the deliveries that the end of a pass makes in
- * one turn.
+ * Maximum number of unsynced watchers that share one catch-up pass (a scan of the history). It limits the number of
+ * deliveries in the event-loop turn that ends the pass.
  */
 export const catchUpWatchersPerPassMax = 512;
 /**
- * Maximum number of concurrent passes: three for watchers of the newest revisions, one for those of
- * the oldest.
+ * Maximum number of concurrent catch-up passes (scans of the history): three for the watchers that are least behind,
+ * one for those furthest behind.
  */
 export const catchUpPassesMax = 4;
 /** Maximum number of distinct revisions in one delivery, as in etcd. */
@@ -38,10 +38,13 @@ export const watchBatchRevisionsMax = 1000;
  * events in one response, so the limit is higher than a typical watcher's backlog.
  */
 export const watchBatchBytesMax = 16 << 20;
-/** Maximum number of bytes buffered in a whole pass; everything is then delivered at the next revision boundary. */
+/**
+ * Maximum number of bytes buffered for all watchers of one catch-up pass. Beyond it, all buffered events are delivered
+ * at the next revision boundary.
+ */
 export const catchUpPassBytesMax = 32 << 20;
 
-/** What catching up needs from `WatchHub`. */
+/** The parts of `WatchHub` that are used to let unsynced watchers catch up. */
 export interface CatchUpHub {
   readonly rev: number;
   enter(w: Watcher): void;
@@ -59,7 +62,7 @@ export class UnsyncedWatcherCatchUp {
   #passes: WatcherCatchUpPass[] = [];
   #scheduled = false;
   #closed = false;
-  /** True after a pass hit a corrupt row, which is being fetched from another member. */
+  /** True after a catch-up pass hit a corrupt row, which is being fetched from another member. */
   #awaitsRow = false;
 
   constructor(options: { clock: Clock; hub: CatchUpHub; store: WatchHistorySource }) {
@@ -68,10 +71,7 @@ export class UnsyncedWatcherCatchUp {
     this.#store = options.store;
   }
 
-  /**
-   * Adds an unsynced watcher whose stream accepts deliveries. Its first delivery comes in a later
-   * turn.
-   */
+  /** Adds an unsynced watcher whose stream is not blocked. It gets its first events in a later event-loop turn. */
   add(w: Watcher): void {
     this.#waiting.add(w);
     this.#schedule();
@@ -82,7 +82,10 @@ export class UnsyncedWatcherCatchUp {
     else this.#waiting.delete(w);
   }
 
-  /** Aborts all passes after the revision log was replaced. New passes resume each watcher at its next revision. */
+  /**
+   * Aborts all catch-up passes after a snapshot replaced the store. New passes resume each watcher at its next
+   * revision.
+   */
   restart(): void {
     const passes = this.#passes;
     this.#passes = [];
@@ -176,7 +179,7 @@ export class WatcherCatchUpPass {
   readonly #members: Set<Watcher>;
   readonly #found: Watcher[] = [];
   readonly #scan: RowScan;
-  /** The first revision after the scan. */
+  /** The first revision that this scan does not cover. */
   readonly #end: number;
   #bytes = 0;
   #main = 0;
@@ -198,7 +201,10 @@ export class WatcherCatchUpPass {
     });
   }
 
-  /** @returns true when the pass is over and its watchers are in other groups */
+  /**
+   * Runs the scan until the deadline `until`. @returns true when the scan is finished and its watchers have been
+   * returned to the hub
+   */
   slice(until: number): boolean {
     const budget = new TimeSliceBudget(this.#clock, until);
     while (this.#members.size > 0) {
@@ -289,7 +295,7 @@ export class WatcherCatchUpPass {
     this.#bytes = 0;
   }
 
-  /** @returns false when the watcher has left the pass */
+  /** Delivers a watcher's buffered events. @returns false if the watcher no longer takes part in this scan */
   #flush(w: Watcher, next: number): boolean {
     const { batch } = w;
     const bytes = w.batchBytes;
@@ -320,7 +326,7 @@ export class WatcherCatchUpPass {
   }
 }
 
-/** The parts of the store that the hub uses. */
+/** The parts of the store that `WatchHub` uses. */
 export interface WatchHistorySource {
   readonly backend: Backend;
   readonly currentRev: number;

@@ -9,7 +9,7 @@ import { readRowKeyAsLatin1 } from './key-value.ts';
 /** Maximum number of buffered rows, and of bytes in their keys: about 16 MB in total. */
 const rowsMax = 128 * 1024;
 const keyBytesMax = 8 * 1024 * 1024;
-/** Rows that are sorted at a time, which takes less than 1 ms. */
+/** Number of rows sorted at a time, which takes less than 1 ms. */
 const runRows = 1024;
 
 export interface CompactionRow extends Revision {
@@ -18,16 +18,16 @@ export interface CompactionRow extends Revision {
   readonly tombstone: boolean;
 }
 
-/** Sorted rows, of which those before `at` were taken. */
+/** A sorted run of rows. The rows before index `at` have been consumed. */
 interface Run {
   readonly rows: readonly CompactionRow[];
   at: number;
 }
 
 export class CompactionRowSorter {
-  /** Not sorted yet. */
+  /** Rows that were added but are not sorted yet. */
   #added: CompactionRow[] = [];
-  /** Sorted by each run's next row. */
+  /** The sorted runs, ordered by each run's next row. */
   readonly #runs: Run[] = [];
   #rows = 0;
   #keyBytes = 0;

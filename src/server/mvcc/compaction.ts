@@ -39,9 +39,8 @@ import type { WatchHub } from './watch-hub.ts';
 import { RowRepairPendingError, rowRepairRetryMs, type ReportCorruptRow } from './errors.ts';
 
 /**
- * Time after which the scan is closed and opened again. An open scan keeps every segment file that
- * existed when it began, so the space that a long compaction frees could not be returned before its
- * end.
+ * Time after which the compaction's scan is closed and reopened. An open scan pins every segment file that existed when
+ * it began, so a long compaction could otherwise free no disk space until it ends.
  */
 const scanMsMax = 5000;
 /**
@@ -58,7 +57,7 @@ const busyMs = 50;
  */
 const busyMsMax = 1000;
 
-/** The fraction of a row that counts towards the batch size if the row is only read. */
+/** A row that is only read counts as this fraction of a row towards the batch size. */
 const passedRowShare = 1 / 16;
 
 /** Keys in the `meta` bucket, as in etcd. */
@@ -87,9 +86,9 @@ export interface CompactionOptions {
   readonly paused: (ms: number) => void;
   /** Reports the number of rows that each batch deleted. */
   readonly killed: (rows: number) => void;
-  /** Called when the finished marker is set, with the hash if one was requested. */
+  /** Called when `finishedCompactRev` has been set, with the hash if one was requested. */
   readonly finished: (hash: HashResult | undefined) => void;
-  /** Called when the finished marker is durable. */
+  /** Called when `finishedCompactRev` is durable. */
   readonly durable: () => void;
 }
 
@@ -114,7 +113,7 @@ export class Compaction {
   #scanOpenedMs = 0;
   /** Rows that were read and may have to be deleted. */
   readonly #changed = new CompactionRowSorter();
-  /** Rows of the current revision that created their keys, and are not in `#changed`. */
+  /** Rows of the current revision that created their key (version 1). They are not in `#changed`. */
   readonly #created: RevisionRow[] = [];
   /** True while the rows in `#changed` are being processed; false while more rows are being read. */
   #isCleaning = false;
@@ -123,7 +122,7 @@ export class Compaction {
   #hasSkippedCorruptRow = false;
   /** Runs after the scan, if the scan has skipped a corrupt row. */
   #sweep: CompactionIndexSweep | undefined;
-  /** The last row that was read. */
+  /** The main revision of the last row that was read. */
   #main: number;
   /** Up to this revision, each key has at most one version. */
   readonly #singleUpTo: number;
@@ -141,12 +140,15 @@ export class Compaction {
     this.#main = options.hashed ? 0 : this.#singleUpTo;
   }
 
-  /** Must be called after the scheduled marker was set. */
+  /** Starts the compaction. `scheduledCompactRev` must already be set. */
   start(): void {
     this.#resume();
   }
 
-  /** Stops the work. The scheduled and finished markers then differ, so the compaction resumes at the next startup. */
+  /**
+   * Stops the compaction. `scheduledCompactRev` and `finishedCompactRev` then differ, so it resumes at the next
+   * startup.
+   */
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();
@@ -198,7 +200,8 @@ export class Compaction {
           yield failpointStep('compactAfterCommitBatch');
         }
         yield sleep(sleepMs);
-        // A compaction dirties index pages all over the store, faster than a disk can write them.
+        // Pause while the store is busy: a compaction dirties index pages all over the store, faster than a disk can
+        // write them.
         for (let ms = 0; backend.isBusy && ms < busyMsMax; ms += busyMs) yield sleep(busyMs);
       }
       if (end === 'awaits a row' || clock.mono() - this.#scanOpenedMs >= scanMsMax) this.#openScan();
@@ -303,7 +306,7 @@ export class Compaction {
     this.#keeps(row);
     this.#changed.shift();
     this.#rows++;
-    // Each key may need another page from the disk.
+    // Check the clock after every key, since each one may need an index page from the disk.
     return budget.isSpent() ? 'out of time' : undefined;
   }
 
@@ -324,7 +327,8 @@ export class Compaction {
   #keeps(row: CompactionRow): boolean {
     const { backend } = this.#options;
     const key = latin1ToBytes(row.key);
-    // A hashing compaction has already visited every older row that is intact.
+    // A compaction that computes a hash scans the whole store, so it has already visited every older row, except for
+    // corrupt ones.
     const mayHaveOlder = this.#hasher === undefined ? row.main > this.#singleUpTo : this.#hasSkippedCorruptRow;
     if (mayHaveOlder)
       // There are several older versions only if the scan has skipped a corrupt row.

@@ -15,11 +15,11 @@
 import { latin1ToBytes, bytesToLatin1 } from '../../base/bytes.ts';
 
 /**
- * Maximum number of clients whose counts are cached at a time. Beyond it, the client that was idle
- * longest has to count again.
+ * Maximum number of paginated listings whose counts are cached. Beyond it, the least recently used listing is evicted
+ * and has to count again.
  */
 export const countCacheGroupsMax = 64;
-/** Number of counts cached for each client: those of its newest pages. */
+/** Number of counts cached for each paginated listing: those of its most recent pages. */
 export const countCacheStartsMax = 8;
 /** Shorter ranges are not cached: counting them is cheaper than the cache. */
 export const countCacheKeysMin = 1000;
@@ -29,16 +29,16 @@ interface CachedCount {
   readonly count: number;
 }
 
-/** A cached count for a range with another start. */
+/** A cached key count for a range with the same end and revision, but possibly a different start key. */
 export interface NearestCachedCount {
   readonly start: Uint8Array;
   readonly count: number;
-  /** Position of this start relative to the wanted one. */
+  /** Whether the cached start key is equal to, below or above the requested one. */
   readonly side: 'same' | 'below' | 'above';
 }
 
 export class RangeCountCache {
-  /** Counts below this are not kept. */
+  /** Counts below this value are not cached. */
   readonly keysMin: number;
   readonly #groups = new Map<string, CachedCount[]>();
 

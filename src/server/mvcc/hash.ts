@@ -39,7 +39,7 @@ import type { ReportCorruptRow } from './errors.ts';
 /** Number of hashes of past compactions that are kept for comparison with peers, as in etcd. */
 export const compactionHashesMax = 10;
 
-/** Number of bytes from the small buckets that are hashed between clock checks: about 1 ms. */
+/** Number of bytes hashed between clock checks in buckets other than `key`: about 1 ms. */
 const entriesBytesMax = 32 * 1024;
 
 const scratchKey = Buffer.alloc(tombstoneKeyBytes);
@@ -53,9 +53,11 @@ export function hashRow(crc: number, row: RevisionRow): number {
 export class KvHasher {
   readonly #rev: number;
   readonly #compactRev: number;
-  /** The hash without rows outside the keep set. */
+  /** The hash that omits rows outside the keep set (the rows that a compaction at this revision would keep). */
   #strict: number;
-  /** The hash with all rows: the result if the keep set is empty. */
+  /**
+   * The hash over all rows. It is the result if a compaction at this revision would keep no rows (an empty keep set).
+   */
   #lax: number;
   #keepSeen = false;
   #bare = true;
@@ -66,18 +68,23 @@ export class KvHasher {
     this.#strict = this.#lax = crc32c(0, utf8Bytes('key'));
   }
 
-  /** Whether `add` needs to know if a row of this revision is in the keep set. */
+  /**
+   * Whether `add` needs to know if a row of this revision is in the keep set, the rows that a compaction would keep.
+   */
   needsKeep(main: number): boolean {
     return !this.#keepSeen || main <= this.#compactRev;
   }
 
-  /** Whether rows outside the keep set still count, since no row of the keep set has been seen yet. */
+  /**
+   * Whether no row of the keep set (the rows that a compaction would keep) has been seen yet, so that all rows may
+   * still count.
+   */
   get lax(): boolean {
     return !this.#keepSeen;
   }
 
   /**
-   * Adds a row; call this in revision order. `kept`: whether it is in the keep set; ignored when
+   * Adds a row to the hash; call this in revision order. `kept`: whether a compaction would keep the row; ignored when
    * `needsKeep` returns false.
    */
   add(row: RevisionRow, kept: boolean): void {
@@ -183,7 +190,7 @@ export class BackendHashTask implements TimeSlicedTask {
   readonly #done: (hash: number) => void;
   readonly #buckets: ((typeof bucketNames)[number] | 'key')[] = [...bucketNames, 'key' as const].sort();
   #crc = 0;
-  /** The small bucket that is being hashed, and the next key. */
+  /** The bucket (other than `key`) that is being hashed, and the key at which to resume. */
   #entries: { readonly bucket: BucketName; readonly from: Uint8Array } | undefined;
   #rows: RowScan | undefined;
 
@@ -218,7 +225,9 @@ export class BackendHashTask implements TimeSlicedTask {
     return true;
   }
 
-  /** Hashes some entries at a time, since there may be millions of leases. */
+  /**
+   * Hashes the next batch of a bucket's entries. A bucket is not hashed at once, since there may be millions of leases.
+   */
   #hashEntries({ bucket, from }: { readonly bucket: BucketName; readonly from: Uint8Array }): void {
     const view = this.#view;
     const { entries, next } = view.entriesFrom?.(bucket, from, entriesBytesMax) ?? {

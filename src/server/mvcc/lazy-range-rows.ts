@@ -19,7 +19,7 @@ export interface LazyRangeRowsOptions {
   readonly end: Uint8Array;
   readonly rev: number;
   readonly measured: RowSizeTotals;
-  /** Whether the store that was measured has been replaced. */
+  /** Whether a snapshot has replaced the store since the rows were measured. */
   readonly isReplaced: () => boolean;
   readonly reportCorruptRow: ReportCorruptRow;
 }
@@ -33,7 +33,7 @@ export class LazyRangeRows {
   #bytes: number;
   #closed = false;
 
-  /** Until `close`, no compaction deletes these rows. */
+  /** Pins the revision, so that no compaction deletes these rows until `close` is called. */
   constructor(options: LazyRangeRowsOptions) {
     const { backend, pins, key, end, rev, measured } = options;
     this.#options = options;

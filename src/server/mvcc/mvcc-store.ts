@@ -11,7 +11,7 @@ export interface MvccStore {
   readonly currentRev: number;
   /** Whether a compaction is still deleting rows. */
   readonly compacting: boolean;
-  /** −1 before any compaction. */
+  /** The compacted revision; −1 before any compaction. */
   readonly compactRev: number;
   /** Reads a range synchronously, for apply and for small reads. @throws CompactedError, FutureRevisionError */
   range(query: RangeQuery): RangeResult;

@@ -17,7 +17,7 @@ export interface RangeScanOptions {
   /** Exclusive; an empty key means no upper bound. */
   readonly end: Uint8Array;
   readonly rev: number;
-  /** 0 = no limit. */
+  /** Maximum number of rows; 0 for no limit. */
   readonly limit: number;
   readonly countOnly: boolean;
   /** Whether rows go into `encoded`, ready to be sent, instead of `kvs`. */
@@ -27,7 +27,7 @@ export interface RangeScanOptions {
    * size. Infinity to encode all rows.
    */
   readonly gatherBytesMax: number;
-  /** The number of keys, if it is known without a scan: at the newest revision. */
+  /** The number of keys in the range, if it is known without a scan. That is possible only at the newest revision. */
   readonly total: number | undefined;
 }
 
@@ -43,7 +43,7 @@ export function isEmptyRange(range: KeyRange): boolean {
 export class RangeScan {
   readonly kvs: Uint8Array[] = [];
   readonly encoded: RangeRowCollector | undefined;
-  /** The size of the rows that were only measured, and the key with which they begin. */
+  /** The first key and total size of the rows that were only measured, not read. */
   unread: { readonly from: Uint8Array; readonly measured: RowSizeTotals } | undefined;
   count = 0;
   readonly #options: RangeScanOptions;

@@ -23,7 +23,7 @@ const walkedStores = new WeakSet<Backend>();
 
 export interface CompactedStore {
   readonly backend: Backend;
-  /** −1 before any compaction. */
+  /** The compacted revision; −1 before any compaction. */
   readonly compactRev: number;
 }
 
@@ -62,7 +62,7 @@ export async function* listRowsKeptByCompaction(
   }
 }
 
-/** Later compactions do not change this list. */
+/** Lists the rows by scanning the index file. Later compactions do not affect the result. */
 async function* listFromIndexFile(
   backend: Backend,
   rows: OldRevisionScan,

@@ -40,9 +40,8 @@ export class ReadRevisionPins {
   }
 
   /**
-   * Runs `ready` as soon as no reader uses a revision below `rev`. That always happens: new readers
-   * below `rev` are refused, and a reader that a compaction waits for finishes without waiting for
-   * its client.
+   * Runs `ready` as soon as no reader uses a revision below `rev`. This cannot wait forever: new readers below `rev`
+   * are refused, and existing readers stop waiting for slow clients once a compaction waits for them.
    */
   whenNoneBelow(rev: number, ready: () => void): void {
     const below = [...this.#pins].filter((pin) => pin.rev < rev);

@@ -25,7 +25,7 @@ export class ResumableRangeWalk {
   readonly #rev: number;
   #backend: Backend;
   #cursor: VersionCursor | undefined;
-  /** The first key that was not read. */
+  /** The first key that has not been read yet. */
   #from: Uint8Array;
 
   constructor(store: RangeWalkStore, range: KeyRange, rev: number) {

@@ -98,9 +98,9 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   #rev = 1;
   #compactRev = -1;
   #txn: WriteTxn | undefined;
-  /** In order; the first one is running. */
+  /** The queued compactions, oldest first. The first one is running. */
   #compactions: { readonly job: Compaction; readonly done: (hash: HashResult | undefined) => void }[] = [];
-  /** Increases when the content is replaced. Work that began earlier then starts again. */
+  /** Incremented when a snapshot replaces the store's content. Work that began in an earlier epoch then restarts. */
   #epoch = 0;
 
   /** Reads the revisions from the backend, and resumes an interrupted compaction. */
@@ -312,7 +312,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       restart: () => {
         this.hash(done);
       },
-      // Corrupt rows are skipped, so this is an unexpected error.
+      // The hash skips corrupt rows, so any error here is unexpected.
       fail: (error) => {
         throw error;
       },
@@ -331,7 +331,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     this.#counts.clear();
     this.#load();
     this.#hub.restore(rev, done);
-    // The new content already contains the effect of these compactions.
+    // Complete the interrupted compactions: the snapshot already contains their effect.
     for (const c of cutOff) c.done(undefined);
   }
 
@@ -367,8 +367,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
 
   #schedule(rev: number, done: (hash: HashResult | undefined) => void): void {
     const prevRev = this.#compactRev;
-    // An interrupted compaction may have deleted rows that were not hashed. etcd keeps no hash
-    // then.
+    // An interrupted compaction may have deleted rows without hashing them. As in etcd, no hash is stored in that case.
     const complete = this.#isCompactionFinished();
     this.#compactRev = rev;
     this.#counts.compact(rev);
@@ -427,7 +426,10 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     return rev < this.#compactRev ? new CompactedError() : rev;
   }
 
-  /** Answers without a scan: one key, no key, or a count that the index knows. */
+  /**
+   * Answers a range without a scan if possible: for a single key, an empty range, or a count that the index already
+   * has.
+   */
   #quickRange(query: RangeQuery, rev: number, current: number): RangeResult | undefined {
     const { key, end, countOnly } = query;
     const backend = this.#backend;
@@ -479,8 +481,8 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   }
 
   /**
-   * Whether the index's counts are valid for `rev`. They are not for a read outside the transaction
-   * that is being written.
+   * Whether the key counts in the index are valid for `rev`. While a write transaction is open, they include its
+   * changes, so they are not valid for reads outside it.
    */
   #isNewest(rev: number, current: number): boolean {
     return rev === current && (current > this.#rev || this.#txn?.changed !== true);
@@ -521,7 +523,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
 
 /** A reader that starts again when the content or the index is replaced. */
 interface RestartableReader extends TimeSlicedTask {
-  /** Releases the resources that the reader holds in the old content. */
+  /** Releases the resources that the reader holds in the replaced store. */
   abandon(): void;
   restart(): void;
   /** Ends the reader without a result. */
@@ -553,7 +555,7 @@ class SlicedRange implements RestartableReader {
   }
 
   abandon(): void {
-    // A cursor needs no release.
+    // Nothing to release: a range cursor holds no resources.
   }
 
   slice(until: number): boolean {

@@ -9,8 +9,8 @@ export const timeSliceMs = 2;
 /** Number of rows between clock checks. A row takes 1–3 µs, so a slice ends at most about 0.1 ms late. */
 const rowsPerClockCheck = 32;
 /**
- * Number of bytes in a row that count as one more row, since reading, checking and hashing them
- * takes about as long.
+ * For the time budget, every this many bytes of a row count as one additional row, since reading, checking and hashing
+ * them takes about as long.
  */
 const bytesPerRow = 2048;
 

@@ -4,9 +4,9 @@ import type { LazyRangeRows } from './lazy-range-rows.ts';
 import type { KeyRange } from '../../store/backend.ts';
 
 export interface RangeQuery extends KeyRange {
-  /** ≤ 0 = the current revision. */
+  /** The revision to read; 0 or less means the current revision. */
   readonly rev: number;
-  /** 0 = no limit. */
+  /** Maximum number of rows; 0 for no limit. */
   readonly limit: number;
   readonly countOnly: boolean;
   /**
@@ -45,7 +45,7 @@ export interface DeleteRangeResult {
   readonly deleted: number;
   /** The store's revision after the deletion. */
   readonly rev: number;
-  /** Where the rest of the range begins; undefined if it has no more keys. */
+  /** The key at which the deletion must resume; undefined if the range has no more keys. */
   readonly next: Uint8Array | undefined;
 }
 
@@ -77,7 +77,7 @@ export interface WatchEvent {
   /** `mvccpb.KeyValue` bytes; for a delete, only key and mod_revision. */
   readonly kv: Uint8Array;
   readonly modRev: number;
-  /** Set if it was requested and is not compacted. */
+  /** The key's previous version, if the watcher requested it and it is not compacted. */
   readonly prevKv: Uint8Array | undefined;
 }
 

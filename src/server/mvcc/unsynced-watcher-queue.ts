@@ -9,7 +9,10 @@
  */
 import type { Watcher } from './watcher.ts';
 
-/** Number of revisions in one bucket. Watchers in the same bucket may always share a pass. */
+/**
+ * Waiting watchers are grouped into buckets of this many revisions. Watchers in the same bucket may always share a
+ * catch-up scan.
+ */
 export const watcherBucketRevisions = 1000;
 
 interface Bucket {
@@ -18,7 +21,7 @@ interface Bucket {
 }
 
 export class UnsyncedWatcherQueue {
-  /** Ascending by id, without empty buckets. */
+  /** The non-empty buckets of waiting watchers, in ascending order of ID. */
   readonly #buckets: Bucket[] = [];
   #size = 0;
 

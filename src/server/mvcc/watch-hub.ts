@@ -20,10 +20,13 @@ import type { WrittenKeyChange } from './write-txn.ts';
 import { RowRepairPendingError } from './errors.ts';
 import { watchDeliveryBytes } from './pending-events.ts';
 
-/** Interval of retries for a receiver that does not call `resume`, as in etcd. */
+/** Interval at which a refused delivery is retried if the receiver does not call `resume`, as in etcd. */
 export const victimRetryMs = 10;
 
-/** Number of watchers that are regrouped between yields, which takes about 0.2 ms. */
+/**
+ * Number of watchers that are moved between groups (such as synced and unsynced) before yielding, which takes about 0.2
+ * ms.
+ */
 const watchersPerStep = 64;
 
 /** Maximum number of unanswered progress requests per stream. A further request replaces the last one. */
@@ -131,7 +134,7 @@ export class WatchHub {
     this.#notifier.releaseHold();
   }
 
-  /** Keeps changes of the revision that is being written until `notify`, if their keys are watched. */
+  /** Buffers changes to watched keys from the revision that is being written, until `notify` delivers them. */
   gather(changes: readonly WrittenKeyChange[]): void {
     this.#notifier.gather(changes);
   }
@@ -203,10 +206,13 @@ export class WatchHub {
     this.#sendDueProgress(stream, requests);
   }
 
-  /** Called by the notifier after each round: answers the progress requests that were waiting for that round. */
+  /**
+   * Called by the notifier after each round of deliveries. Answers the progress requests that were waiting for that
+   * round.
+   */
   *answerProgress(): CooperativeTask {
     if (this.#progressRequests.size === 0) return;
-    // Iterate over a copy, so that new requests cannot delay the next round.
+    // Iterate over a copy, so that new progress requests cannot delay the next round of deliveries.
     for (const stream of [...this.#progressRequests.keys()]) {
       const requests = this.#progressRequests.get(stream);
       if (requests !== undefined) this.#sendDueProgress(stream, requests);
@@ -217,18 +223,19 @@ export class WatchHub {
   #sendDueProgress(stream: WatchStream, requests: ProgressRequests): void {
     const isAnnouncing = this.owesEvents && this.#restores === 0;
     const isOwed = isAnnouncing && this.#notifier.mayHaveUndelivered(stream);
-    // Watchers of other keys need not wait for the notifier.
+    // The undelivered events do not concern this stream, so its synced watchers are already up to date.
     if (isAnnouncing && !isOwed)
       for (const w of stream.watchers.values()) if (w.synced) w.nextRev = Math.max(w.nextRev, this.rev + 1);
     const { progressRev } = stream;
     const waited = requests.revs.length;
     requests.revs = requests.revs.filter((rev) => rev > progressRev);
-    // A request may outlast a round: a new watcher is ahead of the others until the next one ends.
+    // A request may have to wait for another round of deliveries: a new watcher is ahead of the stream's other watchers
+    // until that round ends.
     if (!isOwed || requests.revs.length === 0) this.#progressRequests.delete(stream);
     for (let due = waited - requests.revs.length; due > 0; due--) requests.answer(progressRev);
   }
 
-  /** Puts a watcher into the group for its next revision: synced, or waiting for a pass. */
+  /** Adds a watcher to the synced or the unsynced group, depending on its next revision. */
   enter(w: Watcher): void {
     if (w.state === 'closed') this.#watchers++;
     if (w.nextRev > this.rev) {
@@ -331,8 +338,8 @@ export class WatchHub {
   }
 
   /**
-   * Puts a former victim into the group for its next revision. It is not parked: the stream still
-   * counts as blocked, but that is about to end.
+   * Handles a watcher whose refused delivery has now succeeded. It becomes synced if it has all events. Otherwise it is
+   * parked, and starts catching up when its stream is unblocked.
    */
   #regroup(w: Watcher): void {
     if (w.nextRev > this.rev) {
@@ -352,7 +359,10 @@ export class WatchHub {
     if (stream.parked.size > 0) this.#turns.run(this.#enterParked(stream));
   }
 
-  /** Lets parked watchers catch up. If the stream is blocked again meanwhile, the others stay parked. */
+  /**
+   * Lets the watchers that waited for a blocked stream (parked watchers) catch up. If the stream blocks again
+   * meanwhile, the remaining ones stay parked.
+   */
   *#enterParked(stream: WatchStream): CooperativeTask {
     let entered = 0;
     for (const w of stream.parked) {
@@ -383,7 +393,8 @@ export class WatchHub {
     w.state = 'closed';
     stream.watchers.delete(w.id);
     this.#watchers--;
-    // The last victim was removed without a delivery, so nothing would check again whether the receiver has capacity.
+    // The last watcher with a refused delivery (victim) was removed, so no retry would ever unblock the stream. Unblock
+    // it now.
     if (stream.blocked && stream.victims.size === 0 && state === 'victim') this.#unblock(stream);
   }
 
@@ -405,8 +416,8 @@ export class WatchHub {
   }
 
   /**
-   * Call this after the content was replaced; `oldRev` is the former revision. Synced watchers have
-   * all events up to it; the others keep their next revision.
+   * Call this after a snapshot replaced the store; `oldRev` is the revision before that. Synced watchers have all
+   * events up to `oldRev`; the others keep their next revision.
    */
   restore(oldRev: number, done: () => void): void {
     this.#catchUp.restart();
@@ -415,8 +426,8 @@ export class WatchHub {
   }
 
   /**
-   * Assigns all watchers to new groups. This takes several turns if there are many; nothing may be
-   * written meanwhile.
+   * Moves each synced watcher to the unsynced group if the new store has revisions that it has not seen. With many
+   * watchers this takes several event-loop turns, during which nothing may be written.
    */
   *#regroupAll(oldRev: number, done: () => void): CooperativeTask {
     let checked = 0;
@@ -434,14 +445,14 @@ export class WatchHub {
   }
 
   /**
-   * Whether some watchers that count as synced have not received all events yet: after a change for
-   * very many watchers, or while the content is replaced.
+   * Whether some synced watchers have not received all events yet: after a write with very many watchers, or while a
+   * snapshot replaces the store.
    */
   get owesEvents(): boolean {
     return this.#notifier.firstUndeliveredRev !== Infinity || this.#restores > 0;
   }
 
-  /** The revision up to which all synced watchers have their events; 0 while the content is replaced. */
+  /** The revision up to which all synced watchers have received their events; 0 while a snapshot replaces the store. */
   get notifiedRev(): number {
     return this.#restores > 0 ? 0 : Math.min(this.rev, this.#notifier.firstUndeliveredRev - 1);
   }

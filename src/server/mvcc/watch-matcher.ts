@@ -11,7 +11,7 @@ export interface WatchedKeyRange extends KeyInterval {
 }
 
 export class WatchMatcher<T extends WatchedKeyRange> {
-  /** Most keys have only one watcher, which needs no set. */
+  /** Watchers of single keys, by key. Most keys have only one watcher, which is stored directly instead of in a set. */
   readonly #keys = new ShardedKeyMap<T | Set<T>>();
   readonly #ranges = new IntervalTree<T>();
   #size = 0;

@@ -28,8 +28,8 @@ export const pendingWatchChangesMax = 1000;
 export const pendingWatchBytesMax = 1 << 20;
 
 /**
- * After a round that took longer than this, the notifier pauses for three times the round's duration, but at most
- * `watchNotifierPauseMsMax`, and not while writers are waiting for it.
+ * After a round of deliveries that took longer than this, the notifier pauses for three times the round's duration, up
+ * to `watchNotifierPauseMsMax`. It does not pause while writers are waiting for it.
  */
 const longRoundMs = 5;
 export const watchNotifierPauseMsMax = 100;
@@ -64,15 +64,15 @@ export class SyncedWatcherNotifier {
   /** Changes of the revision that is being written. */
   #gathered: WrittenKeyChange[] = [];
   /**
-   * Watchers that became synced while a revision is written over several turns; otherwise
-   * undefined.
+   * Watchers that became synced while a revision was being written over several event-loop turns; undefined if no such
+   * write is in progress.
    */
   #joined: Watcher[] | undefined;
   #pending: Revision[] = [];
   #pendingChanges = 0;
   #pendingBytes = 0;
   #work: CooperativeTask | undefined;
-  /** The revisions of the current round. */
+  /** The revisions that are being delivered in the current round. */
   #notifying: readonly Revision[] = noRevisions;
   #pause: Timer | undefined;
 
@@ -119,7 +119,10 @@ export class SyncedWatcherNotifier {
     this.#gathered = [];
   }
 
-  /** Remembers a watcher that became synced, in case a revision is being written. */
+  /**
+   * Remembers a watcher that became synced while a revision is being written, since it has missed some of that
+   * revision's events.
+   */
   joined(w: Watcher): void {
     this.#joined?.push(w);
   }
@@ -149,7 +152,10 @@ export class SyncedWatcherNotifier {
     this.#add(gathered.length === 0 ? all : [...gathered, ...all], rev);
   }
 
-  /** Makes watchers that became synced while the revision was written read it from the log. */
+  /**
+   * Marks the watchers that became synced in the middle of writing `rev` as unsynced, so that they read that revision
+   * from the log.
+   */
   #markUnsynced(joined: readonly Watcher[], rev: number): void {
     this.#joined = undefined;
     for (const w of joined) {
@@ -160,8 +166,8 @@ export class SyncedWatcherNotifier {
   }
 
   /**
-   * Whether the watcher wants a previous value that is being fetched from another member. It then reads the log from `fromRev`, the
-   * first revision that it has not been sent, and waits there.
+   * Whether the watcher needs a previous value whose corrupt row is being fetched from another member. If so, the
+   * watcher becomes unsynced, and waits for the row while catching up from `fromRev`, its first undelivered revision.
    */
   #awaitsPrevious(w: Watcher, events: SharedWatchEvents, fromRev: number): boolean {
     if (!w.prevKv) return false;

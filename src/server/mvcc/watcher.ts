@@ -37,8 +37,8 @@ export class Watcher implements WatchedKeyRange {
   readonly prevKv: boolean;
   state: WatcherState = 'closed';
   /**
-   * The first revision whose events were not delivered yet. It is not updated while the watcher is
-   * synced, but when it leaves that group.
+   * The first revision whose events have not been delivered yet. While the watcher is synced, this is not kept up to
+   * date; it is set when the watcher becomes unsynced.
    */
   nextRev: number;
   /** The delivery that the receiver refused. */
@@ -46,9 +46,9 @@ export class Watcher implements WatchedKeyRange {
   keptBytes = 0;
   /** The events that are about to be delivered to the watcher, while it is synced. */
   news: PendingWatchEvents | undefined;
-  /** Index in its bucket of waiting watchers; −1 if it does not wait for a pass. */
+  /** The watcher's index in its bucket of the unsynced queue; −1 if it is not queued. */
   waitingAt = -1;
-  /** The pass in which it catches up, and the events gathered there for it. */
+  /** The scan (pass) in which this watcher is catching up, and the events that the scan has buffered for it. */
   pass: { leave(watcher: Watcher): void } | undefined;
   batch: WatchEvent[] | undefined;
   batchBytes = 0;
@@ -87,7 +87,7 @@ export interface WatchDelivery {
   readonly events: readonly WatchEvent[];
   /** The store's revision at the time of this delivery, for `header.revision`. */
   readonly rev: number;
-  /** ≠ 0: the watcher is cancelled, since its next revision is compacted. */
+  /** If not 0, the compacted revision: the watcher is cancelled because its next revision was compacted. */
   readonly compactRev: number;
 }
 
@@ -97,11 +97,11 @@ export class WatchStream {
   deliver: (d: WatchDelivery) => boolean;
   readonly watchers = new Map<number, Watcher>();
   /**
-   * True after the receiver refused a delivery, until it accepts one. Meanwhile there is at least
-   * one victim.
+   * True after the receiver refused a delivery, until it accepts one. Meanwhile, `victims` contains at least one
+   * watcher.
    */
   blocked = false;
-  /** Watchers with a kept delivery, in the order of retries. */
+  /** Watchers whose delivery was refused and is buffered, in the order in which they are retried. */
   readonly victims = new Set<Watcher>();
   readonly parked = new Set<Watcher>();
   keptBytes = 0;

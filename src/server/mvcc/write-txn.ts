@@ -23,9 +23,7 @@ export interface WrittenKeyChange {
 export interface WriteTxnStore {
   readonly backend: Backend;
   readonly stats: MvccStats;
-  /**
-   * Reads a range with `rev` as the newest revision; `final` if nothing more will be written at it.
-   */
+  /** Reads a range with `rev` as the newest revision. `final` is true if nothing more will be written at `rev`. */
   rangeAt(query: RangeQuery, rev: number, final: boolean): RangeResult;
   readonly reportCorruptRow: ReportCorruptRow;
   /**
@@ -84,7 +82,7 @@ export class WriteTxn {
     } catch (error) {
       if (!(error instanceof CorruptRowError)) throw error;
       if (!changed) {
-        // The following writes may depend on this row.
+        // Report the corrupt row as required, since the transaction's later writes may depend on it.
         this.#owner.reportCorruptRow(error.cause as StoreCorruptError, true);
         throw error;
       }
@@ -116,7 +114,8 @@ export class WriteTxn {
     if (previous !== undefined && !previous.tombstone) {
       const known = previous.version > 0 ? previous : this.#readFields(previous);
       createRevision = known?.createRevision ?? main;
-      // Never version 1, even after a corrupt row: a compaction assumes that version 1 has no older row.
+      // Use at least version 2, even if the previous row is corrupt: a compaction assumes that version 1 has no older
+      // row.
       version = (known?.version ?? 1) + 1;
     }
     const kv = encodeKeyValue(key, createRevision, main, version, value, lease);

@@ -35,7 +35,7 @@ export interface AuditLogOptions {
   readonly write: (line: string) => void;
   /** The selected key prefixes; empty for all keys. */
   readonly prefixes: readonly string[];
-  /** The user of a call that was refused before its caller was identified. */
+  /** Finds the user name for a call that was refused before its caller was identified. */
   readonly userOf?: ((metadata: CallMetadata, peer: CallPeerInfo) => string | undefined) | undefined;
 }
 
@@ -61,7 +61,10 @@ export class AuditLog {
     this.#prefixes = options.prefixes.map(utf8Bytes);
   }
 
-  /** Wraps an observer, to record all calls of a server. @param inner  is called first */
+  /**
+   * Wraps an observer, so that all calls of a server are recorded. @param inner  the wrapped observer, which is called
+   * first
+   */
   over(inner: GrpcCallObserver): GrpcCallObserver {
     return { method: (method) => this.#observe(method, inner.method(method)) };
   }
@@ -125,8 +128,8 @@ export class AuditLog {
   }
 
   /**
-   * Records a learner promotion requested by another member: for itself, after `--join`, or for a client, whose call is
-   * in that member's audit log.
+   * Records a learner promotion that another member requested: either its own promotion after `--join`, or one
+   * forwarded for a client, whose call is in that member's audit log.
    */
   promoted(id: bigint, peer: CallPeerInfo): void {
     const about = { method: Cluster.memberPromote as MethodDef, request: { ID: id } };
@@ -186,14 +189,14 @@ function forwardedFields(metadata: CallMetadata): Readonly<Record<string, string
   return forwarded === '' ? {} : { 'forwarded-for': forwarded };
 }
 
-/** Whether a range has keys with a prefix. */
+/** Whether a key range can contain a key with this prefix. */
 function overlaps({ key, rangeEnd }: AuditedKeyRange, prefix: Uint8Array): boolean {
   if (hasPrefix(key, prefix)) return true;
   if (rangeEnd === undefined || compareBytes(key, prefix) > 0) return false;
   return isUnboundedRangeEnd(rangeEnd) || compareBytes(rangeEnd, prefix) > 0;
 }
 
-/** `KV/Put` */
+/** The service and method name without the package, such as `KV/Put`. */
 const shortMethodName = ({ path }: MethodDef): string => path.slice(path.lastIndexOf('.') + 1);
 
 /** The decoded response, if the handler provided one or the audit line needs it. */

@@ -11,19 +11,19 @@ import type { CampaignResponse, LeaderKey } from '../../api/gen/v3electionpb.ts'
 import type { LockResponse } from '../../api/gen/v3lockpb.ts';
 import { asBuffer, prefixEnd } from '../../base/bytes.ts';
 
-/** Bytes of a key that are shown; most keys are much shorter. */
+/** Maximum number of bytes of a key that are logged; most keys are much shorter. */
 const keyBytesMax = 1024;
 
 /** Logged for a put that keeps its key's current lease; the response does not say which lease that is. */
 const keptLease = 'kept';
 
-/** A key, or with `end` a range. An end of one zero byte means all following keys. */
+/** A single key, or a range if `rangeEnd` is set. A `rangeEnd` of one zero byte means all following keys. */
 export interface AuditedKeyRange {
   readonly key: Uint8Array;
   readonly rangeEnd?: Uint8Array | undefined;
   /** The lease of a put in a transaction. */
   readonly lease?: bigint | undefined;
-  /** Whether that put keeps the key's current lease. */
+  /** Whether a put in a transaction keeps the key's current lease. */
   readonly ignoreLease?: boolean | undefined;
 }
 
@@ -56,7 +56,7 @@ const shownFields = [
 const pathsOf = (...methods: readonly { readonly path: string }[]): ReadonlySet<string> =>
   new Set(methods.map((m) => m.path));
 
-/** Calls that change a user. The line has that user as `for-user`, since `user` is the caller. */
+/** Calls that change a user. The audit line shows the changed user as `for-user`, since `user` is the caller. */
 const userChangeMethods = pathsOf(
   Auth.userAdd,
   Auth.userDelete,
@@ -70,7 +70,7 @@ const withLeaderKey = pathsOf(Election.proclaim, Election.resign);
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Whether the line needs the decoded response, for an ID that the member chose. */
+/** Whether the audit line needs the decoded response, to log an ID that the member chose. */
 export const auditNeedsResponse = (method: MethodDef): boolean => method.path === Lease.leaseGrant.path;
 
 /** The keys that a call reads or writes. */
@@ -119,7 +119,7 @@ function keysOfOperation({
   return range === undefined ? [] : [{ key: range.key, rangeEnd: range.rangeEnd }];
 }
 
-/** All other fields of the line. */
+/** Extracts the fields of an audit line other than the keys. */
 export function extractAuditFields({ method, request, response }: AuditedCall): Fields {
   if (request === undefined) return {};
   const requestFields = request as Fields;
@@ -141,7 +141,7 @@ export function extractAuditFields({ method, request, response }: AuditedCall): 
   const lease = leader?.lease ?? (requestFields as Partial<PutRequest>).lease ?? 0n;
   if (lease !== 0n) fields['lease'] = hexId(lease);
   else if (requestFields['ignoreLease'] === true) fields['lease'] = keptLease;
-  // When a lock is requested without a lease, the member creates one. The key ends with its id.
+  // When a lock is requested without a lease, the member creates a lease. The lock's key ends with that lease's ID.
   else if (method.path === Lock.lock.path && response !== undefined)
     fields['lease'] = asBuffer((response as LockResponse).key)
       .toString('latin1')

@@ -32,7 +32,7 @@ const operationDeleteRange = (3 << 3) | 2;
 const operationTxn = (4 << 3) | 2;
 const rangeDeleted = (2 << 3) | 0;
 
-/** @param answer  a TxnResponse in parts, each of which ends with a field */
+/** @param answer  an encoded TxnResponse, split into buffers at field boundaries */
 export function parseTxnOutcome(request: TxnRequest, answer: readonly Uint8Array[]): TxnOutcome {
   const read: TxnSummary = { succeeded: false, operations: [] };
   for (const part of answer) readTxn(new ProtoReader(part), part.length, read);
@@ -41,7 +41,7 @@ export function parseTxnOutcome(request: TxnRequest, answer: readonly Uint8Array
 
 /**
  * The number of deleted keys.
- * @param answer  a DeleteRangeResponse in parts, each of which ends with a field
+ * @param answer  an encoded DeleteRangeResponse, split into buffers at field boundaries
  */
 export function parseDeletedCount(answer: readonly Uint8Array[]): number {
   return answer.reduce((sum, part) => sum + readDeleted(new ProtoReader(part), part.length), 0);

@@ -34,7 +34,7 @@ export function registerGoRuntimeMetrics(r: MetricsRegistry, f: JsRuntimeMetrics
   const gauge = (name: string, help: string, value: () => number): void => r.read(name, 'gauge', help, value);
   const counter = (name: string, help: string, value: () => number): void => r.read(name, 'counter', help, value);
   const zero = (): number => 0;
-  // Marking runs in parallel with the program; these collections pause it.
+  // Only minor and major collections pause the program; marking runs concurrently with it.
   const stopping = [f.gc.minor, f.gc.major];
   r.summary('go_gc_duration_seconds', 'Garbage collections that stopped the program.', () => ({
     quantiles: [],

@@ -38,7 +38,7 @@ export interface SlowRequestLogOptions {
   /** `--warning-unary-request-duration` and `--warning-apply-duration`. */
   readonly slowMs: number;
   readonly slowApplyMs: number;
-  /** `--log-request-keys` */
+  /** Whether to include keys in the log lines (`--log-request-keys`). */
   readonly showsKeys?: boolean;
   /**
    * When the member began to apply the newest entry, monotonic ms. Read by calls that are answered
@@ -53,7 +53,7 @@ export class SlowRequestLog implements GrpcCallObserver {
   readonly #inner: GrpcCallObserver;
   readonly #options: SlowRequestLogOptions;
 
-  /** @param inner  is called first */
+  /** @param inner  the wrapped observer, which is called first */
   constructor(inner: GrpcCallObserver, options: SlowRequestLogOptions) {
     this.#inner = inner;
     this.#options = options;
@@ -92,7 +92,7 @@ export class SlowRequestLog implements GrpcCallObserver {
     const showsTrace = durationMs > slowTraceThresholdMs && !log.drops('info', slowTraceLogMessage);
     const showsStats = log.debugEnabled || (durationMs > slowMs && !log.drops('warn', statsMessage));
     if (!showsRead && !showsTrace && !showsStats) return;
-    // Without a request, the call ended before its request had arrived.
+    // `request` is undefined if the call ended before its request had arrived.
     const seen = call.request === undefined ? undefined : summarizers.get(call.method.path)?.(call, end.code);
     if (showsRead && seen?.read !== undefined) this.#slowRead(seen.read, call, end);
     if (showsTrace && seen?.trace !== undefined) this.#trace(seen.trace, call, end);
@@ -152,7 +152,7 @@ export class SlowRequestLog implements GrpcCallObserver {
       'request content': stats?.content ?? '',
       ...this.#keys(call),
     };
-    // As in etcd: at debug level, all these lines have that level.
+    // As in etcd, when debug logging is enabled, even slow calls are logged at debug level.
     if (log.debugEnabled) log.debug(statsMessage, fields);
     else log.warn(statsMessage, fields);
   }

@@ -80,7 +80,7 @@ export function beginWatchSpan(call: CallSpan, r: WatchCreateRequest): void {
   });
 }
 
-/** Takes the attributes of the first operation only. */
+/** The span attributes of a transaction. Of its operations, only the first is described. */
 function txnAttributes(r: TxnRequest): SpanAttributes {
   const first = r.success[0];
   const kind =
@@ -106,7 +106,7 @@ function txnAttributes(r: TxnRequest): SpanAttributes {
   };
 }
 
-/** Bytes of a key that are examined. */
+/** Maximum number of bytes of a key that are converted to a span attribute. */
 const keyBytesMax = 512;
 
 function text(key: Uint8Array | undefined): string {

@@ -135,7 +135,7 @@ export class ServerMetrics {
     readonly checks: MetricFamily<Counter>;
     readonly ranged: (ok: boolean, ms: number) => void;
   };
-  /** Pass this to the WAL. */
+  /** Records the WAL's metrics; pass it to the WAL. */
   readonly wal: WalObserver;
   readonly snapshotSave: Histogram;
   readonly snapshotEncode: Histogram;
@@ -321,7 +321,10 @@ export class ServerMetrics {
     this.#commit.rebalance.observe(0);
   };
 
-  /** As in etcd, a label set appears only once it has a value. */
+  /**
+   * The apply-duration histograms by request type. They are created lazily, since etcd exports a label set only once it
+   * has a value.
+   */
   readonly #applyCache = new Map<
     keyof InternalRaftRequest,
     { readonly ok: Histogram | undefined; readonly failed: Histogram | undefined }
@@ -360,13 +363,13 @@ export class ServerMetrics {
     }
   }
 
-  /** Reports a range that the member read for itself. */
+  /** Records the duration of a range read that the member made internally, rather than for a client. */
   readonly ranged = (ok: boolean, ms: number): void => {
     this.#request.with(String(ok), 'Range').observe(ms / 1000);
     this.#rangeDuration.with(String(ok)).observe(ms / 1000);
   };
 
-  /** Pass this to the server of client calls. */
+  /** Creates the observer that records the metrics of client calls; pass it to the gRPC server. */
   observer(): GrpcCallObserver {
     return { method: (method) => this.#methodObserver(method) };
   }
@@ -437,8 +440,8 @@ export class ServerMetrics {
         const raw = metadata.get('client-api-version')?.[0];
         const version = typeof raw === 'string' ? raw : 'unknown';
         if (version !== lastVersion || last === undefined) {
-          // Clients choose this text. Accept only version numbers as a label, so that nobody can
-          // fill the memory with label sets.
+          // Clients choose this text. Accept only version numbers as a label, so that a client cannot exhaust memory by
+          // creating label sets.
           last = this.#requests.with(/^\d{1,3}(\.\d{1,3}){0,2}$/.test(version) ? version : 'unknown', type);
           lastVersion = version;
         }

@@ -26,18 +26,17 @@ const batchDelayMs = 5000;
 /** Timeout of a call to the collector, ms. */
 const exportTimeoutMs = 10_000;
 /**
- * How often a batch is sent while the collector does not answer, and the pause between attempts,
- * ms.
+ * Maximum number of attempts to send a batch while the collector does not respond, and the delay between attempts, ms.
  */
 const attemptsMax = 5;
 const retryPauseMs = 5000;
-/** Time for the last batches when the member stops, ms. */
+/** Timeout for sending the remaining spans at shutdown, ms. */
 const closeTimeoutMs = 2000;
 /** Shortest interval between log lines about failures, ms. */
 const logEveryMs = 60_000;
 /**
- * When the wall clock was adjusted by more than this, ms, times are corrected. Smaller corrections
- * would shift spans of one trace against each other.
+ * Span times are corrected only when the wall clock was adjusted by more than this, ms. Correcting for smaller changes
+ * would shift the spans of one trace relative to each other.
  */
 const clockStepMs = 100;
 
@@ -50,7 +49,7 @@ export interface OtlpSpanExporterOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly serviceName: string;
-  /** Empty: none. */
+  /** The service instance ID; empty if not set. */
   readonly instanceId: string;
   readonly version: string;
 }

@@ -46,7 +46,7 @@ export interface FinishedSpan {
 export interface TracerOptions {
   readonly clock: Pick<Clock, 'mono'>;
   readonly random: Pick<Random, 'u32' | 'bytes'>;
-  /** How many of a million calls are sampled when the caller has not decided. */
+  /** Number of calls sampled per million. Applies only when the caller sends no sampling decision. */
   readonly samplesPerMillion: number;
   readonly finished: (span: FinishedSpan) => void;
 }
@@ -70,8 +70,8 @@ export class Tracer implements CallTracer {
     const given = metadata.size === 0 ? undefined : metadata.get('traceparent')?.[0];
     const parent = given === undefined ? undefined : parseTraceparent(given, metadata.get('tracestate')?.[0]);
     if (parent !== undefined) return parent.sampled ? this.#begin(parent, path, localAddress, nowMs) : undefined;
-    // All OpenTelemetry libraries decide by these bits of the id, so that others with the same rate
-    // agree.
+    // This random number becomes the part of the trace ID on which OpenTelemetry libraries base sampling, so that other
+    // services with the same rate make the same decision.
     const drawn = this.#options.random.u32();
     if (drawn >>> 1 >= this.#below) return undefined;
     const traceId = this.#options.random.bytes(16);

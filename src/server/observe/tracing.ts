@@ -1,4 +1,4 @@
-/** Assembles the parts for `--enable-distributed-tracing`. */
+/** Sets up the tracer and the span exporter for `--enable-distributed-tracing`. */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';

@@ -13,7 +13,7 @@ import { buildStoreFromEtcdDb, readRaftState, refuseNewerEtcd } from './migrate-
 import type { OfflineToolContext } from './tool-context.ts';
 
 /**
- * The caller holds the directory's lock.
+ * The caller must hold the data directory's lock.
  * @throws DataDirLockedError, UnusableDataError, DiskError
  */
 export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {

@@ -33,7 +33,8 @@ export function computeOfflineHashKv(tool: OfflineToolContext, path: string, rev
 
 async function hashStore(tool: OfflineToolContext, store: ReadOnlyStore, requested: number): Promise<HashResult> {
   const compactRev = readCompactedRevision(store);
-  // Keys that are visible at the compacted revision are kept, even when an interrupted compaction resumes.
+  // Also index the rows visible at the compacted revision: a compaction keeps them, even one that was interrupted and
+  // resumes.
   const first = await indexNewestRowsAt(tool, store, [requested === 0 ? Infinity : requested, compactRev]);
   const current = Math.max(1, first.lastMain);
   if (requested > current) throw new OfflineToolError(bareErrorText(errors.futureRev));
@@ -51,7 +52,9 @@ async function hashStore(tool: OfflineToolContext, store: ReadOnlyStore, request
   return hasher.result();
 }
 
-/** −1 before any compaction. An unfinished compaction counts, since it will be completed. */
+/**
+ * Reads the compacted revision; −1 before any compaction. An unfinished compaction counts, since it will be completed.
+ */
 export function readCompactedRevision(store: Pick<ReadOnlyStore, 'entries'>): number {
   let compacted = -1;
   for (const [key, value] of store.entries('meta')) {

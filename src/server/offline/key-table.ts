@@ -1,6 +1,6 @@
 /**
- * Numbers keys in the order of their first appearance. The keys are stored outside the JS heap: ten
- * million keys of 32 bytes take about 500 MB, which the garbage collector need not scan.
+ * Assigns consecutive numbers to keys in the order of their first appearance. The keys are stored outside the JS heap:
+ * ten million keys of 32 bytes take about 500 MB, which the garbage collector need not scan.
  */
 import { equalBytes } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
@@ -12,7 +12,7 @@ export class KeyInternTable {
   #count = 0;
   readonly #chunks: Buffer[] = [];
   #used = 0;
-  /** Four numbers per key: checksum, chunk, offset, length. */
+  /** Four numbers per key: its hash, and the chunk, offset and length at which its bytes are stored. */
   #keys = new Uint32Array(4 * slotsInitial);
   /** A hash table with open addressing; contains the key's number + 1. */
   #slots = new Uint32Array(slotsInitial);

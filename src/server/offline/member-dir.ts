@@ -15,12 +15,12 @@ export interface LockedMemberDir {
   readonly paths: DataDirPaths;
   /** etcd's store is a bbolt file, tsetcd's a directory. */
   readonly kind: 'etcd' | 'tsetcd';
-  /** The path of that file or directory. */
+  /** The path of etcd's bbolt file or of tsetcd's store directory. */
   readonly database: string;
   release(): void;
 }
 
-/** Pause between two attempts to take etcd's lock. */
+/** Delay between attempts to lock the WAL of an etcd member. */
 const lockRetryMs = 50;
 
 /**
@@ -49,7 +49,8 @@ export async function openMemberDir(
     throw new OfflineToolError(`${paths.dataDir} is incomplete: a restore or a conversion into it did not finish`);
   const take = (): Promise<() => void> => (stat.isDirectory ? lockMember(tool, paths) : lockWal(tool, paths));
   const release = options.reads === true ? await lockUnlessReadOnly(tool, paths.dataDir, take) : await take();
-  // A member that shut down while this waited for the lock has left an export.
+  // Start over if the data has moved: a member that shut down while this tool waited for the lock has exported its
+  // store to a bbolt file.
   if (resolveDatabasePath(disk, paths.databaseFile) !== database) {
     release?.();
     return openMemberDir(tool, dataDir, walDir, options);

@@ -157,8 +157,8 @@ export async function buildStoreFromEtcdDb(
       progress: (bytes) => tool.progress?.({ what: 'copy', bytes, totalBytes: store.reader.sizeBytes }),
     });
     builder.addEntry('meta', utf8Bytes('term'), encodeMetaIndex(position.term));
-    // After a restore, etcd keeps the old members in `confState` until the next configuration change. This store relies
-    // on that entry, so write the current members.
+    // After a restore, etcd keeps the old members in `confState` until the next configuration change. tsetcd relies on
+    // `confState`, so write the current members.
     builder.addEntry('meta', utf8Bytes('confState'), encodeConfStateJson(confState));
     await builder.finish();
     return { rows, revision: last?.main ?? 1, consistentIndex: position.index };
@@ -318,7 +318,7 @@ function readStorePosition(
     );
   const inLog =
     index === raft.snapshotIndex ? raft.snapshotTerm : raft.wal.entries[index - raft.snapshotIndex - 1]?.Term;
-  // etcd 3.4 and older stored no term.
+  // A term of 0 means unknown: etcd 3.4 and older did not store the term.
   if (term !== 0 && inLog !== undefined && inLog !== term)
     throw new OfflineToolError(
       `${store.path} and the raft log do not belong together: index ${index} has term ${term} and ${inLog}`,
@@ -391,8 +391,8 @@ function isPromotion(context: Uint8Array): boolean {
 }
 
 /**
- * The path of etcd's database. If a crash happened after a snapshot was received, this is the file
- * that came with it.
+ * The path of etcd's database. If the member crashed after receiving a snapshot but before installing it, this is the
+ * snapshot's database file.
  */
 function findEtcdDatabase(tool: OfflineToolContext, old: DataDirPaths, raft: PersistedRaftState): string {
   const received = new Snapshotter({ disk: tool.disk, dir: old.snapDir, log: tool.storageLog }).databasePath(

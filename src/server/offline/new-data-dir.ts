@@ -41,9 +41,9 @@ function recoveryHint(disk: Disk, dataDir: string, walDir: string): string {
 
 export interface IncompleteDataDir {
   readonly paths: DataDirPaths;
-  /** Call this when everything is synced. */
+  /** Marks the directory as complete. Call this once all its files are synced. */
   complete(): void;
-  /** Call this at the end, also after a failure. */
+  /** Releases the directory's lock. Always call this at the end, even after a failure. */
   release(): void;
 }
 

@@ -11,7 +11,7 @@ export interface NewestRowIndex {
   /** Revision of the newest row; 0 if there are no rows. */
   readonly lastMain: number;
   readonly keys: KeyInternTable;
-  /** For each requested revision, by key: the main revision and the position in its transaction. */
+  /** For each requested revision, the main and sub revision of each key's newest row, indexed by key number. */
   readonly at: readonly { readonly main: PerKeyNumberArray; readonly sub: PerKeyNumberArray }[];
 }
 

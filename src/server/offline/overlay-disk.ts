@@ -20,7 +20,7 @@ import { parentDirPath } from '../../store/files.ts';
 export class OverlayDisk implements Disk {
   readonly #base: Disk;
   readonly #clock: Pick<Clock, 'defer'>;
-  /** Null for a file that was removed here. */
+  /** The files by path; null for a file that was deleted in the overlay. */
   readonly #files = new Map<string, MemoryFileNode | null>();
   readonly #dirs = new Set<string>();
 

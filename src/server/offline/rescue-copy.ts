@@ -1,9 +1,9 @@
 /**
- * Copies a data directory before a rescue changes it.
+ * Copies a data directory before `cluster rescue` changes it.
  *
  * When an interrupted rescue is repeated, it finds and keeps its own copy, which has the state before the first
  * attempt. A copy from an earlier incident has an older state, so the new copy gets a different name. The raft log
- * distinguishes the two: until a client writes, the only new entries are those of the rescue and of the following
+ * distinguishes the two cases: until a client writes, the only new entries are those of the rescue and of the following
  * start.
  */
 import { equalBytes } from '../../base/bytes.ts';
@@ -21,7 +21,7 @@ import type { OfflineToolContext } from './tool-context.ts';
 /** Maximum number of copies of one directory; one member is very unlikely to have more. */
 const copiesMax = 1000;
 
-/** The path of a copy, and its log. */
+/** The path of a copy of the data directory, and the raft state in that copy. */
 interface RescueCopy {
   readonly copy: string;
   readonly raft: PersistedRaftState;
@@ -59,7 +59,8 @@ export function ensureRescueCopy(
   wanted: string,
 ): string {
   const { disk } = tool;
-  // The rescue will not change a log that it cannot read, so no copy is needed.
+  // If the log cannot be read, this throws without making a copy. None is needed, since the rescue would not change
+  // such a log.
   const kept = findMatchingCopy(tool, paths.dataDir, { wanted, logIsElsewhere }, readRaftState(tool, paths));
   if (kept !== undefined) return kept.copy;
   const inside = innerRescueCopyPath(paths.dataDir);
@@ -69,7 +70,7 @@ export function ensureRescueCopy(
     try {
       return copyTo(tool, paths, logIsElsewhere, location);
     } catch (error) {
-      // The volume may be full, but there may be space beside the data directory.
+      // If the data directory's volume is full, try the next location: there may be space beside the data directory.
       if (!(error instanceof DiskError) || (full === undefined && error.code !== 'ENOSPC')) throw error;
       full ??= error;
     }
@@ -82,7 +83,7 @@ export function ensureRescueCopy(
 
 /** The space that a copy needs and the space available for it, in bytes. */
 export interface RescueCopySpace {
-  /** An upper bound: the unused tail of a WAL segment takes no space. */
+  /** The size of the copy. An upper bound, since the unused tail of a WAL segment takes no disk space. */
   readonly bytes: number;
   readonly freeBytes: number;
 }
@@ -118,7 +119,7 @@ function copyTo(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: b
   const copy = names[names.findLastIndex(isTaken) + 1];
   if (copy === undefined)
     throw new OfflineToolError(`${copiesMax} copies exist at ${location}.*: remove those that you no longer need`);
-  // Copy the directory last: its presence shows that the copy is complete.
+  // Copy the data directory after the WAL, so that its presence shows that the copy is complete.
   if (logIsElsewhere) copyDirAtomically(tool, paths.walDir, rescueCopyWalPath(copy));
   try {
     copyDirAtomically(tool, paths.dataDir, copy);
@@ -130,8 +131,8 @@ function copyTo(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: b
 }
 
 /**
- * Finds the copy made before a rescue, if nothing was written since; its log can still be compared with other members'
- * logs. Undefined if there was no such rescue, or its copy was deleted.
+ * Finds the copy of the data directory made before `cluster rescue`, if nothing was written since; its log can still be
+ * compared with other members' logs. Undefined if there was no such rescue, or its copy was deleted.
  */
 export function findPreRescueCopy(
   tool: OfflineToolContext,
@@ -149,8 +150,8 @@ export function findPreRescueCopy(
 }
 
 /**
- * Finds the pre-rescue copy if the member has since run from it, while nothing was written to the rescued directory.
- * This is how a member rejoins when its peers have recovered. The copy then has the newer data.
+ * Finds the copy made before `cluster rescue`, if the member has since run from that copy and nothing was written to
+ * the rescued directory. A member does that to rejoin peers that have recovered. The copy then has the newer data.
  */
 export function findRescueCopyInUse(
   tool: Reader,
@@ -170,12 +171,15 @@ export function findRescueCopyInUse(
   )?.copy;
 }
 
-/** Whether `kept` ends with an entry that `own` lacks, as far as that can still be determined. */
+/**
+ * Whether the copy's log (`kept`) ends with an entry that the member's log (`own`) lacks, as far as that can still be
+ * determined.
+ */
 function hasMore(kept: PersistedRaftState, own: LocalRaftLog): boolean {
   const { lastIndex } = kept.wal;
   if (lastIndex > own.wal.lastIndex) return true;
   const [last, there] = [entryAt(kept, lastIndex), entryAt(own, lastIndex)];
-  // Compare the data, too: the entries of a rescue have a term that the other members may also use.
+  // Compare the entries' data, too: a rescue writes its entries in a term that the other members may also use.
   return last !== undefined && there !== undefined && (last.Term !== there.Term || !equalBytes(last.Data, there.Data));
 }
 
@@ -249,7 +253,8 @@ function isPreRescueState(kept: PersistedRaftState, own: LocalRaftLog): boolean 
   const { lastIndex } = kept.wal;
   const term = raftTermAtIndex(own, lastIndex);
   const since = own.wal.entries.slice(Math.max(0, lastIndex - own.snapshotIndex));
-  // If the member rejoined its peers with this copy instead, it has different entries at this position.
+  // A rescue begins with a configuration change. Any other entry at this position means that the member rejoined its
+  // peers instead.
   const isRescue = since[0] === undefined || since[0].Type === EntryType.EntryConfChange;
   return (
     term !== undefined &&
@@ -260,7 +265,7 @@ function isPreRescueState(kept: PersistedRaftState, own: LocalRaftLog): boolean 
   );
 }
 
-/** The term of the entry at an index; undefined when the log does not have it, or no longer. */
+/** The term of the entry at an index; undefined if the log does not contain that entry, or no longer does. */
 export const raftTermAtIndex = (raft: LocalRaftLog, index: number): number | undefined =>
   index === raft.snapshotIndex ? raft.snapshotTerm : entryAt(raft, index)?.Term;
 

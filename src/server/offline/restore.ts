@@ -57,17 +57,17 @@ import type { OfflineToolContext } from './tool-context.ts';
 import { writeStoreAsBoltFile } from './write-bolt.ts';
 
 export interface SnapshotRestoreOptions {
-  /** The snapshot; without a check of the digest, also a database file or a store. */
+  /** The path of the snapshot file. With `skipHashCheck`, it may also be a database file or a store directory. */
   readonly path: string;
   readonly name: string;
-  /** Empty: `NAME.etcd`. */
+  /** The new data directory. If empty, `NAME.etcd` is used. */
   readonly dataDir: string;
-  /** Empty: inside the data directory. */
+  /** The WAL directory. If empty, the WAL is inside the data directory. */
   readonly walDir: string;
-  /** `a=http://10.0.0.1:2380,b=…`. */
+  /** The members of the new cluster, such as `a=http://10.0.0.1:2380,b=…`. */
   readonly initialCluster: string;
   readonly initialClusterToken: string;
-  /** Comma-separated. */
+  /** This member's peer URLs, separated by commas. */
   readonly initialAdvertisePeerUrls: string;
   readonly skipHashCheck: boolean;
   /**
@@ -90,7 +90,7 @@ export interface SnapshotRestoreResult {
   readonly rows: number;
   /** The size that counts against the quota. */
   readonly sizeBytes: number;
-  /** The newest revision, including the bump. */
+  /** The newest revision, after adding `bumpRevision`. */
   readonly revision: number;
   /**
    * The snapshot's alarms. The new cluster has them, too, and accepts no writes until they are
@@ -130,13 +130,14 @@ export function restoreSnapshot(
     try {
       made = createIncompleteDataDir(disk, dataDir, walDir);
       const { paths } = made;
-      // Like etcdutl, copy first and check afterwards: after a failure, a database remains, and the
-      // next attempt reports it.
+      // As in etcdutl, create the database before verifying the snapshot. After a failure, the leftover database makes
+      // the next attempt report an error.
       createDatabaseLayout(disk, paths.snapDir);
       await source.verify(options.skipHashCheck);
       const built = await buildStore(tool, source, paths.backendDir, founding, options);
       await writeRaftState(tool, paths, founding);
-      // Done last, because etcd ignores the `incomplete` marker file but refuses the placeholder.
+      // Write the bbolt export last. etcd ignores the `incomplete` marker file, so until now only the placeholder at
+      // `db` has kept it from starting on this directory.
       if (options.exportsBbolt === true) await exportRestoredStore(tool, paths);
       made.complete();
       for (const m of founding.members)
@@ -237,7 +238,7 @@ async function resolveBootstrapState(
 }
 
 interface Source {
-  /** The approximate amount to copy. */
+  /** The approximate number of bytes to copy. */
   readonly bytes: number;
   verify(skipHashCheck: boolean): Promise<void>;
   open(): StoreContent;
@@ -337,7 +338,7 @@ async function buildStore(
   let revision = last?.main ?? 0;
   if (bump > 0) {
     revision += bump;
-    // An empty store is at revision 1, without a row.
+    // Write an empty row to carry the bumped revision. Revision 1 needs none, since an empty store starts there.
     if (revision > 1) builder.addRow({ main: revision, sub: 0, tombstone: false, value: new Uint8Array(0) });
     builder.addEntry('meta', utf8Bytes('scheduledCompactRev'), encodeRevisionKey(revision, 0));
     tool.log.info('bumped the revision and marked everything before it as compacted', { 'latest-revision': revision });

@@ -24,7 +24,10 @@ export interface SnapshotFileLayout {
 const backupShape = /^tsetcd(BK|DI)/;
 const backupBytes = 8;
 
-/** @throws OfflineToolError, with a hint on how to get a snapshot file, for a backup or placeholder that is not one */
+/**
+ * @throws OfflineToolError if the file is a tsetcd backup or a placeholder rather than a snapshot, with a hint on how
+ * to get a snapshot file
+ */
 export function refuseNonSnapshotBackup(file: DiskFile): void {
   if (isPlaceholderFile(file))
     throw new OfflineToolError(

@@ -115,7 +115,10 @@ async function openRevisionLog(tool: OfflineToolContext, dir: string, locked: bo
   }
 }
 
-/** A member replays these writes from its WAL; a tool that reads only the store does not. */
+/**
+ * Warns about incomplete writes at the end of the store. A member would replay them from its WAL, but an offline tool
+ * reads only the store.
+ */
 function reportTornTail({ salvage, storageLog }: OfflineToolContext, { tornAtOpen, lastMain }: LogBackend): void {
   if (tornAtOpen === undefined) return;
   const { path, offset, bytes, wasDurable } = tornAtOpen;

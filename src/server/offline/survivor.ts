@@ -41,7 +41,9 @@ export interface SurvivingMember {
   readonly dataDir: string;
   readonly memberId: MemberId;
   readonly clusterId: bigint;
-  /** The members according to its store, plus those removed by a rescue if nothing was written since. */
+  /**
+   * The member list in this member's store, plus the members removed by `cluster rescue` if nothing was written since.
+   */
   readonly members: readonly ClusterMember[];
   /** Removed members according to its store or log, including those removed by an earlier rescue of this directory. */
   readonly removed: ReadonlySet<MemberId>;
@@ -50,13 +52,13 @@ export interface SurvivingMember {
    * The other fields then describe the state before the rescue.
    */
   readonly rescuedFrom: string | undefined;
-  /** Why its log lacks entries that it had acknowledged; undefined when it has them all. */
+  /** Why this member's log lacks entries that it had acknowledged; undefined if it has them all. */
   readonly lost: string | undefined;
   readonly lastTerm: number;
   readonly lastIndex: number;
   /** The commit index, as far as this member knew it. */
   readonly commit: number;
-  /** The term of the entry at an index; undefined when the log does not have it, or no longer. */
+  /** The term of the entry at an index; undefined if the log does not contain that entry, or no longer does. */
   readonly termAt: (index: number) => number | undefined;
 }
 
@@ -90,7 +92,7 @@ export function readSurvivingMember(
       try {
         const members = readStoredMembers(store);
         checkLog(store, own, { paths, logIsElsewhere: walDir !== '' });
-        // The store forgets the other members at the first start after a rescue, but they may have recovered.
+        // Add the members that a rescue removed: the store forgets them at the next start, but they may have recovered.
         const left = findRejoinableMembers(own.wal.entries).filter(({ id }) => !members.some((m) => m.id === id));
         return {
           dataDir: paths.dataDir,
@@ -143,7 +145,7 @@ function isLogOf(store: Pick<BackendView, 'entries'>, raft: PersistedRaftState):
   const { NodeID: memberId } = Metadata.decode(raft.wal.metadata);
   const meta = store.entries('meta');
   const [index, term] = [metaNumber(meta, 'consistent_index'), metaNumber(meta, 'term')];
-  // etcd 3.4 and older stored no term.
+  // A term of 0 means unknown: etcd 3.4 and older did not store the term.
   if (term !== 0 && term !== (raftTermAtIndex(raft, index) ?? term)) return false;
   const members = readStoredMembers(store);
   const isAdded = ({ Type, Index, Data }: Entry): boolean =>
@@ -153,7 +155,7 @@ function isLogOf(store: Pick<BackendView, 'entries'>, raft: PersistedRaftState):
   return isKnown || members.length === 0;
 }
 
-/** 0 when the store does not have it. */
+/** Reads a number from the `meta` bucket; 0 if it is missing. */
 function metaNumber(meta: readonly (readonly [Uint8Array, Uint8Array])[], name: 'consistent_index' | 'term'): number {
   const value = meta.find(([key]) => utf8Text(key) === name)?.[1];
   return value === undefined ? 0 : decodeMetaIndex(value);
@@ -187,8 +189,8 @@ function wasRefusedAtFirstStart({ lost, members, memberId }: SurvivingMember): b
 }
 
 /**
- * How many entries at the end of `other` the newest log does not have. If two logs have the same
- * term at an index, they are equal up to there.
+ * Counts the entries at the end of the log of `other` that the log of `newest` does not have. If two logs have the same
+ * term at an index, they are equal up to that index.
  */
 export function countDivergentEntries(newest: SurvivingMember, other: SurvivingMember): number {
   let index = Math.min(newest.lastIndex, other.lastIndex);
@@ -210,7 +212,7 @@ export interface ForceSingleMemberOptions {
    * to the name.
    */
   readonly copy: string;
-  /** For a directory whose store does not contain the member itself. */
+  /** This member's peer URLs, used if its store does not list the member itself. */
   readonly peerUrls: readonly string[];
 }
 
@@ -233,7 +235,8 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
     };
     try {
       const copy = ensureRescueCopy(tool, paths, options.walDir !== '', options.copy);
-      // etcd's lock is on the log, and will be taken again when the log is opened.
+      // Release the lock first: for an etcd directory it is held on the WAL files, which are locked again when the WAL
+      // is opened.
       if (kind === 'etcd') letGo();
       const markers = new Markers(disk, paths.memberDir, log);
       let failed: (error: DiskError) => void = () => undefined;
@@ -261,7 +264,8 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
         await wal.close();
       }
       try {
-        // A former member that comes back must not make this member exit.
+        // Record that this member is deliberately alone, so that a returning member of the former cluster does not make
+        // it exit.
         markers.write('sole-by-choice', new Set());
         clearLostEntriesMarker(disk, paths.walDir);
         markers.remove('others-ran');

@@ -22,7 +22,7 @@ export interface OfflineToolContext {
   readonly resolveHost?: HostResolver | undefined;
   /** Skips and reports corrupt rows. Without it, the tool fails at the first corrupt row. */
   readonly salvage?: SkippedCorruptionReporter | undefined;
-  /** Smaller sizes than the store's defaults, for a conversion under a memory limit. */
+  /** Cache and buffer sizes below the store's defaults, for converting a database under a memory limit. */
   readonly memory?: Pick<BackendOptions, 'cacheBytes' | 'bufferBytes'> | undefined;
   /** Called at intervals, for a progress display. */
   readonly progress?: ((done: OfflineToolProgress) => void) | undefined;

@@ -6,7 +6,7 @@ import { parentDirPath } from '../../store/files.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 
 interface BoltFileOptions {
-  /** The open file at the same path, if the content is read from it. It is closed before it is replaced. */
+  /** The open file that will be replaced, if the content is read from it. It is closed just before the replacement. */
   readonly replaced?: DiskFile;
   /** The file's last transaction id; 0 by default. */
   readonly transaction?: number;

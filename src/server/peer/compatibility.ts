@@ -31,7 +31,7 @@ export function peerIdentityHeaders(own: LocalMemberIdentity): Record<string, st
 export const incompatibleVersionMessage = 'incompatible version';
 export const clusterIdMismatchMessage = 'cluster ID mismatch';
 
-/** Why a request is refused with 412; undefined when it is accepted. */
+/** Returns the reason to refuse a peer's request with HTTP status 412; undefined if the request is accepted. */
 export function checkPeerCompatibility(
   own: LocalMemberIdentity,
   headers: ReadonlyMap<string, string>,

@@ -23,11 +23,11 @@ import { type Entry, type MemberId, type Message, MessageType } from '../../raft
 /** Largest message on a stream, in bytes; etcd's limit. */
 export const peerMessageBytesMax = 512 * 1024 * 1024;
 /**
- * Maximum number of entries in one 0x01 record. raft limits a message to 1 MiB, so more than this
- * cannot be valid.
+ * Maximum number of entries in one record of type 0x01 (a MsgApp continuation). Raft limits a message to 1 MiB, so a
+ * higher count cannot be valid.
  */
 const entriesMax = 1 << 20;
-/** Larger output buffers are freed after use, so that one huge message does not keep its memory. */
+/** Output buffers larger than this are freed after use, so that one huge message does not hold on to memory. */
 const bufferKeptBytes = 4 * 1024 * 1024;
 
 const linkHeartbeat = Buffer.from([0, 0, 0, 0, 0, 0, 0, 2, 8, MessageType.MsgHeartbeat]);

@@ -20,7 +20,7 @@ const defaultHandshakeMs = 10_000;
  */
 export const concurrentForwardsMax = 128;
 
-/** TLS options for connections. Read for each one, since certificates may change. */
+/** TLS options for outgoing peer connections. They are read for each connection, since certificates may change. */
 export interface PeerDialTls {
   dialOptions(): ConnectionOptions;
   /**
@@ -149,7 +149,7 @@ function dial(
 }
 
 /**
- * When a name has several addresses: how long to try each except the last, ms. Node's 250 ms are
+ * If a host name has several addresses, the connect timeout for each except the last, ms. Node's default of 250 ms is
  * too short for a distant member.
  */
 const familyMs = 1000;

@@ -76,7 +76,7 @@ export class PeerMetrics {
   roundTrip(to: MemberId, seconds: number): void {
     this.#roundTrip.with(formatIdAsHex(to)).observe(seconds);
   }
-  /** Finds the counter of a member. Cached, since every message needs one. */
+  /** Returns the counter labelled with a peer's ID. Cached, since it is looked up for every message. */
   #counterFor(known: Map<MemberId, Counter>, all: Labelled, id: MemberId): Counter {
     let counter = known.get(id);
     if (counter === undefined) {

@@ -21,9 +21,9 @@ import { type PeerRoutes, createPeerRoutes, type PeerRoutesOptions } from './rou
 import { StoreTransferInbox, type StoreTransferInboxOptions } from './snapshot/store-inbox.ts';
 import { HttpTransport } from './transport.ts';
 
-/** Connect timeout, in addition to an election timeout, ms. */
+/** The connect timeout is this plus one election timeout, ms. */
 const dialBaseMs = 1000;
-/** Request timeout, in addition to two election timeouts, ms. */
+/** The request timeout is this plus two election timeouts, ms. */
 const requestBaseMs = 5000;
 
 export function createRemoteClusterClient(
@@ -90,7 +90,7 @@ export interface PeerNetworkOptions {
 export interface PeerNetwork {
   readonly transport: HttpTransport;
   readonly handler: HttpHandler;
-  /** Sets the member that receives the messages, and the fence through which they pass. */
+  /** Sets the member that receives raft messages, and the `PeerFence` that filters them first. */
   bind(member: Member, fence: Omit<PeerFence, 'close'>): void;
   /** Called when a learner was promoted at another member's request. */
   onPromoted: PeerRoutesOptions['onPromoted'];

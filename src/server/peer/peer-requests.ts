@@ -22,20 +22,22 @@ import {
 
 /** The path at which a member reports its own id. etcd does not have it. */
 export const memberIdUrlPath = '/members/own-id';
-/** Headers of that response, which carry the member's `PartitionReport`. */
+/** Response headers of `/members/own-id`, which carry the member's `PartitionReport`. */
 export const forceRemovedHeader = 'x-forced-out';
 export const absenceLogHeader = 'x-gone-on-without';
 /** The path at which a member reports the hash of a revision, and its newest revision. */
 export const hashKvUrlPath = '/members/hashkv';
-/** Requests only the newest revision: no rows are hashed for a negative revision. etcd still reads all rows. */
+/**
+ * The revision to send in a HashKV request that only asks for the peer's newest revision: no rows are hashed for a
+ * negative revision, although etcd still reads them all.
+ */
 const newestRevisionOnly = -1;
 /** Maximum size of a lease TTL response, which may list all of the lease's keys, in bytes; etcd's limit. */
 const leaseBytesMax = 100 * 1024 * 1024;
-/** Longest row, in bytes: more than any --max-request-bytes in use. */
+/** Maximum size of a row fetched from a peer, in bytes: more than any realistic --max-request-bytes. */
 const rowBytesMax = 100 * 1024 * 1024;
 /** Maximum size of a response that is a single line or a member list, in bytes. */
 const smallBytesMax = 4 * 1024 * 1024;
-/** The error messages with which a leader refuses a promotion. */
 
 /** @param done  receives the error when there is no version */
 export function fetchPeerVersion(

@@ -34,7 +34,7 @@ export interface PeerOptions {
   readonly onRemoved: () => void;
 }
 
-/** The common interface of peers and remotes. */
+/** The common interface of known peers and remotes (members that this member has not learned of through raft yet). */
 export interface RaftMessageTarget {
   readonly id: MemberId;
   readonly client: PeerClient;
@@ -146,7 +146,7 @@ export class Peer implements RaftMessageTarget {
         log.info('established TCP streaming connection with remote peer', fields);
       },
       onDown: (error) => {
-        // We ended the stream ourselves, so there is nothing to report.
+        // This member closed the stream itself, so there is nothing to report.
         if (this.#stopped) return;
         this.status.down('write stream', error);
         log.warn('lost TCP streaming connection with remote peer', { ...fields, error });
@@ -165,8 +165,8 @@ export class Peer implements RaftMessageTarget {
   }
 
   /**
-   * Queues a message on the suitable channel. If that is full, the message is dropped, and raft is
-   * informed. `flush` sends the messages of streams.
+   * Queues a message on a stream or on the POST pipeline. If that is full, the message is dropped and raft is notified.
+   * Messages queued on streams are sent by `flush`.
    */
   send(m: Message): void {
     const { msgapp, message } = this.#writers;

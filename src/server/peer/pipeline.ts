@@ -17,7 +17,7 @@ const queueMax = 64;
  * that much memory.
  */
 const queueBytesMax = 64 * 1024 * 1024;
-/** Timeout of a request, ms, so that a hanging peer does not block all four. */
+/** Timeout of a POST request, ms, so that a hanging peer does not block all `concurrentMax` slots forever. */
 const postTimeoutMs = 30_000;
 const responseBytesMax = 64 * 1024;
 
@@ -98,8 +98,8 @@ export class PeerPostPipeline {
           onSent(bytes.length);
         } else {
           const reason = error?.message ?? answer?.body.toString('utf8').trim() ?? '';
-          // A 403 also comes from a peer that has taken over another member's URL, which does not mean that this member
-          // was removed.
+          // Check the response text, too. A peer that has taken over another member's URL also responds with 403, which
+          // does not mean that this member was removed.
           if (answer?.status === 403 && reason.includes('removed member')) {
             if (isOwn) onRemoved();
           } else if (answer?.status === 412) {

@@ -75,7 +75,8 @@ export class RemoteClusterClient implements RemoteClusterSource {
   }
 
   async hasBegun(url: string, timeoutMs: number): Promise<boolean> {
-    // The first leader sets the version, and backups contain it.
+    // A cluster version is set by the cluster's first leader or restored from a backup, so having one shows that the
+    // cluster is bootstrapped.
     return (await this.version([url], timeoutMs))?.cluster !== 'not_decided';
   }
 
@@ -102,12 +103,12 @@ export class RemoteClusterClient implements RemoteClusterSource {
 
   async isStoppedAt(urls: readonly string[], timeoutMs: number): Promise<boolean> {
     const answers = await Promise.all(urls.map((url) => this.#request(url, memberIdUrlPath, timeoutMs)));
-    // A Unix socket is removed when its member stops.
+    // ENOENT also means stopped, since a member removes its Unix socket when it stops.
     return answers.every(({ error }) => ['ECONNREFUSED', 'ENOENT'].includes(error?.code ?? ''));
   }
 
   async serves(clusterId: bigint, urls: readonly string[], timeoutMs: number): Promise<string | undefined> {
-    // A member answers this only after a linearizable read.
+    // A member responds to this path only after a linearizable read, so a response proves that it can reach a leader.
     const answers = await Promise.all(urls.map((url) => this.#get(url, '/downgrade/enabled', timeoutMs, true)));
     return urls.find((_, i) => {
       const answer = answers[i];

@@ -27,7 +27,8 @@ const dnsTries = 3;
  */
 const otherFamilyMs = 50;
 /**
- * How long an answer is reused, ms. While a member is down, its peers connect ten times a second.
+ * How long a DNS result is cached, ms. Caching is needed because peers reconnect ten times per second to a member that
+ * is down.
  */
 const cachedMs = 5000;
 /** Maximum number of cached names. A cluster needs as many as it has members. */
@@ -141,7 +142,7 @@ class SystemDns {
     try {
       text = readFileSync(this.#path, 'latin1');
     } catch {
-      // Without the file, the local machine is the name server, as in c-ares.
+      // Without `resolv.conf`, the name server is the local machine, as in c-ares.
     }
     if (text === this.#text) return;
     this.#text = text;
@@ -150,8 +151,8 @@ class SystemDns {
     try {
       if (this.#conf.servers.length > 0) this.#resolver.setServers(this.#conf.servers);
     } catch {
-      // Node rejects this address (a link-local one with its interface). c-ares has read the
-      // system's file itself.
+      // Node rejects some name server addresses (link-local ones with an interface suffix). Ignore the error, since
+      // c-ares has read the system's `resolv.conf` itself.
     }
   }
 }

@@ -62,7 +62,7 @@ export interface PeerRoutesOptions {
   readonly databasePath: (index: number) => string;
   /** Called when a learner was promoted at another member's request. */
   readonly onPromoted?: ((id: MemberId, peer: CallPeerInfo) => void) | undefined;
-  /** This member's report about the other members. */
+  /** Returns this member's report on the peers that it removed or lost contact with. */
   readonly partitionReport?: () => PartitionReport;
   /** See `LogBackend.rowCopy`. */
   readonly rowCopy: (revision: Revision) => Uint8Array | undefined;
@@ -139,7 +139,9 @@ class Routes {
     return false;
   }
 
-  /** Registers an unknown sender, if it names its URLs, so that it can be answered. */
+  /**
+   * Registers an unknown sender as a remote if its request lists its peer URLs, so that this member can reply to it.
+   */
   #registerRemote(request: HttpRequest): void {
     const { transport, member } = this.#options;
     const from = parseHexMemberId(request.headers.get('x-server-from') ?? '');
@@ -459,7 +461,7 @@ class Routes {
       failpoint('beforeLookupWhenForwardLeaseTimeToLive');
       this.#options.member.leaseTimeToLive(question.ID, question.keys, (error, info) => {
         if (leaseFailed(response, error) || info === undefined) return;
-        // An expired lease is an error here, not an answer of −1.
+        // The peer API reports an expired lease as an error, not as a TTL of −1.
         if (info.ttl === -1) return sendTextResponse(response, 404, 'lease not found');
         const answer = { header: {}, ID: question.ID, TTL: info.ttl, grantedTTL: info.grantedTtl, keys: info.keys };
         sendHttpResponse(response, 200, protobuf, LeaseInternalResponse.encode({ LeaseTimeToLiveResponse: answer }));
@@ -543,7 +545,7 @@ function parseRevision(body: Uint8Array | undefined): number | undefined {
   }
 }
 
-/** @param failure  the text when raft does not run */
+/** @param failure  the response text if raft is not running */
 function respondToRaftMessage(
   response: HttpResponse,
   refused: RaftMessageRejection | undefined,

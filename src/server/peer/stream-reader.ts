@@ -22,7 +22,7 @@ const removedRedialMs = 1000;
  * replaces the old one.
  */
 const silentMaxMs = 60_000;
-/** Bytes that are read from the body of a refusal. */
+/** Maximum number of bytes read from the body of an error response. */
 const refusalBytesMax = 1024;
 
 export interface PeerStreamReaderOptions {
@@ -33,8 +33,8 @@ export interface PeerStreamReaderOptions {
   readonly clock: Clock;
   readonly log: Log;
   /**
-   * A connection without data for this long, ms, counts as lost and is opened again. The other side
-   * sends a heartbeat after each third of it.
+   * A connection without data for this long, ms, counts as lost and is reopened. The sender sends three heartbeats
+   * within this time.
    */
   readonly readTimeoutMs: number;
   readonly onMessage: (m: Message) => void;
@@ -114,8 +114,8 @@ export class PeerStreamReader {
       return;
     }
     this.#request = request;
-    // Also counts a missing answer to the request as silence, but not the time that it takes to
-    // connect: the client has its own limits for that, and a TLS handshake may need all of them.
+    // The read timeout also covers waiting for the response headers, but not connecting: the client has its own
+    // timeouts for that, and a TLS handshake may use them up.
     let hasSocket = false;
     let heardMs = clock.mono();
     request.once('socket', () => {
@@ -147,7 +147,7 @@ export class PeerStreamReader {
         giveUp.cancel();
         request?.destroy();
       };
-      // The previous stream is closed when this one is open.
+      // Keep the silent stream until its replacement is open.
       this.#dropSilent = drop;
       client.failed(url);
       this.#lost(reading, 'i/o timeout');

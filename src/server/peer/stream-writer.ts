@@ -42,7 +42,10 @@ export class PeerStreamWriter {
   readonly kind: PeerStreamKind;
   readonly #options: PeerStreamWriterOptions;
   #attached: AttachedStream | undefined;
-  /** Bytes that would be buffered if the peer had accepted nothing since the last check. */
+  /**
+   * Number of bytes that would be buffered if the peer had read nothing since the last check. A smaller buffer shows
+   * progress.
+   */
   #offeredBytes = 0;
   #lastProgressMs = 0;
 
@@ -97,7 +100,8 @@ export class PeerStreamWriter {
     if (attached === undefined) return;
     const now = this.#options.clock.mono();
     const buffered = attached.response.bufferedBytes;
-    // The buffer of a healthy stream need not shrink: with TLS, the last write is nearly always in it.
+    // Test whether the peer has read anything, not whether the buffer has shrunk: with TLS, even a healthy stream
+    // nearly always has the last write buffered.
     if (buffered === 0 || buffered < this.#offeredBytes) this.#lastProgressMs = now;
     this.#offeredBytes = buffered;
     if (now - this.#lastProgressMs > this.#options.writeTimeoutMs) {

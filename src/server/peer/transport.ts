@@ -48,12 +48,12 @@ import type { PeerStreamKind } from './stream-writer.ts';
 import type { PeerUpload, UploadResponse, UploadCallback } from './snapshot/upload.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 
-/**
- * Maximum number of concurrent snapshots with a database; further ones are refused, and raft tries
- * again.
- */
+/** Maximum number of database snapshots sent concurrently. Further ones are refused, and raft retries them. */
 const snapshotsMax = 16;
-/** Maximum number of unknown members that are answered. A cluster adds one member at a time. */
+/**
+ * Maximum number of remotes: senders that are not known as members yet, but get replies. A cluster adds only one member
+ * at a time.
+ */
 const remotesMax = 16;
 /** Delay before raft retries sending a store that the member cannot accept yet, ms. */
 const storeRetryMs = 5000;
@@ -68,7 +68,7 @@ export interface TransportEvents {
   isRemoved(id: MemberId): boolean;
   /** Called each time a peer reports that this member was removed from the cluster. */
   removed(from: MemberId): void;
-  /** A row of a snapshot could not be read. */
+  /** Called when a row could not be read while sending a snapshot. */
   reportCorruptRow(error: StoreCorruptError): void;
 }
 
@@ -87,7 +87,7 @@ export interface HttpTransportOptions {
   readonly localAddress?: string | undefined;
   /** Rate at which stores are sent to other members, bytes per second; 0: no limit. */
   readonly sendBytesPerSecond?: number;
-  /** Reads the store's files. Without it, all members get a bbolt file. */
+  /** The thread that reads the store's files for a transfer. If absent, snapshots are always sent as bbolt files. */
   readonly storeThread?: (() => DiskThread) | undefined;
 }
 
@@ -553,7 +553,7 @@ export class HttpTransport implements PeerTransport, FencingTransport {
         if (this.receive(m) !== undefined) metrics.receiveFailed(from);
       },
       unreachable: (peer) => {
-        // Deferred, since raft is currently emitting messages.
+        // Defer the report, since raft is currently emitting messages and must not be re-entered.
         this.#clock.defer(() => this.#events?.reportUnreachable(peer));
       },
       onRemoved: () => this.#removed(id),
@@ -579,8 +579,8 @@ export type RaftMessageRejection =
   typeof raftNotRunningMessage | typeof removedSenderMessage | typeof wrongReceiverMessage;
 
 /**
- * Whether a later message of the same turn makes this one unnecessary: if there are several
- * acknowledgements, only the last one counts. A rejection requests something, so it is kept.
+ * Whether a later message in the same batch makes this one unnecessary: of several acknowledgements, only the last one
+ * matters. A rejection asks the leader to act, so it is always kept.
  */
 function isSuperseded(messages: readonly Message[], at: number): boolean {
   const m = messages[at] as Message;

@@ -24,9 +24,9 @@ export interface ClusterProxyOptions {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Log;
-  /** Empty: clients see the real members. */
+  /** The proxy's URL for the member list. If empty, clients see the real members. */
   readonly advertiseClientUrl: string;
-  /** Empty: the proxy does not register. */
+  /** The key prefix under which proxies register. If empty, this proxy does not register. */
   readonly resolverPrefix: string;
   readonly resolverTtlSeconds: number;
   readonly hostname: string;

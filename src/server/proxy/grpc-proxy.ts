@@ -20,7 +20,7 @@ import { ProxyUpstream } from './upstream.ts';
 import { WatchProxy } from './watch-proxy.ts';
 import { sleep } from '../../base/sleep.ts';
 
-/** Pause between attempts of the first ordered read, ms. */
+/** Delay between attempts of the initial linearizable read that the ordering option needs, ms. */
 const orderingRetryMs = 1000;
 
 export interface GrpcProxyOptions extends Omit<ClusterProxyOptions, 'upstream' | 'client'> {
@@ -62,7 +62,7 @@ export class GrpcProxy {
     this.#cluster.register(this.table);
     for (const method of [...Object.values(Maintenance), ...Object.values(Lock), ...Object.values(Election)]) {
       if (method.responseStream) upstream.forwardStream(this.table, method as MethodDef);
-      // Locks and elections use keys, too.
+      // Locks and elections write keys too, so their calls must clear the cache.
       else if (!method.path.startsWith('/etcdserverpb.') && method !== Election.leader)
         forwardAndClearCache(this.table, method as MethodDef, upstream, cache);
       else upstream.pass(this.table, method as MethodDef);

@@ -9,7 +9,7 @@ import type { CallMetadata } from '../../wire/call.ts';
 const forwardedMetadataKeys = ['token', 'authorization', 'hasleader'] as const;
 
 export interface CallerIdentity {
-  /** Equal for calls that may share responses. */
+  /** A key that is equal for all calls that may share responses. */
   readonly key: string;
   /** Metadata for the call to the members. */
   readonly metadata: Readonly<Record<string, string>>;
@@ -30,8 +30,8 @@ export function identityFromMetadata(metadata: CallMetadata): CallerIdentity {
 }
 
 /**
- * The key for the cache. Identities that differ only in `hasleader` have the same permissions, and
- * share it.
+ * The cache key of an identity. Identities that differ only in `hasleader` have the same permissions, and get the same
+ * key.
  */
 export function credentialsCacheKey(identity: CallerIdentity): string {
   const { token = '', authorization = '' } = identity.metadata;

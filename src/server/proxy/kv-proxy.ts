@@ -154,7 +154,7 @@ class KvProxy {
     );
   }
 
-  /** Caches what a transaction read, unless the transaction also wrote there. */
+  /** Caches the result of a range in a transaction, unless the transaction also wrote to that range. */
   #cacheTxnRead(op: RequestOp, answer: ResponseOp | undefined, pending: PendingRange | undefined, who: string): void {
     const { requestRange } = op;
     if (requestRange === undefined || pending === undefined || answer?.responseRange === undefined) return;

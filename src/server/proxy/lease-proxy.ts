@@ -16,13 +16,13 @@ import { forwardAndClearCache } from './kv-proxy.ts';
 import type { RangeCache } from './range-cache.ts';
 import { upstreamErrorStatus, type ProxyUpstream } from './upstream.ts';
 
-/** Unanswered renewals of one client stream; above this, the proxy reads no more from it. */
+/** Maximum number of unanswered renewals per client stream. Above this, the proxy stops reading from the stream. */
 const pendingRenewalsMax = 1024;
 /** Pause before the stream to the members is opened again, ms. */
 const reopenMs = 200;
 /**
- * After this long without a response, ms, renewals are retried on another member: a machine that loses power does not
- * close its connections. The first response wins. Doubled each time all members have timed out.
+ * After this long without a response, ms, renewals are retried on another member, since a machine that loses power does
+ * not close its connections. The first response wins. The timeout doubles each time all members have timed out.
  */
 const renewalTimeoutMs = 2000;
 
@@ -45,7 +45,7 @@ export function registerLeaseProxy(table: GrpcHandlerTable, upstream: ProxyUpstr
 
 type KeepAliveCall = StreamCall<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 
-/** One client's stream. */
+/** One client's keepalive stream. */
 class KeepAliveSession {
   readonly #call: KeepAliveCall;
   readonly #renewer: LeaseRenewer;
@@ -109,7 +109,7 @@ class KeepAliveSession {
 
 type RenewalStream = ClientStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 
-/** Renews the leases of one identity. */
+/** Renews the leases of all clients with the same credentials over one stream to a member. */
 class LeaseRenewer {
   readonly #layer: CallLayer;
   readonly #clock: Clock;
@@ -123,7 +123,7 @@ class LeaseRenewer {
   readonly #streams = new Map<RenewalStream, BalancerEndpoint>();
   #opening = false;
   #timer: Timer | undefined;
-  /** Runs while a response is pending. */
+  /** The timer for `renewalTimeoutMs`; it runs while a response is pending. */
   #responseTimer: Timer | undefined;
   /** Number of consecutive streams that timed out. */
   #timeoutCount = 0;
@@ -196,7 +196,7 @@ class LeaseRenewer {
     this.#opening = true;
     try {
       const { stream, slot } = await this.#layer.stream(Lease.leaseKeepAlive, { metadata: this.#identity.metadata });
-      // An earlier member may have answered meanwhile.
+      // While this stream was being opened, a stream that had timed out may have responded after all.
       if (this.#isClosed || this.#stream !== undefined) return stream.cancel();
       this.#stream = stream;
       this.#streams.set(stream, slot);

@@ -24,7 +24,7 @@ interface CacheEntry {
   readonly key: Uint8Array;
   /** Empty for a single key. */
   readonly end: Uint8Array;
-  /** Whether the request specified a revision, so that the response never changes. */
+  /** Whether the request specified a revision, in which case the response never changes. */
   readonly pinned: boolean;
   readonly body: Uint8Array;
   /** When it was added, on the monotonic clock. */
@@ -140,7 +140,7 @@ export class RangeCache {
     this.#keys.set(this.#entries.size);
   }
 
-  /** Removes everything, including pending answers, since permissions have changed. */
+  /** Empties the cache after permissions have changed. Responses to pending requests will not be cached either. */
   clear(): void {
     for (const pending of this.#pending) pending.touched = true;
     for (const id of [...this.#entries.keys()]) this.#drop(id);
@@ -176,7 +176,10 @@ export class RangeCache {
   }
 }
 
-/** Whether two ranges have a key in common. An empty end means a single key, a zero byte no end. */
+/**
+ * Whether two ranges have a key in common. An empty end means a single key; an end of one zero byte means no upper
+ * bound.
+ */
 function rangesOverlap(aKey: Uint8Array, aEnd: Uint8Array, bKey: Uint8Array, bEnd: Uint8Array): boolean {
   return endsAfter(aKey, aEnd, bKey) && endsAfter(bKey, bEnd, aKey);
 }

@@ -15,8 +15,8 @@ const connectionsMax = 20_000;
 /** Timeout for connecting to a member, ms. */
 const dialTimeoutMs = 10_000;
 /**
- * When other records have weights, a record of weight 0 is chosen once in this many times. RFC 2782 requires a small
- * chance.
+ * If other SRV records have non-zero weights, a record of weight 0 is chosen with a probability of one in this number.
+ * RFC 2782 requires a small chance.
  */
 const unweightedOneIn = 100;
 const priorityMax = 65_535;
@@ -25,7 +25,7 @@ const priorityMax = 65_535;
  */
 const tcpKeepAliveOptions = { keepAlive: true, keepAliveInitialDelay: 30_000 };
 
-/** A member's address, by its SRV record; without one, priority and weight are 0. */
+/** A member's address, priority and weight from its SRV record. Without a record, priority and weight are 0. */
 export interface TcpGatewayTarget {
   readonly host: string;
   readonly port: number;

@@ -11,7 +11,7 @@ import { identityFromMetadata, type CallerIdentity } from './identity.ts';
 export class ProxyUpstream {
   readonly layer: CallLayer;
   readonly clock: Clock;
-  /** Whether answers can be forwarded as bytes, because no layer changes them. */
+  /** Whether responses can be forwarded without decoding them, because no client layer modifies them. */
   readonly raw: boolean;
   readonly #methods = new Map<string, MethodDef<never, Uint8Array>>();
 

@@ -23,19 +23,19 @@ import type { CallerIdentity } from './identity.ts';
 import type { ProxyMetrics } from './metrics.ts';
 
 /**
- * How long broadcasts of one range stay separate before progress notifications are requested, ms. The time doubles with
- * each request, up to the maximum.
+ * How long several upstream watches (broadcasts) on one range stay separate before progress notifications are requested
+ * to merge them, ms. The time doubles with each request, up to the maximum.
  */
 const mergeMs = 250;
 const mergeMsMax = 8000;
 
 /** One watcher of one client, which receives the events of a group. */
 export interface WatchReceiver {
-  /** Events before this were delivered or are not wanted. */
+  /** Events before this revision were already delivered or are not wanted. */
   nextRevision: number;
   /**
-   * Delivers a batch, which contains only whole revisions; sets `nextRevision`. `header`: the
-   * encoded field.
+   * Delivers a batch of events, which contains only whole revisions, and advances `nextRevision`. `header` is the
+   * encoded header field of the response.
    */
   events(header: Uint8Array, batch: EncodedEventBatch): void;
   progress(header: Uint8Array, revision: number): void;
@@ -74,7 +74,7 @@ export function encodeWatchHeader(header: MessageInit<ResponseHeader> | undefine
   return WatchResponse.encode({ header: revision === undefined ? header : { ...header, revision } });
 }
 
-/** The stream to a member that all watches of one identity share. */
+/** The watch stream to a member that is shared by all clients with the same credentials. */
 export class ProxyWatchHub {
   readonly identity: CallerIdentity;
   readonly clock: Clock;
@@ -82,7 +82,7 @@ export class ProxyWatchHub {
   readonly client: WatchClient;
   /** Called with all events before the clients get them. */
   readonly onEvents: (events: readonly Event[]) => void;
-  /** Called when a progress notification was delivered to all broadcasts. */
+  /** Called when a progress notification was delivered to all upstream watches (broadcasts). */
   onMark: ((revision: number, header: ResponseHeader | undefined) => void) | undefined;
   readonly #groups = new Map<string, ProxyWatchGroup>();
   readonly #onIdle: () => void;
@@ -133,7 +133,7 @@ export class ProxyWatchGroup {
   readonly end: Uint8Array;
   readonly prevKv: boolean;
   readonly #onEmpty: () => void;
-  /** In the order of their creation. */
+  /** The upstream watches of this group, oldest first. */
   #broadcasts: WatchBroadcast[] = [];
   #merging: Timer | undefined;
   #pauseMs = mergeMs;
@@ -147,8 +147,8 @@ export class ProxyWatchGroup {
   }
 
   /**
-   * @param fromNow  the receiver's `nextRevision` is only a lower limit: it may start where the
-   * newest broadcast is
+   * @param fromNow  true if the receiver's `nextRevision` is only a lower bound, so that it may join the most advanced
+   * upstream watch
    * @param storeRevision  the latest known revision of a member
    */
   add(receiver: WatchReceiver, fromNow: boolean, storeRevision: number): WatchBroadcast {
@@ -168,7 +168,10 @@ export class ProxyWatchGroup {
 
   // ---- called by broadcasts
 
-  /** Merges the broadcast with another one at the same revision. */
+  /**
+   * Called when an upstream watch (broadcast) has advanced. Merges it with another one that is at the same revision, if
+   * any.
+   */
   advanced(moved: WatchBroadcast): void {
     if (this.#broadcasts.length < 2) return;
     const into = this.#broadcasts.find((b) => b !== moved && b.nextRevision === moved.nextRevision);
@@ -202,11 +205,11 @@ export class ProxyWatchGroup {
 /** One watch on a member, and the watchers that it serves. */
 export class WatchBroadcast {
   readonly group: ProxyWatchGroup;
-  /** Everything before this was delivered to the receivers. */
+  /** All events before this revision have been delivered to the receivers. */
   nextRevision: number;
   /**
-   * `past`: may still be catching up. `future`: begins at a revision that the store has not
-   * reached.
+   * The position of this watch relative to the store's revision. `past`: it may still be catching up. `future`: it
+   * begins at a revision that the store has not reached.
    */
   #position: 'past' | 'present' | 'future';
   readonly #watcher: Watcher;
@@ -226,8 +229,8 @@ export class WatchBroadcast {
   }
 
   /**
-   * Whether a watcher for new events can join. It would have to wait for a broadcast that is far
-   * behind, and would miss events with one that begins in the future.
+   * Whether a watcher that wants only new events can join this upstream watch. If the watch is far behind, the watcher
+   * would have to wait; if it begins in the future, the watcher would miss events.
    */
   acceptsCurrentWatcher(revision: number): boolean {
     return this.#position === 'present' || (this.#position === 'past' && this.nextRevision >= revision);
@@ -272,7 +275,8 @@ export class WatchBroadcast {
       // Copy the list, since a receiver may leave while it is served.
       for (const r of [...this.#receivers]) r.events(header, encoded);
     } else {
-      // A notification that does not cover this watch has an older revision than the member's.
+      // This watch has caught up only if the progress notification has the member's current revision. One that does not
+      // cover this watch has an older revision.
       const hasCaughtUp = batch.revision === responseRevision(batch.raw);
       if (hasCaughtUp && (this.#position === 'past' || batch.revision + 1 >= this.nextRevision))
         this.#position = 'present';
@@ -305,13 +309,13 @@ export class WatchBroadcast {
 }
 
 /**
- * After a reconnect, a member requires a valid token, and only the client can log in again. This status makes clients
- * reopen their stream with a new token and resume after the last event, whereas a cancelled watch would end
- * permanently.
+ * The status for a token that has expired when the proxy reconnects to a member. Only the client can log in again. This
+ * status makes it reopen its stream with a new token and resume after the last event, whereas a cancelled watch would
+ * end permanently.
  */
 const tokenExpiredStatus: Status = Object.freeze({ code: Code.Unavailable, message: errors.invalidAuthToken.message });
 
-/** The broadcast that serves a receiver; merging changes it. */
+/** The upstream watch (broadcast) that serves each receiver. It changes when two watches are merged. */
 const receiverBroadcast = new WeakMap<WatchReceiver, WatchBroadcast>();
 
 export function broadcastForReceiver(receiver: WatchReceiver): WatchBroadcast | undefined {

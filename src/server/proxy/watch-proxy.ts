@@ -35,7 +35,9 @@ import { sleep } from '../../base/sleep.ts';
 
 /** Maximum number of unsent bytes per client; above this, its watchers leave the shared watches. */
 const bufferedBytesMax = 4 * 1024 * 1024;
-/** Unanswered watch requests of one stream; above this, the proxy reads no more from it. */
+/**
+ * Maximum number of unanswered watch requests per client stream. Above this, the proxy stops reading from the stream.
+ */
 const requestsMax = 1024;
 /** Pause between attempts while no member answers, ms. */
 const retryMs = 300;
@@ -67,7 +69,10 @@ export class WatchProxy {
     string,
     { readonly hub: ProxyWatchHub; readonly waiting: Set<WatchSession>; timer: boolean }
   >();
-  /** Permission checks that are pending, and requests that came after they were sent. */
+  /**
+   * Permission checks by identity and range: the running check, and the next one, which is shared by the requests that
+   * arrived after the running one was sent.
+   */
   readonly #permissionChecks = new Map<
     string,
     { next: Promise<PermissionCheck> | undefined; readonly running: Promise<PermissionCheck> }
@@ -101,7 +106,7 @@ export class WatchProxy {
         clock: this.upstream.clock,
         metrics: this.#metrics,
         onEvents: (events) => {
-          // Writes that did not go through this proxy become known here.
+          // Watch events reveal writes that bypassed this proxy, so invalidate their cached keys.
           for (const e of events) if (e.kv !== undefined) this.#cache.invalidate(e.kv.key, new Uint8Array(0));
         },
         onIdle: () => this.#hubs.delete(identity.key),
@@ -192,7 +197,7 @@ interface QueuedRequest {
   admission: PermissionCheck | undefined;
 }
 
-/** One client's stream. */
+/** One client's watch stream. */
 class WatchSession {
   over = false;
   readonly #proxy: WatchProxy;
@@ -202,7 +207,7 @@ class WatchSession {
   readonly #watchers = new Map<WireWatchId, ProxyWatcher>();
   #requestQueue: QueuedRequest[] = [];
   #nextId = 0;
-  /** Whether too much is buffered, so that no watcher of this stream is served. */
+  /** Whether too much is buffered for this client, in which case none of its watchers gets events. */
   #lagging = false;
   #held = false;
   #lastHeader: ResponseHeader | undefined;
@@ -239,7 +244,7 @@ class WatchSession {
     const create = request.createRequest;
     if (create === undefined || create.startRevision < 0 || isEmptyRange(create)) turn.admission = {};
     else {
-      // Copied, so that the socket's buffer can be freed.
+      // Copy the keys, so that the socket's buffer can be freed.
       create.key = copyBytes(create.key.length === 0 ? zeroKey : create.key);
       create.rangeEnd = copyBytes(create.rangeEnd);
       void this.#proxy.admit(this.#identity, create.key, create.rangeEnd).then((admission) => {
@@ -322,8 +327,8 @@ class WatchSession {
   }
 
   /**
-   * Forwards a progress notification if all watchers of this stream have received everything up to
-   * it, and nothing later: a client resumes after its revision. Returns whether it did.
+   * Forwards a progress notification if all watchers of this stream have received every event up to its revision and
+   * none after it, since a client resumes after that revision. Returns whether it was forwarded.
    */
   marked(revision: number, header: ResponseHeader | undefined): boolean {
     if (this.over) return true;
@@ -365,7 +370,7 @@ function isEmptyRange({ key, rangeEnd }: WatchCreateRequest): boolean {
 
 class ProxyWatcher implements WatchReceiver {
   nextRevision: number;
-  /** The revision of the last batch that it has received. */
+  /** The revision of the last batch of events that this watcher has received. */
   lastRevision = 0;
   readonly #session: WatchSession;
   readonly #hub: ProxyWatchHub;

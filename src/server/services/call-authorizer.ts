@@ -7,7 +7,7 @@ import type { AuditLog } from '../observe/audit-log.ts';
 /** The parts of a call that permission checks need. */
 export type RpcCaller = Pick<UnaryCall, 'metadata' | 'peer' | 'fail' | 'user'>;
 
-/** What the admission of a call needs from `ServiceContext`. */
+/** The parts of `ServiceContext` that the checks before a call's handler use. */
 export interface CallAuthorizer {
   readonly member: MemberFacade;
   readonly audit: AuditLog | undefined;

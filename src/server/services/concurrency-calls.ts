@@ -36,7 +36,7 @@ export interface WaitQueueEntry {
   readonly revision: number;
   /** The oldest key in the queue. */
   readonly owner: KeyValue | undefined;
-  /** The response of the transaction that created the key, or found that it existed. */
+  /** The response of the transaction that created the key, or found that it already existed. */
   readonly response: TxnResponse;
 }
 
@@ -136,14 +136,16 @@ export class LockElectionContext {
     signal.throwIfAborted();
     const prefix = waitQueuePrefix(wanted.name);
     const key = lockWaiterKey(prefix, lease);
-    // Not abortable: if the key gets written, we must know, so that we can delete it.
+    // This request is deliberately not abortable: if the key gets written, this call must learn of it, so that it can
+    // delete the key.
     const entered = await joinLockQueue({ client, lease }, prefix, key, wanted.value, {});
     try {
       const result = await wait({ prefix, key, lease, ...entered });
       signal.throwIfAborted();
       return result;
     } catch (error) {
-      // If the lease was created for this call, no other call can be using it.
+      // If the lease was created for this call, no retry of the call can be using the key, so it is always safe to
+      // delete.
       const leaves =
         wanted.lease === 0n
           ? deleteWaiterKey(client, key, entered.revision, {})
@@ -190,7 +192,9 @@ export async function ensureSessionLease(client: Client, lease: bigint): Promise
 
 export const waitQueuePrefix = (name: Uint8Array): Uint8Array => Buffer.concat([name, utf8Bytes('/')]);
 
-/** etcd's lock and election services keep only the text of an error. */
+/**
+ * Converts an error to a status with code Unknown, since etcd's lock and election services keep only an error's text.
+ */
 export function toUnknownStatus(error: unknown): Status {
   const message = error instanceof Error ? error.message : String(error);
   return message === errors.stopped.message ? errors.stopped : { code: Code.Unknown, message };

@@ -36,13 +36,13 @@ export interface ServiceDependencies {
   /** Records the requests of streaming calls. */
   readonly audit?: AuditLog | undefined;
   readonly times?: Pick<RevisionTimes, 'of'> | undefined;
-  /** For calls that a service makes itself: see `InProcessOptions`. */
+  /** Receives errors from the in-process calls that a service makes itself; see `InProcessOptions`. */
   readonly onHandlerError?: ((error: unknown) => void) | undefined;
 }
 
 /** Checks before a method's handler runs. */
 export interface MethodAdmissionRule<Req, Res = unknown> {
-  /** Whether a learner may serve this request; without it, a learner serves none. */
+  /** Whether a learner may serve this request. If absent, a learner serves no requests of this method. */
   readonly learner?: ((request: Req) => boolean) | undefined;
   /** Validates a request before the permission check, as etcd does; returns false if it has failed the call. */
   readonly check?: ((call: UnaryCall<Req, Res>) => boolean) | undefined;
@@ -85,7 +85,7 @@ export class ServiceContext {
   readonly logins: LoginBackoff;
   readonly table: GrpcHandlerTable;
   readonly health: GrpcHealthState;
-  /** The header's cluster and member id fields. */
+  /** The encoded cluster ID and member ID fields of the response header. */
   readonly #ids: Uint8Array;
   readonly #authScope: RpcAuthScope;
   #headerRev = -1;
@@ -127,7 +127,7 @@ export class ServiceContext {
     const ids = this.#ids;
     const length = ids.length + (rev === 0 ? 0 : 1 + varintSize(rev)) + (term === 0 ? 0 : 1 + varintSize(term));
     const out = Buffer.allocUnsafe(2 + length);
-    // 22 bytes of ids and at most 18 of revision and term: the length fits in one byte.
+    // The IDs take 22 bytes, and revision and term at most 18, so the header's length fits in one byte.
     out[0] = 0x0a;
     out[1] = length;
     out.set(ids, 2);

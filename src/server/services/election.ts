@@ -22,12 +22,12 @@ export function registerElectionService(calls: LockElectionContext): void {
         await proclaim(client, leader, request.value);
       await waitForEarlierWaiters(client, prefix, revision, disconnected);
       if (owner?.createRevision !== revision) {
-        // The key is deleted when its lease expires. etcd would then report the candidate as elected, alongside the
-        // real leader.
+        // Check that the candidate's key still exists, since it is deleted when its lease expires. etcd skips this
+        // check, and would report the candidate as elected alongside the real leader.
         const own = await client.getOne(key);
         if (own?.createRevision !== revision) throw new RpcError(errors.electionNotLeader);
       }
-      // The header is from when the candidate's key was written, however long the election took.
+      // Return the header of the response that wrote the candidate's key, however long the election took.
       return { header: response.header, leader };
     }),
   );

@@ -14,11 +14,11 @@ import type { ServiceContext } from './context.ts';
 
 type LeaseListCall = UnaryCall<LeaseLeasesRequest, LeaseLeasesResponse>;
 
-/** Leases that are encoded without a pause, in about 0.2 ms. */
+/** Number of leases encoded between yields, which takes about 0.2 ms. */
 const leasesPerPart = 1024;
-/** Leases whose permissions are checked without a pause; each takes a few microseconds. */
+/** Number of leases whose permissions are checked between yields; each takes a few microseconds. */
 const checksPerPart = 32;
-/** Tag, length, tag, and an id of 64 bits. */
+/** Maximum encoded size of one lease in the response: tag, length, tag, and a 64-bit varint ID. */
 const leaseBytesMax = 13;
 
 export class LeaseListResponder {

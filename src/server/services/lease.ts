@@ -40,7 +40,7 @@ export function registerLeaseService(context: ServiceContext, quota: QuotaGuard)
     const { ID, keys } = call.request;
     member.leaseTimeToLive(ID, keys, (error, lease) => {
       if (error !== undefined) return call.fail(error);
-      // Keys may have been attached during the request to the leader.
+      // Check permissions again, since keys may have been attached to the lease during the request to the leader.
       const denied = keys ? (context.recheckAuth(info) ?? member.auth.checkLease(info, ID, false)) : undefined;
       if (denied !== undefined) call.fail(denied);
       else if (lease !== undefined)

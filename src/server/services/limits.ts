@@ -3,11 +3,11 @@
  * the level that would crash the process.
  */
 export interface ServiceLimits {
-  /** Watchers per stream, and per member; each takes about half a KiB. */
+  /** Maximum number of watchers per stream, and per member; each takes about half a KiB. */
   readonly watchersPerStreamMax: number;
   readonly watchersMax: number;
   /**
-   * Leases in the cluster, checked before a grant is proposed; each takes about a quarter of a KiB.
+   * Maximum number of leases in the cluster, checked before a grant is proposed; each takes about a quarter of a KiB.
    */
   readonly leasesMax: number;
 }

@@ -75,7 +75,7 @@ export function registerMaintenanceService(context: ServiceContext): void {
   );
 }
 
-/** This member's own status, without asking others. */
+/** Builds this member's status from local state, without asking other members. */
 function buildStatusResponse(context: ServiceContext): StatusResponse {
   const { member } = context;
   const { quotaBackendBytes } = member.config;

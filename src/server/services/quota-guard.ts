@@ -14,7 +14,7 @@ export class QuotaGuard {
   constructor(member: MemberFacade) {
     this.#member = member;
     this.#quota = new BackendQuota(member.config.quotaBackendBytes, {
-      // Read each time, since a received snapshot replaces the store.
+      // Look up the backend each time, since a received snapshot replaces it.
       get sizeBytes() {
         return member.backend.sizeBytes;
       },

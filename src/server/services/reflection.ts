@@ -34,7 +34,7 @@ export function registerReflectionService(table: GrpcHandlerTable): void {
 }
 
 function serve(call: ReflectionCall, schema: DescriptorIndex): void {
-  /** Each file is sent only once per stream. */
+  /** The .proto files already sent on this stream; each is sent only once. */
   const sent = new Set<string>();
   call.onDrain = () => call.resume();
   call.onHalfClose = () => call.end();
@@ -102,7 +102,7 @@ function fileWithImports(name: string | undefined, schema: DescriptorIndex, sent
 class DescriptorIndex {
   readonly services: readonly string[];
   readonly #files = new Map<string, { readonly bytes: Uint8Array; readonly imports: readonly string[] }>();
-  /** From the full name of a message, field, enum, value, service or method to its file. */
+  /** Maps the full name of a message, field, enum, value, service or method to the file that defines it. */
   readonly #symbols = new Map<string, string>();
   readonly #messages = new Set<string>();
 
@@ -150,7 +150,7 @@ class DescriptorIndex {
     return full;
   }
 
-  /** DescriptorProto: name 1, field 2, nested_type 3, enum_type 4, oneof_decl 8. */
+  /** Indexes a DescriptorProto. Its field numbers: name 1, field 2, nested_type 3, enum_type 4, oneof_decl 8. */
   #message(bytes: Uint8Array, scope: string, file: string): void {
     const fields = parseFields(bytes);
     const full = this.#symbol(scope, readStringField(fields, 1), file);
@@ -162,7 +162,8 @@ class DescriptorIndex {
   }
 
   /**
-   * EnumDescriptorProto: name 1, value 2. Values belong to the scope around their enum, as in C.
+   * Indexes an EnumDescriptorProto (field numbers: name 1, value 2). As in C, enum values belong to the scope that
+   * encloses the enum.
    */
   #enum(bytes: Uint8Array, scope: string, file: string): void {
     const fields = parseFields(bytes);

@@ -35,7 +35,7 @@ export function registerServices(
   registerMaintenanceService(context);
   registerBackupService(context);
   registerAuthService(context);
-  // These services call the ones above.
+  // The Lock and Election services are built on the services registered above.
   const calls = new LockElectionContext(context, dependencies.onHandlerError);
   registerLockService(calls);
   registerElectionService(calls);
@@ -43,8 +43,7 @@ export function registerServices(
   registerHealthService(table, context.health);
   context.health.log();
   registerReflectionService(table);
-  // Every method must have a permission rule (G-A-1), even if it was registered without the
-  // context.
+  // Every method must have a permission rule (rule G-A-1), even one that was not registered through `ServiceContext`.
   for (const { method } of [...table.unary.values(), ...table.streams.values()]) assertHasAuthRule(method);
   return { logins: context.logins, endWaits: () => calls.endWaits() };
 }

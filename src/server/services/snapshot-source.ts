@@ -1,9 +1,9 @@
 /** Provides the bytes for the Snapshot RPC: a bbolt file with the store's content at one moment. */
 export interface DbSnapshotSource {
   /**
-   * Takes a snapshot of the present content. The reader must be closed, since it keeps old segments
-   * on disk.
-   * @param after  leaves out all rows up to this revision
+   * Takes a snapshot of the current content. The reader must be closed, since it keeps old segment files from being
+   * deleted.
+   * @param after  omit all rows up to this revision
    */
   open(after?: number): DbSnapshotReader;
 }

@@ -20,7 +20,7 @@ export interface SnapshotStreamOptions<Res> {
   readonly open: () => DbSnapshotReader;
   /** Builds the message for a chunk of the file, with the number of bytes that follow. */
   readonly message: (blob: Uint8Array, remainingBytes: number) => Res;
-  /** Sends other messages, after the snapshot was opened and before its file. */
+  /** Sends other messages after the snapshot was opened, but before the file's first chunk. */
   readonly before?: (send: (message: Res) => Promise<void>) => Promise<void>;
 }
 

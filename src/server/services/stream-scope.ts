@@ -12,7 +12,7 @@ import type { RpcCaller, CallAuthorizer } from './call-authorizer.ts';
 export class GuardedStreamRequest<Req> {
   readonly #scope: Pick<StreamCallScope<Req, unknown>, 'authorize'>;
   readonly #message: Req;
-  /** The caller, after `open`. */
+  /** The authenticated caller; set by `open`. */
   info: AuthInfo | undefined;
 
   constructor(scope: Pick<StreamCallScope<Req, unknown>, 'authorize'>, message: Req) {
@@ -43,7 +43,10 @@ export class GuardedStreamRequest<Req> {
  * leader, or shutdown.
  */
 export class StreamCallScope<Req, Res> {
-  /** The call without `onMessage`; messages arrive through `onRequest`. */
+  /**
+   * The underlying call. Its `onMessage` is hidden, since messages must go through `onRequest` and the permission
+   * check.
+   */
   readonly call: Omit<StreamCall<Req, Res>, 'onMessage'>;
   readonly #context: CallAuthorizer;
   readonly #method: MethodDef<Req, Res>;

@@ -16,7 +16,7 @@ import type { CallAuthorizer } from './call-authorizer.ts';
  */
 export type AuthorizedHandler<Req, Res> = (call: UnaryCall<Req, Res>, info: AuthInfo | undefined) => void;
 
-/** Objects kept for reuse: about as many as there are reads in one turn. */
+/** Maximum number of `PendingAdmission` objects kept for reuse: about the number of reads in one event-loop turn. */
 const idleAdmissionsMax = 1024;
 
 /** Checks the unary calls of one method. */
@@ -65,7 +65,7 @@ class PendingAdmission<Req, Res> {
   call: UnaryCall<Req, Res> | undefined;
   /** Whether the read could not be answered at once. */
   waits = false;
-  /** The span of a traced call's waiting time. */
+  /** For a traced call, the span that covers its wait for the linearizable read. */
   wait: TraceSpan | undefined;
   readonly read: (error: Status | undefined) => void;
 

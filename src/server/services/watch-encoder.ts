@@ -15,7 +15,7 @@ import type { WatchEvent } from '../mvcc/types.ts';
 const noBytes = new Uint8Array(0);
 const fragmentField = Uint8Array.of(0x38, 1);
 
-/** A watch id on the wire: any 64 bits, as clients may choose it. Ids beyond 2^53 are bigint. */
+/** A watch ID as sent on the wire. Clients may choose any 64-bit value, so IDs beyond 2^53 are bigints. */
 export type WireWatchId = number | bigint;
 
 export function encodeWatchIdField(id: WireWatchId): Uint8Array {
@@ -75,8 +75,8 @@ function encodeEvent(event: WatchEvent): Uint8Array {
 }
 
 /**
- * Encodes events once for all watchers: their messages wait in memory until the clients read them,
- * so separate copies for thousands of watchers could fill it.
+ * Encodes each event once for all watchers. Messages stay in memory until the clients read them, so separate copies for
+ * thousands of watchers could exhaust memory.
  */
 export class WatchEventEncoder {
   /** Number of small events that are cached, for deliveries with a single change. A power of two. */
@@ -85,11 +85,11 @@ export class WatchEventEncoder {
   readonly #prev: (Uint8Array | undefined)[] = new Array<Uint8Array | undefined>(WatchEventEncoder.slots);
   readonly #bytes: Uint8Array[] = new Array<Uint8Array>(WatchEventEncoder.slots);
   #next = 0;
-  /** Larger events get no cache slot: their encoding is kept only while the event is referenced. */
+  /** Events larger than this get no cache slot: their encoding is kept only while the event is referenced. */
   static readonly rememberBytesMax = 16384;
   readonly #others = new WeakMap<WatchEvent, Uint8Array>();
 
-  /** Larger lists of events are not concatenated, since copying them would cost more than it saves. */
+  /** Event lists larger than this are not concatenated, since copying them would cost more than it saves. */
   static readonly joinedBytesMax = 65536;
   /** Cached encodings of event lists that are delivered to several watchers. */
   readonly #lists = new WeakMap<readonly WatchEvent[], readonly Uint8Array[]>();
@@ -160,7 +160,7 @@ export class WatchEventEncoder {
 
 /** Deliveries with at least this many events are encoded in steps; they take about 0.5 ms. */
 export const largeDeliveryEventsMin = 1024;
-/** Events per step, and the limit for their bytes. */
+/** Maximum number of events, and of bytes, that are encoded between yields. */
 const eventsPerStep = 256;
 const bytesPerStep = 256 * 1024;
 
@@ -206,7 +206,8 @@ function messageHead(header: Uint8Array, idBytes: Uint8Array, isFragment: boolea
 }
 
 /**
- * Divides the events among messages: [from, to). `fixed`: bytes of each message besides its events.
+ * Splits the events into fragments, and yields each fragment's index range `[from, to)`. `fixed` is the size of a
+ * message without its events.
  */
 function* fragmentBoundaries(
   encoded: readonly Uint8Array[],

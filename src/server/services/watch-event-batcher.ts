@@ -47,7 +47,7 @@ export class WatchEventBatcher {
   readonly #options: WatchEventBatcherOptions;
   #messages: BatchedMessage[] = [];
   #bytes = 0;
-  /** Bytes of the last message. */
+  /** The size of the last message in the batch, in bytes. */
   #lastBytes = 0;
   #timer: Timer | undefined;
 

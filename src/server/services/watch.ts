@@ -63,7 +63,7 @@ export function registerWatchService(context: ServiceContext): void {
 interface SharedWatchState {
   readonly encoder: WatchEventEncoder;
   readonly turns: CooperativeScheduler;
-  /** Number of streams with `WatchEventBatcher`. */
+  /** Number of streams that batch their events with a `WatchEventBatcher`. */
   gathering: number;
   /** Number of watchers that were cancelled by a compaction and whose ids are still in use. */
   compacted: number;
@@ -75,7 +75,7 @@ interface WatcherExtras {
   /** Whether no event was sent since the last tick of the progress timer. */
   idle: boolean;
   readonly fragment: boolean;
-  /** The client's id for the watch, when the hub uses another one. */
+  /** The watch ID that the client chose, if `WatchHub` uses a different ID internally. */
   readonly wireId: WireWatchId | undefined;
 }
 
@@ -85,13 +85,10 @@ class WatchSession {
   readonly #shared: SharedWatchState;
   readonly #stream: WatchStream;
   readonly #watcherExtras = new Map<number, WatcherExtras>();
-  /**
-   * Ids that the hub cannot use as numbers (negative, or beyond 2^53), with the hub's own id for
-   * each.
-   */
+  /** Maps client watch IDs that `WatchHub` cannot use (negative, or beyond 2^53) to the IDs that it uses instead. */
   #aliases: Map<bigint, number> | undefined;
   #nextAlias = -2;
-  /** This stream's part of `SharedWatchState.compacted`. */
+  /** Number of this stream's watchers that were cancelled by a compaction and whose IDs are still in use. */
   #compacted = 0;
   #progressTimer: Timer | undefined;
   /** Undefined if the client wants each event at once. */
@@ -99,7 +96,7 @@ class WatchSession {
   #full = false;
   /** Messages held back by a failpoint. */
   readonly #held: (readonly Uint8Array[])[] = [];
-  /** Messages that wait until a long delivery is encoded; undefined when there is none. */
+  /** Messages queued behind a large delivery that is still being encoded; undefined if there is no such delivery. */
   #behind: (readonly Uint8Array[])[] | undefined;
 
   constructor(context: ServiceContext, scope: StreamCallScope<WatchRequest, WatchResponse>, shared: SharedWatchState) {
@@ -279,7 +276,7 @@ class WatchSession {
     const special = this.#watcherExtras.size === 0 ? undefined : this.#watcherExtras.get(id);
     const wireId = special?.wireId ?? id;
     if (d.compactRev !== 0) {
-      // The alias stays, since the id is in use until the client cancels it.
+      // Keep the watch ID's entry in `#aliases`, since the ID is in use until the client cancels it.
       this.#watcherExtras.delete(id);
       this.#countCompacted(1);
       // As in etcd, this header has no revision.
@@ -355,7 +352,10 @@ class WatchSession {
     if (!this.#full) this.#scope.call.resume();
   }
 
-  /** A failpoint delays only this stream, like a client that does not read. */
+  /**
+   * Sends the messages that a test failpoint held back. The failpoint delays only this stream, like a client that does
+   * not read.
+   */
   #sendHeld(): void {
     let inTurn = true;
     failpointWithCallback('beforeSendWatchResponse', () => {
@@ -374,8 +374,8 @@ const tooManyWatchersReason = 'etcdserver: too many watchers';
 const duplicateIdReason = 'mvcc: duplicate watch ID provided on the WatchStream';
 
 /**
- * The exact watch id of a request. The codec decodes counters as numbers, which cannot hold all
- * 64-bit ids, so ids beyond 2^53 are decoded again.
+ * The exact watch ID of a request. The codec decodes it as a JavaScript number, which cannot hold all 64-bit values, so
+ * IDs beyond 2^53 are decoded again.
  */
 function exactWatchId(request: WatchCreateRequest | WatchCancelRequest): WireWatchId {
   return exactIds.get(request) ?? request.watchId;

@@ -22,11 +22,11 @@ import { hex16 } from '../wal/format.ts';
 /** The directory with the files of a store that is still being received. */
 export const partialStoreDirName = 'tmp-store';
 /**
- * Startup keeps that directory only if this much disk space is free (a few WAL segments). Otherwise a member that
- * stopped because the partial store filled the disk could not start again.
+ * Startup keeps a partially received store only if this much disk space is free (a few WAL segments). Otherwise a
+ * member that stopped because the partial store filled the disk could not start again.
  */
 const resumeFreeBytesMin = 256 * 1024 * 1024;
-/** Names of received databases. */
+/** Matches the file names of database snapshots received from the leader. */
 const databaseName = /^([0-9a-f]{16})\.snap\.db$/;
 
 export interface SnapshotFileInfo {
@@ -56,8 +56,8 @@ export interface SnapshotterOptions {
   readonly dir: string;
   readonly log: Log;
   /**
-   * Called before a snapshot is encoded; the function that it returns is called afterwards. For
-   * metrics.
+   * A timing hook for metrics. It is called before a snapshot is encoded, and the function that it returns is called
+   * afterwards.
    */
   readonly encoding?: (() => () => void) | undefined;
 }
@@ -196,7 +196,7 @@ export class Snapshotter {
       names = this.#disk.list(this.#dir);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      // A later purge removes them.
+      // Only warn, since a later purge will remove the files.
       this.#log.warn(failure, { error: error.message });
       return [];
     }
@@ -248,7 +248,7 @@ export class Snapshotter {
     };
     for (const name of names) {
       const path = `${this.#dir}/${name}`;
-      // A store that was received and never used.
+      // A directory here is a store that was received from the leader but never installed.
       if (this.#disk.stat(path)?.isDirectory === true)
         removeDirInBackground({
           disk: this.#disk,

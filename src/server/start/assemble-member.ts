@@ -42,7 +42,10 @@ export interface MemberAssemblyOptions {
   readonly peers: typeof PeerModule | undefined;
   readonly peerTls: Awaited<ReturnType<typeof openPeerTls>>;
   readonly onFatal: (error: Error) => void;
-  /** Called when the member has been removed from the cluster; `forcedBy` as in `RemovalNoticeHandler`. */
+  /**
+   * Called when the member has been removed from the cluster. `forcedBy` is the member that removed it by forcing a new
+   * cluster, if any.
+   */
   readonly onRemoved: (forcedBy?: MemberId) => void;
 }
 
@@ -66,8 +69,8 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   cluster.forceOut(findUnappliedForcedRemovals(parts.markers, state.raftInitial));
   const { entries, snapshotIndex, snapshotTerm } = state.raftInitial;
   const lastIndex = entries.at(-1)?.Index ?? 0;
-  // The revision times file may be left over from data that was replaced. No leader has written to a new or restored
-  // log, so it has no times. Any other log adds at most one revision per entry.
+  // Forget revision times left over from data that was replaced. If no leader has written to the raft log (a new or
+  // restored member), no saved time is valid. Otherwise, each unapplied entry accounts for at most one more revision.
   const isUnused = (entries.at(-1)?.Term ?? snapshotTerm) <= 1;
   times.forgetAfter(isUnused ? 0 : kv.currentRev + Math.max(0, lastIndex - backend.consistentIndex));
   times.opened(kv.currentRev);
@@ -83,7 +86,8 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
     entries.length + snapshotIndex > 0 &&
     !config.skipFencing &&
     !hasServedIn(cluster.members(), memberId);
-  // A restored member starts with a snapshot, and may have taken more while it was not allowed to serve.
+  // A restored member starts with a raft snapshot, and may have taken further snapshots while it was not yet allowed to
+  // serve.
   const restoredRev = snapshotIndex > 0 ? kv.currentRev : 0;
   const member: Member = new Member({
     config,
@@ -102,8 +106,8 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
     remotes: state.remotes,
     logCutEntries: server.sizes?.logCutEntries,
     prefersLog: server.sizes?.prefersLog,
-    // After a rescue, keep the log: later starts read from it the former members' URLs, and that nothing was written
-    // since.
+    // After `cluster rescue`, keep the raft log: later starts use it to find the former members' URLs, and to check
+    // that nothing was written since.
     keepsLog:
       findRejoinableMembers(entries).length > 0
         ? (entry) => entry.Index <= lastIndex || isForcedStartEntry(entry)
@@ -128,7 +132,7 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
     onSlice: (ms) => turns?.note('apply', ms),
     onApplied: (request, result, ms) => {
       metrics.applied(request, result, ms);
-      // An entry that was not in the log at the start cannot have a time yet.
+      // Once the log that existed at startup has been applied, any saved time for a later revision is stale.
       if (member.appliedIndex >= lastIndex) times.forgetAfter();
       times.applied(kv.currentRev, request, member);
     },

@@ -1,7 +1,7 @@
 /**
- * Serves the console on the member's own URLs. Users see what their roles allow. With authentication disabled, it is
- * open only to this machine and to holders of a client certificate, since a web page is more easily opened by mistake
- * than an API.
+ * Serves the web console on the member's own URLs. Users see what their roles allow. With authentication disabled, the
+ * console is open only to this machine and to holders of a client certificate, since a web page is more easily exposed
+ * by mistake than an API.
  */
 import { Client } from '../../client/client.ts';
 import type { ClientOptions } from '../../client/options.ts';
@@ -72,9 +72,7 @@ function isTrusted({ peer, secure }: HttpRequest, config: ServerConfig): boolean
   return secure && config.clientTls.clientCertAuth;
 }
 
-/**
- * The cluster as the console sees it: this member inside the process, the others over the network.
- */
+/** Gives the web console access to the cluster: in-process for this member, and over the network for the others. */
 export function createMemberClusterAccess(
   config: ServerConfig,
   channel: () => Channel,

@@ -1,6 +1,6 @@
 /**
- * The store in use. A received snapshot replaces it; this class then informs everything that refers
- * to the old store or its content.
+ * Holds the store that is in use. When a snapshot from the leader replaces it, this class notifies every component that
+ * refers to the old store or its content.
  */
 import type { Disk } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
@@ -42,7 +42,7 @@ export interface CurrentStoreOptions {
   readonly times?: Pick<RevisionTimes, 'save'> | undefined;
 }
 
-/** Everything that reads the store at the start, and again when it is replaced. */
+/** The components that load their state from the store at startup, and again when a snapshot replaces it. */
 export interface StoreConsumers {
   readonly lessor: Pick<Lessor, 'restore'>;
   readonly kv: Pick<WatchableStore, 'restore'> & { readonly watchers: Pick<WatchableStore['watchers'], 'owesEvents'> };
@@ -53,7 +53,7 @@ export interface StoreConsumers {
 }
 
 export class CurrentStore {
-  /** Always refers to the current store; for replicated state other than keys. */
+  /** A backend that always forwards to the current store. Used for replicated state other than keys. */
   readonly slot: SwappableBackend;
   /** Rows that could not be read when the store was opened. */
   readonly corruptAtOpen: LogBackend['corruptAtOpen'];
@@ -119,8 +119,8 @@ export class CurrentStore {
   }
 
   /**
-   * Like `swap`, on a running member: everything reads the new store. With millions of leases and
-   * watchers this takes several turns, during which nothing is applied. Then calls `done`.
+   * Like `swap`, but for a running member: all components reload their state from the new store, and then `done` is
+   * called. With millions of leases and watchers this takes several event-loop turns, during which nothing is applied.
    */
   install(snapshot: Snapshot, readers: StoreConsumers, done: (next: Backend) => void): void {
     const { metadata } = snapshot;

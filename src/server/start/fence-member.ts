@@ -1,4 +1,4 @@
-/** Connects fencing to a member: which checks apply to it, and the error with which each of them stops it. */
+/** Sets up fencing for a member: selects the checks that apply to it, and the error with which each check stops it. */
 import { UnusableDataError } from '../bootstrap/data-dir.ts';
 import type { Member } from '../consensus/member.ts';
 import { hasServedIn } from '../fencing/decide.ts';
@@ -36,8 +36,9 @@ export function fenceMember(options: FenceMemberOptions, member: Member, transpo
 }
 
 /**
- * The error for a member that others know to have served, although its log does not show that. Marks the log as lost,
- * unless the member was restored: it can then start once the others have been stopped or restored, too.
+ * Returns the error for a member that its peers know to have served clients, although its own log does not show that.
+ * Also marks the log as having lost entries, unless the member was restored from a backup: a restored member may start
+ * once its peers have been stopped or restored, too.
  */
 export function refuseKnownMember(state: {
   readonly raftInitial: Pick<BootstrapResult['raftInitial'], 'snapshotTerm'>;

@@ -4,11 +4,14 @@ import { defaultWireLimits } from '../../wire/limits.ts';
 
 /** File descriptors reserved for Node itself (about 35), the log, `openSegmentsMin` segments, and connections to and from six peers. */
 const reservedDescriptors = 300;
-/** A process with fewer descriptors reserves as many as etcd, and keeps fewer segments open. */
+/**
+ * A process with a lower descriptor limit than `descriptors` reserves only as many as etcd does, and keeps fewer
+ * segment files open.
+ */
 const lowFdLimit = { descriptors: 2048, reserved: 150, openSegments: 16 };
-/** Enough for a store of 256 GiB. */
+/** Maximum number of open segment files: enough for a store of 256 GiB. */
 const openSegmentsMax = 4096;
-/** The store takes this share of the descriptors that are left over. */
+/** The fraction of the descriptors left over after clients and the reserve that the store may use. */
 const storeShare = 1 / 8;
 
 /**
@@ -32,8 +35,8 @@ export function clientConnectionLimit(descriptors: number): number {
 }
 
 /**
- * The reserve covers the reserved connections of one peer port. Those of additional ports are subtracted from the
- * client limit.
+ * The client connection limit for a member with this many peer ports. `reservedDescriptors` covers the reserved
+ * connections of one peer port; those of additional ports are subtracted from the client limit.
  */
 export function clientLimitWithPeerPorts(peerPorts: number, descriptors: number): number {
   const all = clientConnectionLimit(descriptors);

@@ -23,7 +23,7 @@ export async function indexReceivedStore(
   dir: string,
   { disk, clock, log, buildIndex }: IndexReceivedStoreOptions,
 ): Promise<void> {
-  // Omit warnings, since it is normal that there is no index yet.
+  // Suppress the store's warnings, since a missing index is expected here.
   const progressLog: Log = { ...silentLog, info: (message, fields) => log.info(message, fields) };
   if (buildIndex !== undefined) await buildIndex(dir, progressLog);
   else {

@@ -44,8 +44,8 @@ import type { Tracing } from '../observe/tracing.ts';
 import type { ServerOptions } from '../server-types.ts';
 
 /**
- * At shutdown, open calls get this time, ms, plus twice the election timeout, to finish. That is the request timeout,
- * as in etcd.
+ * At shutdown, open calls may take this long, ms, plus two election timeouts, to finish. The sum is the request
+ * timeout, as in etcd.
  */
 const drainBaseMs = 5000;
 /** Time for clients to read the end of their streams and to disconnect, ms. */
@@ -53,11 +53,14 @@ const graceMs = 2000;
 /** A connection to a peer port that has no request for this long is closed, ms, as in etcd. */
 const peerIdleMs = 5000;
 /**
- * Number of clients that may wait at a port even when other ports have exhausted the limit. The port accepts the same
- * number once it is served.
+ * Number of client connections that a port always accepts, even when other ports have exhausted the shared limit.
+ * Applies both before and after the port starts serving.
  */
 const reservedWaitingClients = 8;
-/** A port for metrics often has no authentication, and must not take all connections from clients. */
+/**
+ * The share of the connection limit that metrics ports may use. They often have no authentication, and must not use up
+ * the clients' connections.
+ */
 const metricsShare = 1 / 4;
 
 /** Descriptor usage of one process: the connections of all its members, and the number of listening members. */
@@ -77,7 +80,10 @@ function processConnections(
   return shared;
 }
 
-/** Registers a member. The reserve covers the files of one member; those of additional members count as connections. */
+/**
+ * Registers a member of this process. The descriptor reserve covers the files of one member, so those of additional
+ * members are counted as connections.
+ */
 function addMember(shared: ProcessConnections, undo: CleanupStack): void {
   if (++shared.members > 1) shared.open += fdsPerExtraMember;
   undo.push(() => {
@@ -93,7 +99,7 @@ export interface MemberPorts {
   readonly console: readonly ReservedPort[];
 }
 
-/** For a member that is only called inside the process. */
+/** The ports of a member that is only called in-process: none. */
 export const emptyMemberPorts: MemberPorts = { client: [], http: [], peer: [], metrics: [], console: [] };
 
 /** Binds the ports before any data is changed: if one is in use, no data directory is created. */
@@ -193,7 +199,7 @@ export interface ClientServerOptions {
 export async function openClientServer(parts: ClientServerOptions): Promise<ClientServer> {
   const { options, member, table, metrics, tls, tracing, audit, times } = parts;
   const { config, clock, log } = options;
-  // Loaded only by members that listen.
+  // The gRPC server modules are imported lazily, since only members that listen on a port need them.
   const onHandlerError = createHandlerErrorCallback(log, options.onFatal);
   const [{ GrpcServer }, { ClientListener }] = await Promise.all([
     import('../../wire/server-call.ts'),
@@ -310,7 +316,7 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
   };
 }
 
-/** Share of V8's maximum heap that lists in JSON may use while they are sent. */
+/** The share of V8's maximum heap that large JSON responses may use while they are sent. */
 const jsonHeapShare = 0.25;
 
 interface PageParts extends Omit<ClientServerOptions, 'tls' | 'audit'> {
@@ -319,10 +325,7 @@ interface PageParts extends Omit<ClientServerOptions, 'tls' | 'audit'> {
   readonly onHandlerError: (error: unknown) => void;
 }
 
-/**
- * The parts that are served by HTTP: health, metrics, profiles, and gRPC as JSON, also over
- * WebSocket.
- */
+/** Creates the HTTP handlers: health, metrics, profiles, and the JSON gateway, including its WebSocket support. */
 async function createHttpRoutes(
   parts: PageParts,
 ): Promise<{ readonly routes: HttpRoutesOptions; readonly upgrade: UpgradeHandler | undefined }> {
@@ -425,7 +428,8 @@ export async function openPeerServer(
     limits: wireLimitsFromConfig(config, options.processMetrics),
     clock,
   });
-  // With few descriptors, peers and clients share one limit, so that the log can still open its files.
+  // With a low descriptor limit, peers and clients share one connection limit, so that the log can still open its
+  // files.
   const shared = hasAmpleFileDescriptors(options.processMetrics?.maxFds() ?? 0)
     ? { open: 0 }
     : processConnections(config, options.processMetrics);

@@ -8,7 +8,10 @@ import { type Disk, DiskError } from '../../base/disk.ts';
 import { hasCheckpoint } from '../../store/revlog/checkpoint/checkpoint.ts';
 import type { IndexReceivedStoreOptions } from './index-received-store.ts';
 
-/** Smallest log, in bytes, for which a thread is worthwhile: about a second of work. */
+/**
+ * Minimum size of the store's revision log, in bytes, for which building the index in a worker thread is worthwhile:
+ * about a second of work.
+ */
 export const threadedIndexLogBytesMin = 64 * 1024 * 1024;
 /** Interval between calls of `onLongStart`, ms. */
 const startProgressIntervalMs = 20_000;
@@ -38,7 +41,7 @@ export async function buildMissingIndex({
   try {
     await buildIndex(dir, log);
   } catch (error) {
-    // Opening the store builds the index again, and reports any error that matters.
+    // Only warn: opening the store will build the index again, and report any error that matters.
     log.warn('failed to build the index beforehand', { path: dir, error });
   } finally {
     timer?.cancel();

@@ -21,7 +21,7 @@ const pollMs = 100;
 const waitMsMax = 5 * 60_000;
 /** Time between two calls of `onLongStart`, and between two lines in the log, ms. */
 const reportIntervalMs = 20_000;
-/** Timeout of a request, in addition to two election timeouts, ms. */
+/** The request timeout is this plus two election timeouts, ms. */
 const requestBaseMs = 5000;
 
 /** Startup needs data that is corrupt here, but that other members have. */
@@ -75,7 +75,10 @@ export async function repairStartupRowsFromPeers(
     tls,
   });
   const missing = new Set(rows);
-  /** Copies waiting to be written. They are written below, so that a disk error aborts startup. */
+  /**
+   * Row copies received from peers. They are written further down in this function, so that a disk error aborts
+   * startup.
+   */
   const copies: Parameters<RepairableStore['repairRow']>[] = [];
   const store: RepairableStore = { lostRows: () => [], repairRow: (...copy) => void copies.push(copy) };
   const repairer = new PeerRowRepairer({ clock, log, store: () => store });

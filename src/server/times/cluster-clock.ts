@@ -9,9 +9,9 @@ import type { Clock } from '../../base/clock.ts';
 export const clockSkewToleranceMs = 5000;
 
 export class ClusterClock {
-  /** See `PeerTransport.peerClocks`. Replaced when the member is created. */
+  /** Returns the peers' current times; see `PeerTransport.peerClocks`. Set when the member is created. */
   peerClocks: () => readonly number[] = () => [];
-  /** The number of voting members, including those whose clocks are unknown. Replaced like `peerClocks`. */
+  /** Returns the number of voting members, including those whose clocks are unknown. Set when the member is created. */
   voterCount: () => number = () => 1;
   readonly #clock: Pick<Clock, 'wall'>;
   /** The cached result of `seconds`, and the local wall clock time for which it was computed. */
@@ -27,7 +27,8 @@ export class ClusterClock {
     const wallMs = this.#clock.wall();
     if (wallMs !== this.#wallMs) {
       this.#wallMs = wallMs;
-      // A member that is cut off is no majority: its proposals wait, and are committed when it is back.
+      // Require a majority of all voters, so that a partitioned member does not trust its own clock: its proposals may
+      // be committed after it reconnects.
       const majorityMs = findMajorityClock([wallMs, ...this.peerClocks()], this.voterCount());
       this.#seconds = Math.max(0, Math.floor((majorityMs ?? 0) / 1000));
     }
@@ -41,7 +42,10 @@ export class ClusterClock {
   }
 }
 
-/** The first of these times that most of them are close to. Missing ones, up to `countMin`, count against it. */
+/**
+ * Returns the first of these times that is close to a majority of the clocks. If there are fewer than `countMin` times,
+ * the missing ones count as disagreeing.
+ */
 function findMajorityClock(clocksMs: readonly number[], countMin = 0): number | undefined {
   const count = Math.max(clocksMs.length, countMin);
   return clocksMs.find(

@@ -1,6 +1,6 @@
 /**
- * Reads `revision-clocks`, in which earlier versions recorded which clock each revision's time came from. Times that it
- * shows to be unreliable become unknown, and the member then removes the file.
+ * Reads the legacy file `revision-clocks`, in which earlier versions recorded which clock each revision's time came
+ * from. Revision times that the file shows to be unreliable become unknown, and the member then removes the file.
  *
  *     {"format":1,"stretches":[{"first":2,"boot":"…","offsetMs":1798057552898}, …]}
  */
@@ -12,10 +12,10 @@ import { clockSkewToleranceMs } from './cluster-clock.ts';
 
 /** The file's name in the directory `member`. */
 export const legacyClocksFileName = 'revision-clocks';
-/** Earlier versions wrote 200 stretches of some 100 bytes at most. */
+/** Maximum size of the file. Earlier versions wrote at most 200 entries of about 100 bytes each. */
 const fileBytesMax = 64 * 1024;
 
-/** The revisions from `first` up to the next stretch have their times from one clock. */
+/** A run of revisions whose times came from the same clock: from `first` up to the next run. */
 interface ClockStretch {
   readonly first: number;
   /** Identifies a boot of the machine; `many` if the times were not confirmed. */
@@ -41,8 +41,8 @@ export function clearDoubtfulTimes(
 }
 
 /**
- * The latest setting of a clock is assumed to be correct. A clock that only jumped forward does not make earlier times
- * unreliable, since a paused virtual machine looks the same.
+ * Whether the times of a run of revisions are unreliable. The latest setting of a clock is assumed to be correct. A
+ * clock that only jumped forward does not make earlier times unreliable, since a paused virtual machine looks the same.
  */
 function isDoubtful({ first, boot, offsetMs }: ClockStretch, all: readonly ClockStretch[]): boolean {
   if (boot === 'many') return true;

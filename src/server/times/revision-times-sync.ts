@@ -14,12 +14,12 @@ import type { RevisionTimes } from './revision-times.ts';
 
 /** Interval of checks whether there is anything to do, ms. */
 const checkIntervalMs = 2000;
-/** Duration of the work in one turn, and the pause after it, ms. */
+/** Time spent working per event-loop turn, and the pause after it, ms. */
 const sliceMs = 1;
 const pauseMs = 5;
 /**
- * How much the table must have grown before times of compacted revisions are removed, in bytes:
- * 30,000 seconds with writes.
+ * How much the table of revision times must have grown before the times of compacted revisions are removed, in bytes.
+ * This is enough for about 30,000 seconds in which writes occurred.
  */
 const growthBytes = 64 * 1024;
 /**
@@ -98,7 +98,7 @@ export class RevisionTimesSync {
     const next = left.find((id) => transport.activeSince(id) !== undefined);
     if (next === undefined) {
       if (this.#queried.size === 0) return;
-      // The others may have learned the times meanwhile.
+      // Schedule another round of requests, since the other members may learn the missing times meanwhile.
       if (++this.#queryRounds >= fetchRoundsMax && left.length === 0) times.missingFrom = undefined;
       this.#queried.clear();
       this.#queryAtMs = this.#clock.mono() + fetchRetryMs * 2 ** (this.#queryRounds - 1);

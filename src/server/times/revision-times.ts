@@ -21,16 +21,24 @@ import { clearDoubtfulTimes, legacyClocksFileName } from './legacy-clocks.ts';
 
 /** The file's name in the `member` directory. */
 export const revisionTimesFileName = 'revision-times';
-/** Number of runs that one `findMissing` call examines. That takes less than a millisecond. */
+/**
+ * Number of runs of revisions in the table that one `findMissing` call examines, which takes less than a millisecond.
+ */
 const runsSearched = 1000;
-/** A stamp that is this many seconds before the previous one shows a wrong clock, rather than a delayed proposal. */
+/**
+ * If an entry's timestamp is this many seconds before the previous one, the cause is a wrong clock rather than a
+ * delayed proposal.
+ */
 const setBackSeconds = 60;
 
 /** What is known about a revision. */
 export interface RevisionTimeAndUser {
   /** Seconds since 1970; 0 if unknown. */
   readonly time: number;
-  /** Empty without authentication, if a lease expired or root revoked it, or if unknown. */
+  /**
+   * The user who wrote the revision. Empty if authentication is disabled, if a lease expired or root revoked it, or if
+   * the user is unknown.
+   */
   readonly user: string;
 }
 
@@ -43,7 +51,7 @@ export interface RevisionTimesOptions {
   readonly isNew: boolean;
 }
 
-/** The entry that is being applied. */
+/** Timing information about the entry that is being applied. */
 export interface AppliedEntryTiming {
   /**
    * Whether the entry was written some time ago: the member is replaying its log after a start, or catching up with its
@@ -53,7 +61,7 @@ export interface AppliedEntryTiming {
 }
 
 export class RevisionTimes {
-  /** The source of the times that this member stamps. */
+  /** The clock with which this member timestamps its proposals. */
   readonly clock: ClusterClock;
   readonly #options: RevisionTimesOptions;
   readonly #file: RevisionTimesFile;
@@ -72,18 +80,16 @@ export class RevisionTimes {
   gaps = 0;
   /** The store's revision after the newest entry. */
   #revision = 0;
-  /** When that entry was applied, monotonic ms. */
+  /** When the newest entry was applied, monotonic ms. */
   #appliedMs = 0;
   /** When the store was opened, monotonic ms. */
   #openedMs = 0;
-  /** A revision that may have no time, and a moment at which it existed, monotonic ms. */
+  /** A revision whose write time may be unknown, and a time at which it is known to have existed, monotonic ms. */
   #existed = { revision: 0, atMs: 0 };
   /** The time for which `#warnIfSetBack` has last logged, seconds since 1970. */
   #warnedTime = 0;
 
-  /**
-   * Returns the time in the newest request id, ms since 1970. Replaced when the member is created.
-   */
+  /** Returns the timestamp in the newest request ID, Unix ms. Set when the member is created. */
   idMs: () => number = () => this.#file.idMs;
   /** See `MemberOptions.newestIdMs`. */
   readonly newestIdMs: number | undefined;
@@ -92,8 +98,8 @@ export class RevisionTimes {
     const { clock, disk, log, dir, isNew } = options;
     this.#options = options;
     this.clock = new ClusterClock(clock);
-    // Use the same thread as the store's commits. So whatever is written here before a commit is
-    // durable when the commit is.
+    // Use the same disk thread as the store's commits, so that times written before a commit are durable once that
+    // commit is.
     this.#thread = disk.thread('revlog');
     this.#file = new RevisionTimesFile({
       disk,
@@ -135,7 +141,7 @@ export class RevisionTimes {
     this.#revision = revision;
     this.#appliedMs = this.#options.clock.mono();
     if (revision <= this.table.last) {
-      // After a start, the log may contain entries whose revisions are already known.
+      // Entries replayed after a restart may create revisions whose times are already saved.
       if (entry.isLate) return;
       this.forgetAfter(revision - 1);
     }
@@ -147,7 +153,10 @@ export class RevisionTimes {
     this.table.add(revision, Math.max(time, this.table.newestTime), userOf(request));
   }
 
-  /** The stored times do not show that they were raised, so the log is the only record of it. */
+  /**
+   * Logs a warning if the clock was set back. New revisions then keep the previous revision's time, which the stored
+   * times do not reveal, so this warning is the only record.
+   */
   #warnIfSetBack(revision: number, time: number): void {
     const { newestTime } = this.table;
     if (newestTime - time < setBackSeconds || newestTime === this.#warnedTime) return;
@@ -181,12 +190,15 @@ export class RevisionTimes {
     return false;
   }
 
-  /** Encodes the times from a revision on for another member. Earlier versions may ask with a negative sign. */
+  /**
+   * Encodes the times of the revisions from `from` on, for another member. Earlier tsetcd versions may send `from`
+   * negated.
+   */
   encoded(from: number): Generator<Uint8Array, void, void> {
     return encodeRevisionTimes(this.table, Math.abs(from));
   }
 
-  /** Call this before the store commits. */
+  /** Writes the revision times to their file. Call this before each commit of the store. */
   save(): void {
     this.#file.write(this.table, this.idMs());
   }
@@ -219,7 +231,8 @@ export class RevisionTimes {
     const byTime = this.table.at(Math.floor(wallMs / 1000) - 1) ?? 0;
     const found = Math.max(byTime, monoMs >= this.#existed.atMs ? this.#existed.revision : 0);
     if (found >= this.#revision) return this.#revision;
-    // The next revision may be older than the given time if its own time is unknown or in the future.
+    // Return `found` only if the next revision is known to be newer than the given time. That is uncertain if the next
+    // revision's time is unknown or in the future.
     const { time } = this.of(found + 1);
     return found > 0 && time > 0 && time * 1000 <= nowMs + clockSkewToleranceMs ? found : undefined;
   }
@@ -239,7 +252,8 @@ export class RevisionTimes {
     const atMs = ago === undefined ? (at === undefined ? undefined : at * 1000) : nowMs - ago * 1000;
     if (atMs === undefined) return undefined;
     const since = Math.min(this.table.oldest * 1000, nowMs - (clock.mono() - this.#openedMs));
-    // A time in the future may really have passed already, if the local clock is behind.
+    // Return no revision for a time well in the future: if the local clock is behind, that time may in fact have passed
+    // already.
     const revision = atMs > nowMs + clockSkewToleranceMs ? 0 : (this.at(atMs) ?? 0);
     const inDoubt = revision === 0 && atMs >= since ? true : undefined;
     const isApart = inDoubt && this.clock.isSkewed ? true : undefined;

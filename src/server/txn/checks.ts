@@ -18,7 +18,7 @@ import { KeyRangeSet } from '../../store/key-ranges.ts';
 
 export function checkRangeRequest(r: RangeRequest): Status | undefined {
   if (r.key.length === 0) return errors.emptyKey;
-  // Enum values that the schema has no name for.
+  // Reject enum values that the schema does not define.
   if (r.sortOrder < 0 || r.sortOrder > 2 || r.sortTarget < 0 || r.sortTarget > 4) return errors.invalidSortOption;
   return undefined;
 }
@@ -164,8 +164,9 @@ function crashesEtcd(r: TxnRequest): boolean {
 }
 
 /**
- * The lowest start key of all open-ended deletes that may have run by the end of `ops`; `floor` is the lowest one
- * before `ops` (undefined: none). Null if a put that needs the key's previous value may follow such a delete.
+ * Returns the lowest start key of all open-ended deletes that may have run by the end of `ops`. `floor` is the lowest
+ * such key before `ops` (undefined if none). Returns null if a put that needs the key's previous value may follow such
+ * a delete.
  */
 function openDeleteFloor(ops: readonly RequestOp[], floor: string | undefined): string | undefined | null {
   for (const op of ops) {

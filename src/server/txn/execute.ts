@@ -1,7 +1,7 @@
 /**
- * Executes a transaction whose branches were chosen. First it checks everything that can fail,
- * against the state before the transaction. Then it runs the operations of the chosen branches in
- * order. So a transaction that fails has no effect (G-KV-5, G-KV-8).
+ * Executes a transaction whose branches were chosen. First it checks everything that can fail, against the state before
+ * the transaction. Then it runs the operations of the chosen branches in order. So a transaction that fails has no
+ * effect (rules G-KV-5, G-KV-8).
  */
 import type {
   DeleteRangeRequest,
@@ -34,13 +34,10 @@ import { TxnDeletedKeys } from './txn-deletes.ts';
 export interface TxnCheckContext {
   /** Revision before the txn. */
   readonly rev: number;
-  /** −1 before any compaction. */
+  /** The compacted revision; −1 before any compaction. */
   readonly compactRev: number;
   hasLease(id: bigint): boolean;
-  /**
-   * Called at the end of each transaction of the store, with the number of its operations. See
-   * `countsInTxnMetric`.
-   */
+  /** Called at the end of each MVCC transaction with its number of operations, for metrics. See `countsInTxnMetric`. */
   counted(operations: number): void;
 }
 
@@ -248,7 +245,7 @@ interface TxnCheckState {
   readonly branches: BranchIterator;
   readonly budget: TimeSliceBudget;
   readonly tally: StoreReadCounter;
-  /** Undefined before the first delete. */
+  /** The keys that the transaction has deleted so far; undefined before the first delete. */
   deletes: TxnDeletedKeys | undefined;
   /** Number of checked operations. */
   done: number;
@@ -295,7 +292,7 @@ function checkPutState({ view, scope, tally, deletes }: TxnCheckState, r: PutReq
 }
 
 const scratchBytes = 4096;
-/** A larger buffer is not kept for the next transaction. */
+/** The shared response buffer is not kept for the next transaction if it has grown beyond this size. */
 const scratchBytesMax = 1 << 20;
 /** The buffer that transactions share; undefined while one of them uses it. */
 let scratch: ProtoWriter | undefined;
@@ -310,7 +307,7 @@ interface TxnRunState {
   readonly budget: TimeSliceBudget;
   /** Number of operations that were run. */
   operations: number;
-  /** Number of their reads and writes in the store. */
+  /** Number of store reads and writes that the executed operations have made. */
   calls: number;
 }
 

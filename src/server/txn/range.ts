@@ -25,8 +25,7 @@ export interface RangeResponseBody {
  * more.
  */
 export function toRangeQuery(r: RangeRequest): RangeQuery {
-  // The store returns rows in the order of keys. For this order, it need not read more than the
-  // limit.
+  // The store returns rows in key order. If that is the requested order, reading can stop at the limit.
   const sorted = r.sortOrder === RangeRequest_SortOrder.DESCEND || r.sortTarget !== RangeRequest_SortTarget.KEY;
   const everything = (sorted && r.sortOrder !== RangeRequest_SortOrder.NONE) || hasFilter(r);
   return {
@@ -249,7 +248,7 @@ export function encodeRangeResponseParts(answer: RangeResponseBody): Uint8Array[
   return parts;
 }
 
-/** Writes at most 13 bytes. */
+/** Writes the `more` and `count` fields of a RangeResponse: at most 13 bytes. */
 function writeTail(into: Buffer, pos: number, answer: RangeResponseBody): number {
   if (answer.more) {
     into[pos++] = 24;

@@ -17,7 +17,7 @@ const tagValue = 42;
 const tagLease = 48;
 
 export interface DecodedRowFields {
-  /** Views of the row. */
+  /** `key` and `value` are views of the row's bytes, not copies. */
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly createRevision: number;

@@ -5,7 +5,7 @@
  * it in a later turn, and applies nothing else in between.
  */
 
-/** Yields where it may pause; returns the result. */
+/** A generator that yields wherever the work may pause, and returns the work's result. */
 export type PausableSteps<T> = Generator<undefined, T, undefined>;
 
 /** Checked between two units of work; `isOver` returns true when it is time to pause. */
@@ -13,13 +13,13 @@ export interface TimeSliceBudget {
   isOver(): boolean;
 }
 
-/** For work that is known to be short, or whose caller has nothing else to do. */
+/** A time budget that never runs out: for work that is known to be short, or whose caller has nothing else to do. */
 export const unlimitedTimeSlice: TimeSliceBudget = { isOver: () => false };
 
-/** Keys that are read or deleted before the next check for a pause; they take about 0.5 ms. */
+/** Number of keys read or deleted between checks of the time budget; they take about 0.5 ms. */
 export const keysPerStep = 64;
 
-/** Operations or compares of a txn before the next check for a pause. */
+/** Number of a transaction's operations or compares between checks of the time budget. */
 export const txnOpsPerStep = 32;
 
 /** Runs the work without a pause. */

@@ -27,7 +27,7 @@ export type WalErrorCode =
   | 'metadata-conflict'
   /** Another process or member has locked a segment. */
   | 'locked'
-  /** There already is a log. */
+  /** A WAL already exists in the directory. */
   | 'exists';
 
 export interface WalErrorLocation {

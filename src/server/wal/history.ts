@@ -151,6 +151,6 @@ interface OpenSegment {
   readonly file: DiskFile;
   readonly bytes: number;
   readonly reader: WalSegmentReader;
-  /** Offset up to which the thread has read. */
+  /** The offset up to which the disk thread has read ahead. */
   readTo: number;
 }

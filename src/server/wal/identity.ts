@@ -10,7 +10,7 @@ export function readWalIdentity(
   disk: Disk,
   dir: string,
 ): { readonly memberId: bigint; readonly clusterId: bigint } | undefined {
-  // Each segment begins with the ids, so read the newest one.
+  // Every segment begins with the member and cluster IDs, so reading the newest one is enough.
   const newest = disk.stat(dir) === undefined ? undefined : listWalSegments(disk, dir).at(-1);
   if (newest === undefined) return undefined;
   const file = disk.open(`${dir}/${newest.name}`, { write: false });

@@ -13,7 +13,7 @@ import { WalError, type WalErrorCode } from './errors.ts';
 /** The file in the log's directory that contains the reason. */
 export const lostEntriesFileName = 'entries-lost';
 const textBytesMax = 1000;
-/** Prefix of the file's content if it is the store that lacks data, rather than the WAL. */
+/** The marker file's content starts with this prefix if the store lacks data, rather than the WAL. */
 const lacksStorePrefix = 'lacks-store: ';
 
 type MarkerCode = Extract<WalErrorCode, 'lost' | 'lacks-store'>;

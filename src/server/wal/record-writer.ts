@@ -15,7 +15,7 @@ import { walFrameHeaderBytes, walRecordPadding, WalRecordType } from './format.t
 const overheadBytesMax = 29;
 /** Maximum size of an entry without its data: type, term, index and length, each with its tag. */
 const entryHeadBytesMax = 40;
-/** A buffer that a large batch has made larger than this is not reused. */
+/** If a large batch has grown the buffer beyond this size, the buffer is not reused. */
 const reusedBytesMax = 4 << 20;
 
 const head = new Uint8Array(entryHeadBytesMax);
@@ -26,7 +26,7 @@ export class WalRecordWriter {
   bytes: Uint8Array;
   /** Bytes written since `reset`; a multiple of 8. */
   length = 0;
-  /** The running checksum, including the last record. Another writer continues with it. */
+  /** The running checksum, including the last record. The writer of the next batch continues from it. */
   crc = 0;
 
   constructor(initialBytes: number) {

@@ -45,7 +45,7 @@ export function listWalSegments(disk: Disk, dir: string): WalSegmentName[] {
     const segment = parseWalSegmentName(name);
     if (segment !== undefined) segments.push(segment);
   }
-  // Names of equal length sort as their numbers do.
+  // Segment names have a fixed length, so sorting them as text also sorts them by number.
   return segments;
 }
 
@@ -89,7 +89,8 @@ export function replayWal(
       if (outcome !== 'record') break;
       consumeRecord(log, reader, segment.path, offset);
     }
-    // A segment gets its name only when its header, two records, is durable.
+    // A segment gets its final name only when its header (the first two records) is durable, so a missing header is
+    // corruption.
     if (reader.count < 2) throw reader.corrupt('a segment has no header');
     crc = reader.crc;
   }
@@ -238,8 +239,8 @@ class WalContentCollector {
     const { term, vote, commit } = this.#hardState;
     return {
       metadata: this.metadata as Uint8Array,
-      // A commit index alone is not synced, so a snapshot of this log may have become durable
-      // before the commit index that covers it.
+      // A change of only the commit index is not synced, so a snapshot of this log may have become durable before the
+      // commit index that covers it.
       hardState: { term, vote, commit: Math.max(commit, this.#committedBySnapshot) },
       entries: this.#entries,
       snapshots: this.#snapshots,
@@ -369,7 +370,7 @@ export function checkWalStartSnapshot(result: WalReplayResult, start: WalSnapsho
     throw new WalError('snapshot-not-found', `no record of snapshot ${start.index} at term ${start.term}`, {
       path: dir,
     });
-  // The record was written, but the member crashed before it saved the commit index that makes it
+  // The snapshot record was written, but the member crashed before it saved the commit index that makes the snapshot
   // valid (rule D-8).
   if (result.hardState.commit < start.index)
     throw new WalError(

@@ -71,7 +71,7 @@ export class WalSegmentPreallocator {
     return spare;
   }
 
-  /** The thread for slow WAL work that can afford to wait behind preallocation. */
+  /** The disk thread for preallocation, which is also used for other WAL work that is not urgent. */
   thread(): DiskThread {
     this.#thread ??= this.#disk.thread('snap');
     return this.#thread;
@@ -87,14 +87,14 @@ export class WalSegmentPreallocator {
       done();
       return;
     }
-    // The thread runs this job after all others.
+    // The thread runs jobs in order, so this empty job finishes after all others.
     thread.submit([], () => done());
     thread.close();
   }
 
   #create(): PreallocatedWalSegment {
-    // Use the first free name. Others may belong to a segment that is being opened, or to an
-    // abandoned spare.
+    // Use the first free file name. Existing files may belong to a segment that is being opened, or be abandoned
+    // preallocated segments.
     let n = 0;
     while (this.#disk.stat(this.#pathOf(n)) !== undefined) n++;
     const path = this.#pathOf(n);
@@ -141,7 +141,7 @@ export class WalSegmentPreallocator {
     try {
       this.#disk.unlink(spare.path);
     } catch (error) {
-      // The next startup removes such files.
+      // Only warn, since the next startup removes leftover preallocated segments.
       this.#log.warn('failed to remove a preallocated WAL segment', { path: spare.path, error: String(error) });
     }
   }

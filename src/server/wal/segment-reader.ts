@@ -25,7 +25,10 @@ import { walFrameHeaderBytes, walRecordPadding, WalRecordType, sectorBytes } fro
 /** Number of bytes read at a time. Kept small, since entries are views of this buffer and keep it alive. */
 const windowBytes = 1 << 20;
 
-/** From this size on, a record's checksum is computed faster by WebAssembly, although it has to be copied. */
+/**
+ * From this record size on, computing the checksum in WebAssembly is faster, even though the record must be copied for
+ * it.
+ */
 const copiedBytesMin = 256;
 
 let zeros: Uint8Array | undefined;
@@ -135,7 +138,7 @@ export class WalSegmentReader {
     return (copier?.computeCrc(this.crc, body, from, to) ?? crc32c(this.crc, body, from, to)) === crc;
   }
 
-  /** Finds out what happened to a record whose length or checksum is wrong. */
+  /** Decides whether a record with a wrong length or checksum is a torn write or corruption. */
   #classifyBadRecord(at: number, bodyBytes: number, what: string): WalReadOutcome {
     if (
       this.#isLast &&
@@ -152,7 +155,7 @@ export class WalSegmentReader {
     const from = at + walFrameHeaderBytes;
     const available = this.#size - from;
     if (bodyBytes <= available) {
-      // Only padding is missing.
+      // The record's body fits in the file; only its padding is missing.
       return this.#tornOrCorrupt(what);
     }
     const head = this.#load(from, Math.min(available, 32));
@@ -220,7 +223,7 @@ export class WalSegmentReader {
   }
 
   /**
-   * Returns a window that contains `[at, at + n)`. The caller has compared `n` with the size of the
+   * Returns a buffer that contains the file's bytes `[at, at + n)`. The caller has checked `n` against the size of the
    * file.
    */
   #load(at: number, n: number): Uint8Array {

@@ -47,9 +47,9 @@ const batchBytesInitial = 1 << 16;
  * without a sync.
  */
 const unsyncedBytesMax = 1 << 16;
-/** A batch of up to this many bytes (a few small entries) counts as a brief job for the disk thread. */
+/** A batch of up to this many bytes (a few small entries) may be submitted to the disk thread as a brief job. */
 const briefBytesMax = 2048;
-/** A longer sync causes a warning. */
+/** A sync that takes longer than this is logged as a warning. */
 const slowSyncMs = 1000;
 
 export interface WalOptions {
@@ -91,8 +91,8 @@ type Done = () => void;
 interface Batch {
   readonly writer: WalRecordWriter;
   /**
-   * In the order of the saves. The first `unsyncedFirst` callbacks wait only for the batch that is
-   * being written.
+   * The callbacks, in the order of the saves. The first `unsyncedFirst` of them need no sync of their own, and wait
+   * only for the batch that is being written.
    */
   callbacks: Done[];
   unsyncedFirst: number;
@@ -114,14 +114,14 @@ export class WAL {
   readonly #segments: WalSegmentHandle[];
   /** Where the next batch goes in the last segment. */
   #position: number;
-  /** Where the written records end: now, and after the batch that is being written. */
+  /** Where the written records end now (`#end`), and after the batch in progress (`#nextEnd`). */
   #end: WalEndPosition;
   #nextEnd: WalEndPosition;
   #filling: Batch = newBatch();
   #writing: Batch = newBatch();
   /**
-   * Callbacks of saves that need not wait. They run in a later turn, before the callbacks of later
-   * saves.
+   * Callbacks of saves that need no disk write to complete. They run in a later event-loop turn, before the callbacks
+   * of later saves.
    */
   #deferred: Done[] = [];
   #inFlight = false;
@@ -404,7 +404,7 @@ export class WAL {
   releaseTo(index: number): void {
     const segments = this.#segments;
     while (segments.length > 1 && (segments[1] as WalSegmentHandle).index <= index) {
-      // A running job keeps its own descriptor.
+      // Closing is safe even during a disk job, since a running job has its own file descriptor.
       (segments.shift() as WalSegmentHandle).file.close();
     }
   }
@@ -613,7 +613,7 @@ export class WAL {
     batch.mustSync = false;
     batch.writer.reset();
     this.#inFlight = false;
-    // First submit the saves that arrived meanwhile, since the callbacks take time.
+    // Submit the saves that arrived meanwhile before running the callbacks, since those take time.
     const next = this.#filling;
     const ready = next.unsyncedFirst === 0 ? [] : next.callbacks.splice(0, next.unsyncedFirst);
     next.unsyncedFirst = 0;
@@ -627,7 +627,7 @@ export class WAL {
   #fail(cause: DiskError): void {
     if (this.#failed) return;
     this.#failed = true;
-    // The error has the temporary name under which the segment was created.
+    // The error may name the temporary path under which the segment was created, so look up the segment's final path.
     const segment = this.#segments.find((s) => s.file.path === cause.path);
     const error =
       segment === undefined ? cause : new DiskError({ code: cause.code, op: cause.op, path: segment.path, cause });

@@ -8,9 +8,15 @@ import type { DiskFile } from '../../base/disk.ts';
 const zerosBytes = 256 * 1024;
 /** Zero-filling starts only after this many bytes, so that short-lived logs skip it. */
 const firstBytes = 32 * 1024;
-/** A larger write allocates its own blocks anyway, and zeros would double the amount written. */
+/**
+ * Only writes up to this size are followed by zeros. A larger write allocates its own blocks anyway, and zeros would
+ * double the amount written.
+ */
 const smallBytesMax = 4096;
-/** With less free space, zeros could use up the space that the records of a compaction need. */
+/**
+ * No zeros are written if less disk space than this is free, since they could use up the space that a compaction's
+ * records need.
+ */
 const freeBytesMin = 64 * 1024 * 1024;
 
 export interface WalZeroFillerOptions {
@@ -23,7 +29,7 @@ export interface WalZeroFillerOptions {
 
 export class WalZeroFiller {
   readonly #options: WalZeroFillerOptions;
-  /** A write that ends before this position gets no zeros. */
+  /** Writes that end before this position are not followed by zeros. */
   #upTo: number;
 
   constructor(options: WalZeroFillerOptions) {

@@ -3,7 +3,10 @@ export class HttpBodySplitter {
   /** Bytes that the current part still needs. */
   #missing = 0;
   #each: (chunk: Uint8Array) => void = () => undefined;
-  /** Undefined when no part is asked for; bytes are dropped then. */
+  /**
+   * Called when the requested part is complete. Undefined if no part is requested, in which case incoming bytes are
+   * dropped.
+   */
   #then: (() => void) | undefined;
 
   /** `take` gets the next `bytes` bytes in one separate buffer. */
@@ -38,7 +41,10 @@ export class HttpBodySplitter {
     }
   }
 
-  /** A finished part may request an empty one, which is complete at once. */
+  /**
+   * Runs the callback of a completed part. Loops, because the callback may request an empty part, which is complete at
+   * once.
+   */
   #endPart(): void {
     while (this.#missing === 0 && this.#then !== undefined) {
       const then = this.#then;

@@ -5,7 +5,7 @@ import { parseSegmentName, recordHeaderBytes } from '../../../store/revlog/forma
 export interface FileChecksum {
   /** Call this with all bytes in order, in chunks of any length. */
   push(chunk: Uint8Array): void;
-  /** 32 bits. */
+  /** The 32-bit checksum of the bytes so far. */
   readonly value: number;
 }
 
@@ -23,13 +23,15 @@ class ByteChecksum implements FileChecksum {
 
 /** A record begins with its checksum and its length, 32 bits each, little-endian. */
 const headBytes = 8;
-/** An odd number, so that a change of one record's checksum always changes the result. */
+/**
+ * The multiplier for mixing checksums. It is odd, so that a change in one record's checksum always changes the result.
+ */
 const factor = 0x9e3779b1;
 
 /**
- * Combines the checksums of a segment's records, in their order. The receiver checks each record
- * against its own, so this covers every byte. Reading them all again would take a tenth of the CPU
- * time of a transfer.
+ * Combines the checksums of a segment's records, in order. The receiver verifies each record against that record's
+ * checksum, so the result covers every byte. Checksumming all bytes a second time would take a tenth of a transfer's
+ * CPU time.
  */
 class RecordChecksum implements FileChecksum {
   #sum = 1;
@@ -61,7 +63,7 @@ class RecordChecksum implements FileChecksum {
   #take(bytes: Uint8Array, at: number): number {
     const mixed = Math.imul(this.#sum ^ int32(bytes, at), factor);
     this.#sum = mixed ^ (mixed >>> 15);
-    // The receiver refuses a shorter one.
+    // Advance by at least a record header. A shorter length is invalid, and the receiver rejects it.
     return Math.max(recordHeaderBytes, int32(bytes, at + 4) >>> 0);
   }
 }

@@ -16,7 +16,7 @@ export interface IncomingStoreFileOptions {
   /** Separate threads for writes and syncs, so that the next chunk is written during a sync. */
   readonly write: SubmitDiskJob;
   readonly sync: SubmitDiskJob;
-  /** Whether to keep it out of the system's page cache. */
+  /** Whether to keep the file out of the operating system's page cache. */
   readonly uncached: boolean;
   /** Buffers of `incomingFileChunkBytes` that can be used again. */
   readonly spareBuffers: Buffer[];

@@ -8,9 +8,9 @@ import type { Disk, DiskError, DiskFile, DiskThread } from '../../../base/disk.t
 import { type Message, MessageType } from '../../../raft/types.ts';
 import type { HttpRequest } from '../../../wire/http.ts';
 
-/** Longest message before the database, in bytes. It only contains the membership. */
+/** Maximum size of the raft message that precedes the database, in bytes. It contains only the membership. */
 const envelopeBytesMax = 64 * 1024 * 1024;
-/** Received bytes that may wait to be written; above this, the sender has to wait. */
+/** Maximum number of received bytes waiting to be written to disk. Above this, the sender has to wait. */
 const unwrittenBytesMax = 4 * 1024 * 1024;
 
 export type SnapshotReceiveError =
@@ -35,7 +35,7 @@ export interface SnapshotReceiveOptions {
   readonly saved?: ((syncMs: number) => void) | undefined;
 }
 
-/** Calls `done` once, with the message when its database is synced. */
+/** Receives a snapshot. Calls `done` once: with an error, or with the raft message once the database is synced. */
 export function receiveSnapshot(
   request: HttpRequest,
   options: SnapshotReceiveOptions,
@@ -90,7 +90,7 @@ export function receiveSnapshot(
     }
     head = [];
     try {
-      // Copied, since the message outlives the much larger chunk.
+      // Decode a copy, so that the message does not keep the much larger network chunk in memory.
       message = MessageCodec.decode(Buffer.from(all.subarray(8, wanted)));
     } catch (error) {
       return fail({ kind: 'decode', text: (error as Error).message });

@@ -18,10 +18,7 @@ export interface SnapshotSendOptions extends Pick<PeerUploadOptions, 'own' | 'cl
   readonly snapshot: BoltSnapshot;
 }
 
-/**
- * Sends and closes `snapshot`. Calls `done` once; without an error when the peer has received
- * everything.
- */
+/** Sends and closes `snapshot`. Calls `done` once, without an error if the peer has received everything. */
 export function sendSnapshot({ message, snapshot, ...common }: SnapshotSendOptions, done: UploadCallback): PeerUpload {
   const body = async (to: UploadBodyWriter): Promise<void> => {
     // The first pass over the rows only computes the size. Do it before sending: with many millions of rows, it takes

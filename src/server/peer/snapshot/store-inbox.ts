@@ -26,7 +26,7 @@ const indexShare = 0.1;
 export interface StoreTransferInboxOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** `member/snap`. */
+  /** The member's snapshot directory, `member/snap`. */
   readonly dir: string;
   /** The final path for the snapshot at an index. */
   readonly databasePath: (index: number) => string;
@@ -49,11 +49,11 @@ export class StoreTransferInbox {
   #isBusy = false;
   #closed = false;
   #files = 0;
-  /** Incremented when all files are dropped, so that earlier work does not add any. */
+  /** Incremented when all received files are deleted, so that writes still in progress do not add files afterwards. */
   #epoch = 0;
   /**
-   * Removes the received files if the transfer is not resumed. Runs while there are files that are not part of a store
-   * yet.
+   * The timer that deletes the received files if the transfer is not resumed. It runs while there are files that are
+   * not part of a complete store yet.
    */
   #expiry: Timer | undefined;
   /** When something last arrived or was written, monotonic ms. */
@@ -70,7 +70,7 @@ export class StoreTransferInbox {
     try {
       this.#resume();
     } catch (error) {
-      // The other files are sent again.
+      // A disk error is harmless here: the leader resends any files that were not picked up.
       if (!(error instanceof DiskError)) throw error;
     }
   }
@@ -92,7 +92,10 @@ export class StoreTransferInbox {
     }
   }
 
-  /** The inventory that a leader needs before it sends a store. */
+  /**
+   * The formats that this member reads and the files that it already has. The leader asks for this before it sends its
+   * store.
+   */
   get held(): PeerStoreInventory {
     return {
       format: revlogFormatVersion,
@@ -104,7 +107,7 @@ export class StoreTransferInbox {
 
   /**
    * Starts a transfer. It replaces a running transfer from the same or an earlier leader.
-   * @returns false if it has to wait
+   * @returns false if the new transfer cannot start yet
    */
   begin(delivery: StoreTransferConnection): boolean {
     const former = this.#delivery;

@@ -12,10 +12,10 @@ import type { IncomingStoreFile } from './incoming-file.ts';
 import { storeTransferJsonBytesMax, parseStoreTransferHeader, parseStoreFileHeader } from './store-transfer-format.ts';
 import type { StoreTransferConnection, StoreTransferInbox } from './store-inbox.ts';
 
-/** Longest message before the files, in bytes. It only contains the membership. */
+/** Maximum size of the raft message that precedes the files, in bytes. It contains only the membership. */
 const messageBytesMax = 64 * 1024 * 1024;
 /**
- * Received bytes that may wait to be written and synced; above this, the sender has to wait. Enough
+ * Maximum number of received bytes waiting to be written and synced. Above this, the sender has to wait. Large enough
  * that the disk does not wait for the network between two syncs.
  */
 const unsyncedBytesMax = 24 * 1024 * 1024;
@@ -30,11 +30,11 @@ export type StoreTransferRejection = {
 };
 
 export interface StoreTransferCallbacks {
-  /** The message has arrived, and the files follow. */
+  /** Called when the raft message has arrived and the files are about to follow. */
   readonly begins: (m: Message) => void;
-  /** All files have arrived. Their index is built next, which may take minutes. */
+  /** Called when all files have arrived. Their index is built next, which may take minutes. */
   readonly arrived: (bytes: number) => void;
-  /** Called once, with the message when the store can be used. */
+  /** Called once: with the reason for a rejection, or with the raft message once the store can be used. */
   readonly done: (refusal: StoreTransferRejection | undefined, message: Message | undefined, bytes: number) => void;
 }
 
@@ -219,8 +219,8 @@ class StoreReceiver {
   }
 
   /**
-   * Reports a full disk as `room`: after `save`, the leader would immediately send a bbolt file, which is larger and
-   * would fill the disk again.
+   * Reports a full disk as rejection kind `room` rather than `save`. After `save`, the leader would immediately send a
+   * bbolt file, which is larger and would fill the disk again.
    */
   #failOnDisk({ code, message }: DiskError): void {
     this.#fail(code === 'ENOSPC' || code === 'EDQUOT' ? 'room' : 'save', message);

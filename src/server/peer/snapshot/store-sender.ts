@@ -29,8 +29,8 @@ import {
  */
 const chunkBytes = 1024 * 1024;
 /**
- * Longest time that a transfer may keep files on disk that a rewrite has replaced, ms. The next attempt resumes where
- * this one stopped.
+ * Maximum duration of a transfer, ms, since it keeps obsolete store files from being deleted. The next attempt resumes
+ * where this one stopped.
  */
 export const storeTransferMsMax = 60 * 60 * 1000;
 
@@ -43,8 +43,8 @@ export interface StoreSendOptions extends Pick<PeerUploadOptions, 'own' | 'clien
 }
 
 /**
- * Sends the files and releases them. Calls `done` once; without an error when the peer has
- * answered, with 204 when it can use the store.
+ * Sends the store's files and releases them. Calls `done` once, without an error if the peer responded. Status 204
+ * means that the peer can use the store.
  */
 export function sendStoreFiles(
   { message, files, held, thread, ...common }: StoreSendOptions,
@@ -79,7 +79,8 @@ export async function writeStoreTransferBody(
   const wanted = files.files.filter(({ indexLayout = 0 }) => indexLayout <= held.index);
   const kept = wanted.filter((f) => isSame(f.sum, held.files[f.name]));
   const sent = wanted.filter((f) => !kept.includes(f));
-  // Otherwise the index would grow until the end of the transfer, since its old pages are kept.
+  // Release the files that are not sent. An unreleased index would grow until the end of the transfer, since its old
+  // pages are kept.
   for (const file of files.files) if (!wanted.includes(file)) file.release?.();
   await to.write(lengthPrefixedRaftMessage(message));
   const bytes = sent.reduce((sum, f) => sum + f.bytesAbout, 0);
@@ -151,7 +152,7 @@ class ChunkReader {
         else reject(error);
       });
     });
-    // Nothing awaits this read if the transfer has ended meanwhile.
+    // Avoid an unhandled rejection: nothing awaits this read if the transfer has ended meanwhile.
     read.catch(() => undefined);
     return read;
   }

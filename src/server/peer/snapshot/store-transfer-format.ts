@@ -24,11 +24,11 @@ export const storeAcceptedLine = 'taken';
 /** Longest JSON text, in bytes: the names of a hundred thousand files. */
 export const storeTransferJsonBytesMax = 8 * 1024 * 1024;
 
-/** The response to GET. */
+/** The response to `GET /members/store`: the formats that a member reads, and the files that it already has. */
 export interface PeerStoreInventory {
   /** The newest format of segments that the member reads. */
   readonly format: number;
-  /** The newest layout of the index that the member reads; 0: it builds its own. */
+  /** The newest index layout that the member can read; 0 if it builds its own index. */
   readonly index: number;
   /** Whether the member is busy building the index of a received store. */
   readonly isBusy: boolean;

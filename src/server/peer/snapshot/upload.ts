@@ -10,8 +10,8 @@ import type { SnapshotSendRateLimiter } from './send-rate.ts';
 import { sleep } from '../../../base/sleep.ts';
 
 /**
- * How long a peer may accept no data, or not respond after the last byte, ms. Meanwhile, the data being sent occupies
- * disk space.
+ * How long a peer may accept no data, or not respond after the last byte, ms. There must be a limit, since the data
+ * being sent occupies disk space meanwhile.
  */
 const stallTimeoutMs = 60_000;
 /** Timeout for the response body after its headers, ms. */
@@ -26,7 +26,7 @@ export interface PeerUpload {
 /** What the peer answered. */
 export interface UploadResponse {
   readonly status: number;
-  /** The beginning of its text; with `answersSlowly`, the end. */
+  /** The beginning of the response body; with `answersSlowly`, its end. */
   readonly text: string;
 }
 
@@ -53,13 +53,13 @@ export interface PeerUploadOptions {
   readonly body: (to: UploadBodyWriter) => Promise<void>;
   /** Called once at the end, before `done`. */
   readonly close: () => void;
-  /** The peer may process the body for minutes, and sends parts of its response meanwhile. */
+  /** Set if the peer may take minutes to process the body, and sends parts of its response meanwhile. */
   readonly answersSlowly?: boolean;
-  /** Longest duration; default: none. */
+  /** Maximum duration of the upload, ms. Default: unlimited. */
   readonly msMax?: number | undefined;
 }
 
-/** Calls `done` once; without an error when the peer has answered. */
+/** Starts the upload. Calls `done` once, without an error if the peer responded. */
 export function uploadToPeer(options: PeerUploadOptions, done: UploadCallback): PeerUpload {
   const { own, client, clock, path, rate, answersSlowly = false, msMax } = options;
   const { url } = client;

@@ -10,7 +10,7 @@ import { timeSliceMs } from '../../mvcc/time-slices.ts';
 import type { LazyRangeRows } from '../../mvcc/lazy-range-rows.ts';
 import type { ServiceContext } from '../context.ts';
 
-/** Time budget for all these responses together in one turn of the event loop, ms. */
+/** Total time that all chunked range responses may use in one event-loop turn, ms. */
 const turnMs = 4;
 
 type RangeCall = UnaryCall<RangeRequest, RangeResponse>;
@@ -95,7 +95,7 @@ class ChunkedResponse {
     this.#send(known);
   }
 
-  /** Works until the clock reaches `until`. */
+  /** Reads and sends rows until the deadline `until`. */
   slice(until: number): void {
     if (this.#call.cancelled) return;
     const parts = this.#unread.read(until);

@@ -16,7 +16,7 @@ import type { ServiceContext } from '../context.ts';
  */
 export const syncRangeRowsMax = 1024;
 
-/** Allows a pause after every step; `CooperativeScheduler` decides by the clock. */
+/** A time budget that yields after every step, leaving it to `CooperativeScheduler` to decide when to pause. */
 export const pauseEveryStep: TimeSliceBudget = { isOver: () => true };
 
 /**

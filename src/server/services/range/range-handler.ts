@@ -36,7 +36,7 @@ import { ReadScheduler, type ScheduledRead } from './read-scheduler.ts';
 import { ReadOnlyTxnJob } from './txn-read.ts';
 import type { MvccReadError } from '../../mvcc/errors.ts';
 
-/** Maximum number of `RangeRead`s kept for reuse: about as many as there are in one turn. */
+/** Maximum number of `RangeRead` objects kept for reuse: about the number of reads in one event-loop turn. */
 const pooledReadsMax = 1024;
 /** A range with this limit or less does not count among the large reads of its connection. */
 const smallLimit = 500;
@@ -49,7 +49,7 @@ type TxnCall = UnaryCall<TxnRequest, TxnResponse>;
 export class RangeRequestHandler {
   readonly context: ServiceContext;
   readonly turns: ReadScheduler;
-  /** Schedules the work on rows that were read. */
+  /** Schedules the sorting, filtering and encoding of rows that have been read. */
   readonly work: CooperativeScheduler;
   readonly #parts: ChunkedRangeSender;
   readonly #idle: RangeRead[] = [];
@@ -94,7 +94,7 @@ export class RangeRequestHandler {
     else this.#parts.answer(call, known, unread, tail);
   }
 
-  /** The read counts as a large one until its response is complete. */
+  /** Sends a large response. The read counts against the limit on large reads until the response is complete. */
   *respondLarge(read: ScheduledRead, call: RangeCall, result: RangeResult): CooperativeTask {
     yield* sendLargeRangeResponse(this.context, call, result);
     this.turns.end(read);
@@ -158,7 +158,7 @@ class RangeRead implements ScheduledRead {
       if (failed !== undefined) call.fail(failed);
       return;
     }
-    // Undefined without an error: the call was cancelled meanwhile.
+    // If there is neither a result nor an error, the call was cancelled meanwhile.
     if (result === undefined) return turns.end(this);
     call.rowsInAll = result.count;
     if (result.kvs.length > timedRowsMin) call.workedMs = context.member.clock.mono();

@@ -16,7 +16,7 @@ const activeReadsMax = 8;
  * Maximum number of large reads in progress per connection. Ranges with a small limit do not count.
  */
 const largeReadsMax = 2;
-/** Time in one turn during which new reads may begin, ms. */
+/** Time within one event-loop turn during which new reads may begin, ms. */
 const turnMs = 4;
 /**
  * Number of waiting reads that are checked in one event-loop turn, and the delay before the next check if their
@@ -28,9 +28,9 @@ const blockedPollMs = 5;
 /** A call that waits for its turn to read. */
 export interface ScheduledRead {
   readonly call: Pick<UnaryCall, 'cancelled' | 'congested' | 'connectionLoad'> | undefined;
-  /** Whether it counts among the reads in progress. */
+  /** Whether this read counts against the limit on reads in progress. */
   counted: boolean;
-  /** Whether its response has no size limit. */
+  /** Whether this read's response can be arbitrarily large. */
   readonly boundless: boolean;
   run(): void;
   /** Called when the read has finished, or was cancelled before it started. */
@@ -40,7 +40,7 @@ export interface ScheduledRead {
 export class ReadScheduler {
   readonly #clock: Clock;
   #active = 0;
-  /** Oldest first, starting at `#at`. */
+  /** The waiting reads, oldest first, starting at index `#at`. */
   #waiting: ScheduledRead[] = [];
   #at = 0;
   /** The deadline for starting reads in this event-loop turn; −∞ between turns. */
@@ -118,7 +118,7 @@ export class ReadScheduler {
 
   /** Releases the slot of `read` for the next waiting read. */
   end(read: ScheduledRead): void {
-    // It has already ended, because a later step failed.
+    // The read may have ended already, if this call comes from a failure in a later step.
     if (read.call === undefined) return;
     if (read.counted) {
       read.counted = false;

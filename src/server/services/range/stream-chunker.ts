@@ -10,7 +10,7 @@ import { stripValueAndLease } from '../../txn/row-fields.ts';
 import type { ChunkCacheHandle, RangeStreamChunk } from './shared-chunks.ts';
 
 const firstChunkKeys = 10;
-/** Largest chunk when the client's limit is negative. */
+/** Maximum number of keys per chunk when the request's `limit` is negative. */
 const oneChunkKeysMax = 10_000;
 /** Number of rows between clock checks: they take 0.05 ms, or 10 ms if each has the maximum size. */
 const rowsPerStep = 16;
@@ -28,7 +28,7 @@ export interface RangeStreamChunkerOptions {
   readonly rows: RangeRowSource;
   /** The number of rows to send. */
   readonly wanted: number;
-  /** The limit in the request. A negative one means none, for chunks as well. */
+  /** The `limit` of the request. A negative value means no limit, neither for the range nor for its chunks. */
   readonly limit: number;
   readonly targetBytes: number;
 }

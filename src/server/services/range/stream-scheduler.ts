@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../../../base/clock.ts';
 
 /** Time for all streams together in one turn of the event loop, ms. */
 const turnMs = 4;
-/** A stream that has waited this long may send a chunk before shorter ones, ms. */
+/** After waiting this long, a stream counts as starved and may send a chunk before streams with fewer rows left, ms. */
 export const streamStarvationMs = 1000;
 /** Polling interval while streams wait for their connection, ms. */
 const blockedPollMs = 5;
@@ -22,8 +22,8 @@ export interface ScheduledRangeStream {
   /** When the stream became ready to read its next chunk, monotonic ms. */
   readonly readySinceMs: number;
   /**
-   * `ready`: it has a chunk to read. `sending`: its last chunk waits for the connection. `held`: it
-   * waits for something else, such as a client that does not read this stream.
+   * The stream's state. `ready`: it can read its next chunk. `sending`: its last chunk is waiting for the connection.
+   * `held`: it is waiting for something else, such as a client that does not read this stream.
    */
   readonly state: 'ready' | 'sending' | 'held' | 'over';
   /** Reads some rows, and sends their chunk if it is complete. */
@@ -34,7 +34,7 @@ export class RangeStreamScheduler {
   readonly #clock: Clock;
   #streams: ScheduledRangeStream[] = [];
   #isDeferred = false;
-  /** Whether a starved stream went first in the last turn. */
+  /** Whether a stream that had waited longer than `streamStarvationMs` was served first in the last event-loop turn. */
   #hadStarved = false;
   #parked: Timer | undefined;
 
@@ -56,7 +56,8 @@ export class RangeStreamScheduler {
 
   readonly #turn = (): void => {
     const clock = this.#clock;
-    // Starved streams must not always go before short lists: among hundreds of streams, some are always starved.
+    // Give priority to a starved stream only in every other turn. Among hundreds of streams some are always starved,
+    // and short lists would never go first.
     const starved = this.#hadStarved ? undefined : this.#mostStarved();
     this.#hadStarved = starved !== undefined;
     const rank = (s: ScheduledRangeStream): number => (s === starved ? -1 : s.rowsLeft);

@@ -123,9 +123,9 @@ function startRangeStream(
 }
 
 /**
- * Handles a sort target other than the key, without an order. As for Range, all rows are sorted in
- * memory. (etcd sorts each chunk separately and begins the next one after its last row, so that
- * keys are repeated or missing.)
+ * Handles a request with a sort target other than the key and no sort order. As for Range, all rows are sorted in
+ * memory. (etcd sorts each chunk separately and begins the next chunk after the last sorted row, so keys are repeated
+ * or missing.)
  */
 function* sendSorted(
   streams: RangeStreamContext,
@@ -150,7 +150,7 @@ function* sendSorted(
   new RangeStreamJob(streams, scope, { ...at, count, more, chunks }).begin();
 }
 
-/** RangeStreamResponse { 1 range_response } */
+/** Wraps an encoded RangeResponse as field 1 (`range_response`) of a RangeStreamResponse. */
 function frameStreamResponse(parts: readonly Uint8Array[]): Uint8Array[] {
   let bytes = 0;
   for (const p of parts) bytes += p.length;

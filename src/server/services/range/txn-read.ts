@@ -19,7 +19,7 @@ import { CompactedError } from '../../mvcc/errors.ts';
 
 /** How many times the transaction is retried at the newest revision, if its revision was compacted meanwhile. */
 const attemptsMax = 5;
-/** Compares and operations on single keys that run in one turn; each takes some microseconds. */
+/** Number of compares and single-key operations that run in one event-loop turn; each takes a few microseconds. */
 const operationsPerTurn = 256;
 
 export interface ReadOnlyTxnJobOptions {
