@@ -6,7 +6,7 @@ import { KV } from '../api/gen/methods.ts';
 import { Client } from '../client/client.ts';
 import type { ClientOptions } from '../client/options.ts';
 import { sleep } from '../base/sleep.ts';
-import { processClock } from '../host/process-clock.ts';
+import type { Clock } from '../base/clock.ts';
 
 export interface WriteLoad {
   readonly prefix: string;
@@ -38,10 +38,10 @@ const connectionsMax = 16;
 /** Interval at which further puts are allowed, ms. */
 const tickMs = 10;
 
-export async function runWriteLoad(options: ClientOptions, load: WriteLoad): Promise<WriteLoadResult> {
+export async function runWriteLoad(options: ClientOptions, load: WriteLoad, clock: Pick<Clock, 'mono' | 'after'>): Promise<WriteLoadResult> {
   const clients = Array.from({ length: Math.min(load.clients, connectionsMax) }, () => new Client(options));
   const value = Buffer.alloc(load.valueBytes, 'v');
-  const began = performance.now();
+  const began = clock.mono();
   const end = began + load.durationMs;
   const errors = new Map<string, number>();
   let started = 0;
@@ -50,23 +50,23 @@ export async function runWriteLoad(options: ClientOptions, load: WriteLoad): Pro
   let sum = 0;
   let squares = 0;
   const granted = (): number =>
-    Math.min(load.total, Math.ceil((load.rate * (performance.now() - began + tickMs)) / 1000));
+    Math.min(load.total, Math.ceil((load.rate * (clock.mono() - began + tickMs)) / 1000));
   const caller = async (client: Client): Promise<void> => {
     for (;;) {
-      if (started >= load.total || performance.now() >= end) return;
+      if (started >= load.total || clock.mono() >= end) return;
       if (load.rate !== Infinity && started >= granted()) {
-        await sleep(processClock, tickMs);
+        await sleep(clock, tickMs);
         continue;
       }
       const key = `${load.prefix}${started++}`;
-      const at = performance.now();
+      const at = clock.mono();
       try {
         await client.call(KV.put, { key: Buffer.from(key), value });
       } catch (error) {
         const text = (error as Error).message;
         errors.set(text, (errors.get(text) ?? 0) + 1);
       }
-      const took = (performance.now() - at) / 1000;
+      const took = (clock.mono() - at) / 1000;
       slowest = Math.max(slowest, took);
       sum += took;
       squares += took * took;
@@ -75,7 +75,7 @@ export async function runWriteLoad(options: ClientOptions, load: WriteLoad): Pro
     }
   };
   await Promise.all(Array.from({ length: load.clients }, (_, i) => caller(clients[i % clients.length] as Client)));
-  const seconds = (performance.now() - began) / 1000;
+  const seconds = (clock.mono() - began) / 1000;
   for (const c of clients) c.close();
   const mean = done === 0 ? 0 : sum / done;
   return {

@@ -9,6 +9,7 @@ import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
 import { createEndpointClient } from '../cluster/each-endpoint.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
+import { processClock } from '../../host/process-clock.ts';
 import { runWriteLoad, type WriteLoadResult } from '../../ops/write-load.ts';
 
 type Size = 's' | 'm' | 'l' | 'xl';
@@ -157,7 +158,7 @@ const perf: CommandSpec = {
       durationMs: perfSeconds * 1000,
       valueBytes,
       onProgress: (done) => meter.update(done, total),
-    });
+    }, processClock);
     meter.end();
     await cleanUp(inv, prefix);
     if (reportErrors(result)) return ExitCode.Error;
@@ -221,7 +222,7 @@ const datascale: CommandSpec = {
       durationMs: Infinity,
       valueBytes,
       onProgress: (done) => meter.update(done, size.total),
-    });
+    }, processClock);
     meter.end();
     const after = await residentBytes(inv);
     await cleanUp(inv, prefix);

@@ -2,6 +2,7 @@
  * Streams key changes to the page. Changes that arrive too fast to read are counted instead of sent, so that no queue
  * grows.
  */
+import { sleep } from '../../base/sleep.ts';
 import type { Event } from '../../api/gen/mvccpb.ts';
 import type { Watcher } from '../../client/watch.ts';
 import { effectiveUserName } from '../access.ts';
@@ -40,7 +41,7 @@ export async function handleChangeFeed(question: ConsoleRequest<'feed'>): Promis
     if (!following.hasUpdates) await following.news(keepAliveMs);
     // Changes rarely come alone, so wait for more.
     if (following.hasChanges && !following.ended)
-      await new Promise<void>((resolve) => clock.after(batchWindowMs, resolve));
+      await sleep(clock, batchWindowMs);
     // Send no line before the error, since the page can prompt for a login only if the error is the first response.
     if (following.failure !== undefined && !following.hasChanges) break;
     const line = await following.line();
@@ -198,7 +199,7 @@ class FeedSession {
       // Do not await the check, which takes seconds without a leader.
       void this.#checkStore();
       this.#wake?.();
-      await new Promise<void>((resolve) => clock.after(healthCheckMs, resolve));
+      await sleep(clock, healthCheckMs);
     }
   }
 

@@ -2,6 +2,7 @@
 import type { Member, StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, Lease, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
+import type { Clock } from '../../base/clock.ts';
 import { Client } from '../../client/client.ts';
 import { ScrapedMetrics } from '../../client/health/metrics-text.ts';
 import { parseEndpoint } from '../../client/options.ts';
@@ -73,6 +74,7 @@ export interface ClusterLoad {
 export class ClusterLoadSampler {
   readonly #probeOptions: ProbeOptions;
   readonly #cluster: Client;
+  readonly #clock: Pick<Clock, 'mono'>;
   /** One client per endpoint, which keeps its connection and login. */
   readonly #clients = new Map<string, Client>();
   /**
@@ -85,7 +87,8 @@ export class ClusterLoadSampler {
   #leases: number | undefined;
   #leasesDue = 0;
 
-  constructor(probeOptions: ProbeOptions, cluster: Client) {
+  constructor(probeOptions: ProbeOptions, cluster: Client, clock: Pick<Clock, 'mono'>) {
+    this.#clock = clock;
     this.#probeOptions = probeOptions;
     this.#cluster = cluster;
   }
@@ -158,7 +161,7 @@ export class ClusterLoadSampler {
     const given = this.#given.get(member.ID);
     const [advertised] = member.clientURLs;
     const endpoint = given ?? advertised;
-    if (endpoint === undefined) return { member, atMs: performance.now(), away: 'not started yet' };
+    if (endpoint === undefined) return { member, atMs: this.#clock.mono(), away: 'not started yet' };
     const reading = await this.#readAt(member, endpoint);
     if (isReadingFromMember(member, reading)) return reading;
     // Behind a load balancer, each connection may lead to another member.
@@ -169,7 +172,7 @@ export class ClusterLoadSampler {
   }
 
   async #readAt(member: Member, endpoint: string): Promise<MemberReading> {
-    const atMs = performance.now();
+    const atMs = this.#clock.mono();
     const target = parseEndpoint(endpoint, this.#probeOptions.client.tls !== undefined);
     const http = probeHttp(target, '/metrics', this.#probeOptions);
     try {
@@ -196,13 +199,13 @@ export class ClusterLoadSampler {
   }
 
   async #countLeases(): Promise<void> {
-    if (performance.now() < this.#leasesDue) return;
+    if (this.#clock.mono() < this.#leasesDue) return;
     const { probeTimeoutMs: timeoutMs } = this.#probeOptions;
     this.#leases = await this.#cluster.call(Lease.leaseLeases, {}, { timeoutMs }).then(
       (r) => r.leases.length,
       () => undefined,
     );
-    this.#leasesDue = (this.#leases ?? Infinity) > leasesMax ? Infinity : performance.now() + leasesEveryMs;
+    this.#leasesDue = (this.#leases ?? Infinity) > leasesMax ? Infinity : this.#clock.mono() + leasesEveryMs;
   }
 }
 

@@ -6,6 +6,7 @@
  * each would serve different data.
  */
 import type { Clock } from '../../base/clock.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { RaftStatus } from '../../raft/machine.ts';
 import { type MemberId, noMemberId } from '../../raft/types.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
@@ -66,10 +67,9 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
   const { member, clock, restoredRev } = options;
   let startMs = clock.mono();
   let emptySinceMs: number | undefined;
-  const pause = (): Promise<void> => new Promise((resolve) => void clock.after(retryDelayMs, resolve));
   const hasRead = async (): Promise<boolean> =>
     (await new Promise((resolve) => member.linearizableRead(resolve))) === undefined;
-  for (; !member.stopped; await pause()) {
+  for (; !member.stopped; await sleep(clock, retryDelayMs)) {
     const { leader } = member;
     const isLeader = leader === member.memberId;
     // Catch up first. A leader without the backup may have passed the backup's revision through later writes;

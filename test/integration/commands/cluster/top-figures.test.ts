@@ -1,4 +1,5 @@
 // What `top` makes of two readings of the members, and how it goes on at a terminal.
+import { processClock } from '../../../../src/host/process-clock.ts';
 import { EventEmitter } from 'node:events';
 import fs from 'node:fs';
 import tty from 'node:tty';
@@ -69,6 +70,7 @@ describe('figures', () => {
     readings = new ClusterLoadSampler(
       { client: options, probeTimeoutMs: 5000, lookup: () => Promise.resolve() },
       client,
+processClock,
     );
     nowMs = 1000;
     vi.spyOn(performance, 'now').mockImplementation(() => nowMs);

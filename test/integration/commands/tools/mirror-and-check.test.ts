@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatPerfVerdicts } from '../../../../src/commands/tools/check.ts';
+import { processClock } from '../../../../src/host/process-clock.ts';
 import { runWriteLoad } from '../../../../src/ops/write-load.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { Desk, type RunningLine } from '../../../support/command-line.ts';
@@ -133,7 +134,7 @@ describe('a load', () => {
 
   it('writes each key once, and says how long it took', async () => {
     const told: number[] = [];
-    const result = await runWriteLoad(options(), { ...load, onProgress: (done) => told.push(done) });
+    const result = await runWriteLoad(options(), { ...load, onProgress: (done) => told.push(done) }, processClock);
     expect(result).toMatchObject({ done: 40, errors: new Map() });
     expect(told).toEqual(Array.from({ length: 40 }, (_, i) => i + 1));
     const pairs = Object.entries(await from.pairs('load/'));
@@ -145,15 +146,15 @@ describe('a load', () => {
   });
 
   it('keeps to its rate and its time', async () => {
-    const slow = await runWriteLoad(options(), { ...load, rate: 200, total: 30 });
+    const slow = await runWriteLoad(options(), { ...load, rate: 200, total: 30 }, processClock);
     expect(slow.done).toBe(30);
     expect(slow.seconds).toBeGreaterThan(0.12);
-    const none = await runWriteLoad(options(), { ...load, durationMs: 0 });
+    const none = await runWriteLoad(options(), { ...load, durationMs: 0 }, processClock);
     expect(none).toMatchObject({ done: 0, slowestSeconds: 0, stddevSeconds: 0 });
   });
 
   it('counts what was refused', async () => {
-    const result = await runWriteLoad(options(), { ...load, total: 3, valueBytes: 3 * 1024 * 1024 });
+    const result = await runWriteLoad(options(), { ...load, total: 3, valueBytes: 3 * 1024 * 1024 }, processClock);
     expect(result.done).toBe(3);
     expect([...result.errors.values()]).toEqual([3]);
   });
