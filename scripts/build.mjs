@@ -322,7 +322,7 @@ function licences() {
 /** Writes type declarations for the package's entry points and only the files that they import. */
 function declarations() {
   const out = join(next, 'types');
-  const compiler = join(top, 'node_modules/typescript/bin/tsc');
+  const compiler = join(top, 'node_modules/typescript-native/bin/tsc');
   execFileSync(process.execPath, [compiler, '-p', join(top, 'tsconfig.build.json'), '--outDir', out], {
     stdio: 'inherit',
   });

@@ -5,7 +5,7 @@ import { join, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
 import descriptor from 'protobufjs/ext/descriptor.js';
-import prettier from 'prettier';
+import { formatTypeScript } from './format.mjs';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '..');
 const outDir = join(top, 'src/api/gen');
@@ -523,13 +523,12 @@ export const fileDescriptors: Readonly<Record<string, string>> = {\n${rows.join(
 
 async function main() {
   const root = loadRoot();
-  const config = (await prettier.resolveConfig(join(outDir, 'x.ts'))) ?? {};
   const files = { 'methods.ts': emitMethods(root), 'schema.ts': emitSchema(root), 'descriptors.ts': emitDescriptors() };
   for (const p of [...packages, ...sideFiles.keys()]) files[`${fileOf(p)}.ts`] = emitPackage(root, p);
   let stale = 0;
   mkdirSync(outDir, { recursive: true });
   for (const [name, text] of Object.entries(files)) {
-    const formatted = await prettier.format(text, { ...config, parser: 'typescript' });
+    const formatted = await formatTypeScript(text);
     const path = join(outDir, name);
     const old = existsSync(path) ? readFileSync(path, 'utf8') : '';
     if (old === formatted) continue;

@@ -4,7 +4,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import prettier from 'prettier';
+import { formatTypeScript } from './format.mjs';
 import wabtOf from 'wabt';
 
 const top = join(fileURLToPath(import.meta.url), '../..');
@@ -20,7 +20,7 @@ async function moduleOf(file) {
   const code =
     `/** Made by scripts/generate-wasm.mjs from ${basename(file)}: do not edit. */\n` +
     `export const ${name}Wasm = '${Buffer.from(buffer).toString('base64')}';\n`;
-  return prettier.format(code, { ...(await prettier.resolveConfig(file)), parser: 'typescript' });
+  return formatTypeScript(code);
 }
 
 let differs = false;

@@ -39,7 +39,8 @@ export interface TokenStore {
  *   tls: () => ({ ca: vault.ca, cert: vault.cert, key: vault.key })
  */
 export type TlsOptions =
-  (Omit<ChannelTls, 'renew' | keyof TlsMaterial> & PemMaterial & TlsFileNames) | (() => PemMaterial);
+  | (Omit<ChannelTls, 'renew' | keyof TlsMaterial> & PemMaterial & TlsFileNames)
+  | (() => PemMaterial);
 
 /** PEM as bytes, or as text. */
 type PemMaterial = { readonly [name in keyof TlsMaterial]: Uint8Array | string | undefined };

@@ -191,7 +191,8 @@ export interface SearchQuery {
 export interface SearchProgressMessage {
   /** `secret`: the excerpt overlaps a secret, which may not be recognisable from the excerpt alone. */
   readonly found?:
-    readonly (KeyMetadata & { readonly excerpt?: string | undefined; readonly secret?: true })[] | undefined;
+    | readonly (KeyMetadata & { readonly excerpt?: string | undefined; readonly secret?: true })[]
+    | undefined;
   readonly scanned: number;
   readonly total: number;
   /** Set on the last line: `all` keys were searched, or the result is `full` (the match limit was reached). */
@@ -333,7 +334,11 @@ export interface ImportBatch {
 
 /** A change that is planned at a revision. `put` is the write that `save` made at the next revision. */
 export type KeyBatchOperation =
-  DeleteBatch | CopyMoveBatch | RollbackBatch | ImportBatch | { readonly what: 'put'; readonly key: JsonBytes };
+  | DeleteBatch
+  | CopyMoveBatch
+  | RollbackBatch
+  | ImportBatch
+  | { readonly what: 'put'; readonly key: JsonBytes };
 
 /** Remarks on keys in a plan: the notes of a rollback, and the reasons why an import skips a key. */
 export type PlanNote = 'ended' | 'foreign' | 'lock' | 'keepsLease' | 'leased' | 'exists' | 'hasLease';
@@ -605,5 +610,12 @@ export interface ConsoleErrorResponse {
    * `outdated`: the keys have changed since the batch was planned. `compacted`: the needed revision is compacted.
    */
   readonly reason?:
-    'login' | 'closed' | 'denied' | 'read-only' | 'other-cluster' | 'outdated' | 'compacted' | undefined;
+    | 'login'
+    | 'closed'
+    | 'denied'
+    | 'read-only'
+    | 'other-cluster'
+    | 'outdated'
+    | 'compacted'
+    | undefined;
 }

@@ -28,7 +28,8 @@ const routeRejectFlag = 0x200;
  * the same tables from the kernel by netlink.
  */
 export function findDefaultRouteAddress({ readFile, interfaces }: RouteTableSources = systemRouteSources):
-  string | undefined {
+  | string
+  | undefined {
   const rows = (path: string): string[][] => {
     try {
       return readFile(path)

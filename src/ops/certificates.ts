@@ -261,7 +261,15 @@ export interface CertificateFinding {
   /** `error`: the member or client cannot work; `warning`: it soon may not. */
   readonly level: 'ok' | 'warning' | 'error';
   readonly about:
-    'file' | 'key' | 'permissions' | 'validity' | 'chain' | 'usage' | 'names' | 'common name' | 'strength';
+    | 'file'
+    | 'key'
+    | 'permissions'
+    | 'validity'
+    | 'chain'
+    | 'usage'
+    | 'names'
+    | 'common name'
+    | 'strength';
   readonly text: string;
   /** What to do about it. */
   readonly advice: string;

@@ -38,7 +38,11 @@ const connectionsMax = 16;
 /** Interval at which further puts are allowed, ms. */
 const tickMs = 10;
 
-export async function runWriteLoad(options: ClientOptions, load: WriteLoad, clock: Pick<Clock, 'mono' | 'after'>): Promise<WriteLoadResult> {
+export async function runWriteLoad(
+  options: ClientOptions,
+  load: WriteLoad,
+  clock: Pick<Clock, 'mono' | 'after'>,
+): Promise<WriteLoadResult> {
   const clients = Array.from({ length: Math.min(load.clients, connectionsMax) }, () => new Client(options));
   const value = Buffer.alloc(load.valueBytes, 'v');
   const began = clock.mono();
@@ -49,8 +53,7 @@ export async function runWriteLoad(options: ClientOptions, load: WriteLoad, cloc
   let slowest = 0;
   let sum = 0;
   let squares = 0;
-  const granted = (): number =>
-    Math.min(load.total, Math.ceil((load.rate * (clock.mono() - began + tickMs)) / 1000));
+  const granted = (): number => Math.min(load.total, Math.ceil((load.rate * (clock.mono() - began + tickMs)) / 1000));
   const caller = async (client: Client): Promise<void> => {
     for (;;) {
       if (started >= load.total || clock.mono() >= end) return;

@@ -13,7 +13,15 @@ import type { ConfState } from '../raft/types.ts';
 
 /** etcd's buckets besides `key`, in etcd's spelling. */
 export type BucketName =
-  'alarm' | 'auth' | 'authRoles' | 'authUsers' | 'cluster' | 'lease' | 'members' | 'members_removed' | 'meta';
+  | 'alarm'
+  | 'auth'
+  | 'authRoles'
+  | 'authUsers'
+  | 'cluster'
+  | 'lease'
+  | 'members'
+  | 'members_removed'
+  | 'meta';
 /** The bucket names, in etcd's order. Their on-disk numbers are defined in `bucket-numbers.ts`. */
 export const bucketNames: readonly BucketName[] = [
   'alarm',

@@ -69,7 +69,8 @@ function isSamePem(a: Uint8Array | undefined, b: Uint8Array | undefined): boolea
  * `doctor` opens a dozen connections, which would time out on a busy machine if each had to parse them.
  */
 let cachedAnonymousContext:
-  (Pick<SecureContextOptions, 'ca' | 'ciphers'> & { readonly context: SecureContext }) | undefined;
+  | (Pick<SecureContextOptions, 'ca' | 'ciphers'> & { readonly context: SecureContext })
+  | undefined;
 
 function anonymousContext(options: SecureContextOptions): SecureContext {
   const { ca, ciphers } = options;

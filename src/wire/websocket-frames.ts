@@ -1,5 +1,5 @@
 /** WebSocket frames, read and written by `ws`. Loaded at the first upgrade. */
-// eslint-disable-next-line @typescript-eslint/triple-slash-reference -- for projects that include only what they import
+// oxlint-disable-next-line typescript/triple-slash-reference -- for projects that include only what they import
 /// <reference path="./ws.d.ts" />
 import { Receiver, Sender } from 'ws';
 

@@ -1,6 +1,6 @@
 // The frame codec of `ws`, which its published types leave out.
 declare module 'ws' {
-  import { Writable } from 'node:stream';
+  import type { Writable } from 'node:stream';
 
   export class Receiver extends Writable {
     constructor(options: {

@@ -68,7 +68,9 @@ export function freshInput(): Stdin {
     Object.defineProperty(stdin, name, { value: fresh[name].bind(fresh), configurable: true });
   Object.defineProperty(stdin, 'isText', {
     get: () => fresh.isText,
-    set: (v: boolean) => (fresh.isText = v),
+    set(isText: boolean): void {
+      fresh.isText = isText;
+    },
     configurable: true,
   });
   return fresh;

@@ -5,7 +5,16 @@ import { DiskError, type DiskFile, type DiskStat, type FileOpenOptions } from '.
 import { MemoryDisk } from '../../src/base/memory-disk.ts';
 
 export type FaultyOp =
-  'open' | 'list' | 'stat' | 'read' | 'write' | 'truncate' | 'sync' | 'rename' | 'unlink' | 'syncDir';
+  | 'open'
+  | 'list'
+  | 'stat'
+  | 'read'
+  | 'write'
+  | 'truncate'
+  | 'sync'
+  | 'rename'
+  | 'unlink'
+  | 'syncDir';
 
 export class FaultyDisk extends MemoryDisk {
   /**

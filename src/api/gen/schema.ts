@@ -2,7 +2,17 @@
 /** A field for JSON and text output: [number, wire name, TypeScript name, kind, type name or '', 1 when repeated, oneof name or '']. */
 export type FieldRow = readonly [number, string, string, FieldKind, string, 0 | 1, string];
 export type FieldKind =
-  'enum' | 'message' | 'bigInt64' | 'bigUint64' | 'int64' | 'uint64' | 'uint32' | 'int32' | 'bool' | 'string' | 'bytes';
+  | 'enum'
+  | 'message'
+  | 'bigInt64'
+  | 'bigUint64'
+  | 'int64'
+  | 'uint64'
+  | 'uint32'
+  | 'int32'
+  | 'bool'
+  | 'string'
+  | 'bytes';
 
 export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
   'mvccpb.KeyValue': [

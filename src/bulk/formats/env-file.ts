@@ -69,7 +69,8 @@ export async function* readDotenvKeyValues(
   name: string,
 ): AsyncGenerator<PositionedKeyValue, void> {
   let open:
-    { readonly variable: string; readonly quote: string; readonly line: number; readonly texts: string[] } | undefined;
+    | { readonly variable: string; readonly quote: string; readonly line: number; readonly texts: string[] }
+    | undefined;
   let openedAt = 0;
   for await (const { text, number, at } of lines) {
     if (open !== undefined) {

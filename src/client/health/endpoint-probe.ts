@@ -191,8 +191,9 @@ function findClientUrl(target: ChannelTarget, list: string): string | undefined 
   const members = [...list.matchAll(/"peerURLs":\[([^\]]*)\][^\]]*"clientURLs":\["([^"\\]+)"/g)];
   const parseUrls = (text = ''): string[] =>
     text.split(',').map((url) => canonicalEndpointAddress(parseEndpoint(url.replaceAll('"', ''), false)));
-  return (members.find(([, peerUrls]) => parseUrls(peerUrls).includes(canonicalEndpointAddress(target))) ??
-    members[0])?.[2];
+  return (
+    members.find(([, peerUrls]) => parseUrls(peerUrls).includes(canonicalEndpointAddress(target))) ?? members[0]
+  )?.[2];
 }
 
 function describeProbeError(error: RpcError): string {

@@ -25,7 +25,9 @@ function insertAtCursor(readline: Interface): void {
   let isEnabled = true;
   Object.defineProperty(readline, 'isCompletionEnabled', {
     get: () => isEnabled || readline.cursor < readline.line.length,
-    set: (value: boolean) => (isEnabled = value),
+    set(value: boolean): void {
+      isEnabled = value;
+    },
   });
 }
 

@@ -151,14 +151,18 @@ const perf: CommandSpec = {
     );
     const meter = await startProgressIndicator(inv, 'check perf', (n) => `${Math.round(n)} writes`);
     const total = size.rate * perfSeconds;
-    const result = await runWriteLoad(await clientOptionsFromFlags(inv.flags), {
-      ...size,
-      prefix: inv.flags.has('namespace') ? inv.flags.string('namespace') + prefix : prefix,
-      total,
-      durationMs: perfSeconds * 1000,
-      valueBytes,
-      onProgress: (done) => meter.update(done, total),
-    }, processClock);
+    const result = await runWriteLoad(
+      await clientOptionsFromFlags(inv.flags),
+      {
+        ...size,
+        prefix: inv.flags.has('namespace') ? inv.flags.string('namespace') + prefix : prefix,
+        total,
+        durationMs: perfSeconds * 1000,
+        valueBytes,
+        onProgress: (done) => meter.update(done, total),
+      },
+      processClock,
+    );
     meter.end();
     await cleanUp(inv, prefix);
     if (reportErrors(result)) return ExitCode.Error;
@@ -215,14 +219,18 @@ const datascale: CommandSpec = {
       `Start data scale check for work load [${size.total} key-value pairs, ${valueBytes} bytes per key-value, ${size.clients} concurrent clients].\n`,
     );
     const meter = await startProgressIndicator(inv, 'check datascale', (n) => `${Math.round(n)} keys`);
-    const result = await runWriteLoad(await clientOptionsFromFlags(inv.flags), {
-      ...size,
-      prefix: inv.flags.has('namespace') ? inv.flags.string('namespace') + prefix : prefix,
-      rate: Infinity,
-      durationMs: Infinity,
-      valueBytes,
-      onProgress: (done) => meter.update(done, size.total),
-    }, processClock);
+    const result = await runWriteLoad(
+      await clientOptionsFromFlags(inv.flags),
+      {
+        ...size,
+        prefix: inv.flags.has('namespace') ? inv.flags.string('namespace') + prefix : prefix,
+        rate: Infinity,
+        durationMs: Infinity,
+        valueBytes,
+        onProgress: (done) => meter.update(done, size.total),
+      },
+      processClock,
+    );
     meter.end();
     const after = await residentBytes(inv);
     await cleanUp(inv, prefix);

@@ -40,8 +40,7 @@ export async function handleChangeFeed(question: ConsoleRequest<'feed'>): Promis
   while (!following.ended) {
     if (!following.hasUpdates) await following.news(keepAliveMs);
     // Changes rarely come alone, so wait for more.
-    if (following.hasChanges && !following.ended)
-      await sleep(clock, batchWindowMs);
+    if (following.hasChanges && !following.ended) await sleep(clock, batchWindowMs);
     // Send no line before the error, since the page can prompt for a login only if the error is the first response.
     if (following.failure !== undefined && !following.hasChanges) break;
     const line = await following.line();

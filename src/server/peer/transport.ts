@@ -576,7 +576,9 @@ export const removedSenderMessage = 'cannot process message from removed member'
 export const wrongReceiverMessage = 'cannot process message to mismatch member';
 /** Why a message was refused. */
 export type RaftMessageRejection =
-  typeof raftNotRunningMessage | typeof removedSenderMessage | typeof wrongReceiverMessage;
+  | typeof raftNotRunningMessage
+  | typeof removedSenderMessage
+  | typeof wrongReceiverMessage;
 
 /**
  * Whether a later message in the same batch makes this one unnecessary: of several acknowledgements, only the last one

@@ -17,7 +17,7 @@ import * as v3electionpb from '../../../src/api/gen/v3electionpb.ts';
 import * as v3lockpb from '../../../src/api/gen/v3lockpb.ts';
 import * as walpb from '../../../src/api/gen/walpb.ts';
 
-// eslint-disable-next-line @typescript-eslint/no-empty-object-type
+// oxlint-disable-next-line typescript/no-empty-object-type
 type AnyMessage = Record<string, {} | undefined>;
 const codecs = [authpb, etcdserverpb, leasepb, membershippb, mvccpb, raftpb, snappb, v3electionpb, v3lockpb, walpb]
   .flatMap((m) => Object.values(m) as unknown[])

@@ -61,7 +61,7 @@ export async function runTop(inv: CommandInvocation, options: TopOptions): Promi
   const readings = new ClusterLoadSampler(
     { client: await clientOptionsFromFlags(inv.flags), probeTimeoutMs, lookup },
     client,
-processClock,
+    processClock,
   );
   try {
     await readings.next();

@@ -70,7 +70,7 @@ describe('figures', () => {
     readings = new ClusterLoadSampler(
       { client: options, probeTimeoutMs: 5000, lookup: () => Promise.resolve() },
       client,
-processClock,
+      processClock,
     );
     nowMs = 1000;
     vi.spyOn(performance, 'now').mockImplementation(() => nowMs);

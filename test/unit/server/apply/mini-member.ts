@@ -50,7 +50,8 @@ export const plainHasher: PasswordHasher = {
 };
 
 export type Answer =
-  { readonly status: Status; readonly body: undefined } | { readonly status: undefined; readonly body: Uint8Array };
+  | { readonly status: Status; readonly body: undefined }
+  | { readonly status: undefined; readonly body: Uint8Array };
 
 const refusal = (status: Status): Answer => ({ status, body: undefined });
 

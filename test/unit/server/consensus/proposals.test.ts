@@ -163,7 +163,7 @@ describe('a turn’s proposals', () => {
 
   it('are refused one by one when raft does not take them together', () => {
     verdict = (data) =>
-      (({ b: 'dropped', c: 'log-lost' }) as Readonly<Record<string, StepResult>>)[keysOf([data])[0] as string] ?? 'ok';
+      ({ b: 'dropped', c: 'log-lost' } as Readonly<Record<string, StepResult>>)[keysOf([data])[0] as string] ?? 'ok';
     for (const key of ['a', 'b', 'c', 'd']) gather(key);
     proposals.feed();
     expect(keysOf(log)).toEqual(['a', 'd']);
