@@ -121,7 +121,7 @@ export function parseManifest(file: string, bytes: Uint8Array): Manifest {
     throw new BackupError(`${file} is not a valid backup manifest`);
   }
   if (typeof o.format === 'number' && o.format > formatVersion)
-    throw new BackupError(`${file} was written by a newer version`, 'use a newer tsetcd');
+    throw new BackupError(`${file} was written by a newer version`, 'upgrade tsetcd');
   const timeMs = typeof o.time === 'string' ? Date.parse(o.time) : NaN;
   const sound =
     (o.since === undefined ? o.format === 1 : o.format === 2 && parseBackupFileName(String(o.since))?.kind === 'db') &&
@@ -200,7 +200,7 @@ export async function readBackupCatalog(
     problems.push(
       others.length === 0
         ? `${newest?.name} needs ${lack}`
-        : `${newest?.name} and ${others.length} before it need ${lack}`,
+        : `${newest?.name} and ${others.length} earlier backups need ${lack}`,
     );
   return { entries: manifests, problems, incomplete: [...lacking.values()].flat() };
 }
@@ -221,7 +221,7 @@ function describeMissingFullBackup(
   file: StorageFileInfo | undefined,
   wrong?: string,
 ): string | undefined {
-  if (file === undefined) return `${name}, which is missing: copy that here, or delete what needs it`;
+  if (file === undefined) return `${name}, which is missing: copy it to this location, or delete the backups that depend on it`;
   const what = wrong ?? (file.fault === undefined ? undefined : `${name} cannot be read: ${file.fault}`);
   return what?.replace(name, `${name}, which`);
 }

@@ -133,10 +133,10 @@ async function* upToDateFirst(
 
 function describeSourceProblem({ isCorrupt, status }: Member): string {
   if (isCorrupt)
-    return 'its data differs from that of other members (alarm CORRUPT), so that its backup replaces no earlier one';
+    return 'its data differs from that of other members (alarm CORRUPT), so its backup does not replace earlier ones';
   const why =
-    status.leader === 0n ? 'it knows no leader' : status.isLearner ? 'it is a learner' : 'it does not reach the leader';
-  return `${why}, so that the newest writes may be missing from its snapshot`;
+    status.leader === 0n ? 'it has no leader' : status.isLearner ? 'it is a learner' : 'it does not reach the leader';
+  return `${why}, so the newest writes may be missing from its snapshot`;
 }
 
 async function tryDifferentialBackup(
@@ -203,7 +203,7 @@ export async function fetchSnapshotFromBestMember(
       } catch (error) {
         const another = error instanceof RpcError || error instanceof OperationError;
         if (!another || left === 0) throw error;
-        reporter.log(`${endpoint}: ${formatRpcError(error)}; asking another member`);
+        reporter.log(`${endpoint}: ${formatRpcError(error)}; trying another member`);
         restart();
       }
     throw new TypeError('no member');

@@ -29,7 +29,7 @@ export async function waitUntilFilesListed(
     if (attempt === listAttemptsMax)
       throw new FileNotListedError(
         `${storage.name} has ${missing}, but does not list it`,
-        'a backup there would not be found again',
+        'backups in this location could not be found for a restore',
       );
     await wait(pauseMs);
   }

@@ -89,7 +89,7 @@ export function checkClient(client: Client, what: string): void {
   const given = client as Partial<Client> & { readonly client?: unknown };
   if (typeof given?.call === 'function' && typeof given.txn === 'function') return;
   throw new TypeError(
-    `${what} needs a client: const client = connect()${given?.client === undefined ? '' : '; that of a session is session.client'}`,
+    `${what} needs a client: const client = connect()${given?.client === undefined ? '' : '; to use a session's client, pass session.client'}`,
   );
 }
 
@@ -228,7 +228,7 @@ function leaseId(id: bigint): bigint {
 function checkTxnParts<T extends object>(list: readonly T[]): readonly T[] {
   const wrong: unknown = list.find((part: unknown) => typeof part !== 'object' || part === null);
   if (wrong === undefined && !list.includes(undefined as never)) return list;
-  throw new TypeError(`a transaction is made of compare and op, not of ${wrong === null ? 'null' : typeof wrong}`);
+  throw new TypeError(`a transaction takes values created by compare and op, not ${wrong === null ? 'null' : typeof wrong}`);
 }
 
 function rangeRequest(
@@ -238,7 +238,7 @@ function rangeRequest(
   validateOptions(o, getOptions, 'get');
   if (o.sort !== undefined && (SortTarget[o.sort.by] === undefined || SortOrder[o.sort.order] === undefined))
     throw new TypeError(
-      "sort must be such as { by: 'KEY', order: 'DESCEND' }; by KEY, VERSION, CREATE, MOD or VALUE, and ASCEND or DESCEND",
+      "sort must be an object such as { by: 'KEY', order: 'DESCEND' }; by KEY, VERSION, CREATE, MOD or VALUE, and ASCEND or DESCEND",
     );
   return {
     ...toRequestKeyRange(key, o),
@@ -297,7 +297,7 @@ type Operator = '=' | '!=' | '>' | '<';
 /** @throws TypeError */
 function parseOperator(is: Operator): CompareResult {
   if (Object.hasOwn(operators, is)) return operators[is];
-  throw new TypeError(`a comparison is one of = != > <, not ${JSON.stringify(is)}`);
+  throw new TypeError(`the comparison operator must be one of = != > <, not ${JSON.stringify(is)}`);
 }
 const operators = {
   '=': CompareResult.EQUAL,
@@ -579,7 +579,7 @@ export class Client {
   async #putWithTtl(ttl: number, key: Uint8Array, value: Uint8Array, options: PutOptions): Promise<ClientPutResponse> {
     checkTtl(ttl);
     if (options.lease !== undefined || options.ignoreLease === true)
-      throw new TypeError('a key has either a ttl or a lease');
+      throw new TypeError('give either ttl or lease, not both');
     const { timeoutMs, signal, metadata } = options;
     const { ID: lease } = await this.grantLease(ttl, undefined, { timeoutMs, signal, metadata });
     try {

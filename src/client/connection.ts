@@ -66,7 +66,7 @@ export class FailoverConnection implements CallLayer {
 
   constructor(options: ClientOptions) {
     validateOptions(options, clientOptionSchema, 'connect');
-    if (options.connect === undefined) throw new TypeError('a connection needs a way to connect');
+    if (options.connect === undefined) throw new TypeError('the connect option is required');
     if (options.endpoints.length === 0) throw new TypeError('client has no endpoints');
     if (options.balance !== undefined && !balancerPolicies.includes(options.balance))
       throw new TypeError(

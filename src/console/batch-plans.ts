@@ -58,7 +58,7 @@ export function parseBatch(batch: KeyBatchOperation | undefined): BatchPlanner {
     case 'put':
       return parsePut(parseJsonBytes(batch.key, 'the key'));
     default:
-      throw new BadRequest('there is no such change');
+      throw new BadRequest('unknown change');
   }
 }
 

@@ -164,7 +164,7 @@ function parseProof(text: string): Proof {
 
 /** The error for a write intended for a different cluster than the connected one. */
 export class ClusterMismatchError extends Error {
-  override readonly message = 'The console reaches another cluster now: nothing was changed there.';
+  override readonly message = 'The console is now connected to a different cluster: nothing was changed there.';
 }
 
 interface HistoryComparison {

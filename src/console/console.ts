@@ -186,7 +186,7 @@ export class WebConsole {
   close(): void {
     for (const { keys, revision } of this.#runs.unfinished)
       this.#options.log.warn(
-        'the console ends, and no page can finish or undo this change any more. See: rollback PREFIX --to REVISION --dry-run',
+        'the console is shutting down, so this change can no longer be finished or undone from it. To revert it, see: rollback PREFIX --to REVISION --dry-run',
         {
           revision,
           keys: keys.slice(0, namedMax),
@@ -236,15 +236,15 @@ export class WebConsole {
     // The host name needs checking only without TLS, since with TLS the browser has verified it against the
     // certificate.
     if (!request.secure && isIP(name) === 0 && name !== 'localhost' && !this.#hosts.has(name))
-      return `This console is not known as ${JSON.stringify(name)}. Call it by its address. ${proxied}`;
+      return `This console is not known as ${JSON.stringify(name)}. Open it by its IP address. ${proxied}`;
     const origin = request.headers.get('origin')?.toLowerCase();
     const own = `${request.secure ? 'https' : 'http'}://${request.host}`.toLowerCase();
     if (origin !== undefined && origin !== own && !this.#publicOrigins.has(origin))
-      return `The console answers its own page only. ${proxied}`;
+      return `The console accepts requests only from its own page. ${proxied}`;
     const site = request.headers.get('sec-fetch-site');
     // Other sites may link to the page, but to nothing else.
     if (site === undefined || site === 'same-origin' || site === 'none' || request.path === '/') return undefined;
-    return 'The console answers its own page only.';
+    return 'The console accepts requests only from its own page.';
   }
 
   #get(path: string, request: HttpRequest, response: HttpResponse): void {
@@ -374,7 +374,7 @@ export class WebConsole {
     const invitation = this.#once.get(String(once));
     this.#once.delete(String(once));
     if (invitation === undefined || invitation.untilMs < this.#options.clock.mono())
-      return fail(response, 401, { error: 'this address was used already', reason: 'login' });
+      return fail(response, 401, { error: 'this link has already been used', reason: 'login' });
     succeed(response, { token: this.invite(invitation.access) });
   }
 
@@ -383,7 +383,7 @@ export class WebConsole {
     if (typeof name !== 'string' || typeof password !== 'string' || name === '')
       throw new BadRequest('name and password are missing');
     if (this.#inFlight >= loginsMax)
-      return fail(response, 429, { error: 'others are logging in just now: try again in a moment' });
+      return fail(response, 429, { error: 'too many logins are in progress: try again in a moment' });
     this.#inFlight++;
     try {
       const token = await this.#logins.tokenFor({ name, password });
@@ -415,7 +415,7 @@ export class WebConsole {
   #handleError(response: HttpResponse, error: unknown, isWrite = false): void {
     const failure = errorToFailure(error, isWrite);
     if (failure === undefined) {
-      this.#options.log.error('the console failed to answer', { error: (error as Error).stack ?? String(error) });
+      this.#options.log.error('a console request failed', { error: (error as Error).stack ?? String(error) });
       sendFailure(response, 500, { error: 'internal error in the console: see its log' });
       return;
     }
@@ -435,7 +435,7 @@ const hints: Readonly<Record<string, string>> = {
 };
 
 const learnerText =
-  'This endpoint is a learner, which only copies the data: others are needed to follow or change them. Start the console with the endpoint of a member that votes.';
+  'This endpoint is a learner, which cannot serve watches or writes. Start the console with the endpoint of a voting member.';
 
 /** Converts a request error or cluster error to a response; undefined for a bug in the console itself. */
 function errorToFailure(

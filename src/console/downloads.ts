@@ -84,7 +84,7 @@ async function refuseLeased(access: ClusterAccess, ranges: readonly WireRange[],
       const leased = kvs.find(({ lease }) => lease !== 0n);
       if (leased !== undefined)
         throw new BadRequest(
-          `The cluster has no leader, and nobody else knows how long leases last. Export this when there is one: ${JSON.stringify(utf8Text(leased.key))} has a lease.`,
+          `The cluster has no leader, so lease TTLs are not available. Export again when there is a leader: ${JSON.stringify(utf8Text(leased.key))} has a lease.`,
         );
     }
 }

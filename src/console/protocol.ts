@@ -597,7 +597,7 @@ export type ValueKind = 'text' | 'kubernetes' | 'binary';
 export type ServerDecodedFormat = 'kubernetes' | 'proto';
 
 /** Appended to the error message when a write got no response. */
-export const unknownOutcomeSuffix = 'Whether anything was changed is not known: look before you try again.';
+export const unknownOutcomeSuffix = 'It is unknown whether anything was changed: check before you try again.';
 
 /** The response to a failed request. */
 export interface ConsoleErrorResponse {

@@ -60,7 +60,7 @@ function run(job: StoreBuildJob, log?: Log): Promise<void> {
       for (const helper of helpers) void helper?.terminate();
     });
     worker.once('error', (error) => reject(new StoreBuildError(`${what}: ${error.message}`, { cause: error })));
-    worker.once('exit', () => reject(new StoreBuildError(`${what}: the builder ended before its job`)));
+    worker.once('exit', () => reject(new StoreBuildError(`${what}: the index builder exited before it finished`)));
   });
 }
 

@@ -379,7 +379,7 @@ export function inspectCertificate(o: CertificateCheckOptions): CertificateRepor
       'error',
       'common name',
       `the common name is ${JSON.stringify(commonName)}, not ${JSON.stringify(o.commonName)}`,
-      'issue one with --cn, or change what is allowed',
+      'issue one with --cn, or change the allowed common names',
     );
   else if (o.purpose === 'client' && commonName === '')
     add(
@@ -567,7 +567,7 @@ function examineAsMember(
     add(
       'warning',
       'chain',
-      `the issuer's name is not written as ${oneLine(top.subject)} writes it: etcd does not find it`,
+      `the issuer name is encoded differently from the subject of ${oneLine(top.subject)}, so etcd cannot find the CA`,
       'issue a new certificate',
     );
   else add('error', 'chain', problem, 'issue one with: cert issue');
@@ -588,7 +588,7 @@ function examineUsage(
   add: AddFinding,
 ): void {
   if (leaf.ca)
-    add('warning', 'usage', 'the certificate is itself a CA', 'serve with one that it has issued: cert issue');
+    add('warning', 'usage', 'the certificate is itself a CA', 'use a certificate issued by this CA instead: cert issue');
   // Without this extension, every use is allowed.
   if (usages.length === 0 || usages.includes('anyExtendedKeyUsage')) {
     add('ok', 'usage', 'any');

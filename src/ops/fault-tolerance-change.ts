@@ -91,6 +91,6 @@ export function computeFaultToleranceChange(
   const thenText =
     after < 0
       ? `nothing can be written ${then}: ${isApart ? `the ${votersThen} voters do not reach each other` : `too few of ${votersThen} voters take part`}`
-      : `${after} of ${votersThen} ${then}${losesFreedom ? ', when both are needed to write' : ''}`;
+      : `${after} of ${votersThen} ${then}${losesFreedom ? ', and both are then needed for writes' : ''}`;
   return { text: `${may}, ${thenText}`, isWorse: after < now || losesFreedom, stops: after < 0 };
 }

@@ -192,7 +192,7 @@ export class Raft {
   step(m: Message): StepResult {
     if (isLocalMessage(m.type)) return 'local-message';
     if (m.to !== this.id || !isPeerMessageType(m.type) || !isWellFormedMessage(m))
-      return this.#drop(m, 'it is not for this member or makes no sense');
+      return this.#drop(m, 'it is not addressed to this member, or is malformed');
     // A forwarded request may come back to its sender.
     if (m.from === noMemberId || (m.from === this.id && !isForwardedMessage(m.type)))
       return this.#drop(m, 'it lacks a sender');
@@ -496,7 +496,7 @@ export class Raft {
     }
     const c = restored.config;
     if (!c.voters.has(this.id) && !c.votersOutgoing.has(this.id) && !c.learners.has(this.id)) {
-      this.config.log.warn(`${this.name} ignored a snapshot at ${index}: it is no member in it`);
+      this.config.log.warn(`${this.name} ignored a snapshot at ${index}: this member is not in its configuration`);
       return false;
     }
     if (this.log.matches(index, term)) {

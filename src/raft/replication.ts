@@ -149,7 +149,7 @@ export function handleHeartbeat(r: Raft, m: Message): StepResult {
   // for a MsgApp, whose commit index may legitimately be higher.
   if (m.commit > r.log.lastIndex) {
     r.config.log.warn(
-      `${r.name} has lost entries: ${m.from.toString(16)} knows of ${m.commit}, the log ends at ${r.log.lastIndex}`,
+      `${r.name} has lost entries: ${m.from.toString(16)} reports commit index ${m.commit}, but the log ends at ${r.log.lastIndex}`,
     );
     return 'log-lost';
   }

@@ -78,7 +78,7 @@ function pushConfChange(r: Raft, entry: Entry): void {
 
 function confChangeRefusal(r: Raft, change: ConfChangeV2): string | undefined {
   if (r.pendingConfIndex > r.log.applied)
-    return `the one at ${r.pendingConfIndex} may be unapplied, applied is ${r.log.applied}`;
+    return `the change at index ${r.pendingConfIndex} may still be pending; the applied index is ${r.log.applied}`;
   // No other change is pending, so this will still be the configuration when the change is applied.
   return applyChangeToConfig(r.tracker.config, change).refused;
 }

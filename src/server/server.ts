@@ -400,12 +400,12 @@ function reportRemoval(log: Log, fatalError: FatalErrorLatch, forcedBy: MemberId
     else if (forcedBy === noMemberId)
       log.warn(message, {
         unless:
-          'the cluster was rescued, or forced to continue with one member: then keep it, since it may have writes that are nowhere else',
+          'the cluster was rescued, or forced to continue with one member: in that case keep the data directory, since it may have the only copy of some writes',
       });
     else
       log.warn(
-        'another member was forced into a new cluster (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory: it may have writes that are nowhere else. ' +
-          'If the others still serve, start this member again when it reaches them. To join the member that went on alone, start with an empty directory and --join with its address',
+        'another member was forced into a new cluster (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory: it may have the only copy of some writes. ' +
+          'If the others still serve, start this member again when it reaches them. To join the new cluster, start with an empty directory and --join with its address',
         { 'remote-peer-id': forcedBy },
       );
   }

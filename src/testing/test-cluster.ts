@@ -234,7 +234,7 @@ export class TestCluster {
   advanceTime(ms: number): Promise<void> {
     return this.#act(async () => {
       if (!Number.isFinite(ms) || ms < 0)
-        throw new TypeError(`the time must be a number of milliseconds from 0 on, not ${String(ms)}`);
+        throw new TypeError(`the time must be a non-negative number of milliseconds, not ${String(ms)}`);
       for (let left = ms; ; left -= this.#leaseClock.skip(left)) {
         await this.#settleLeases();
         if (left <= 0) break;

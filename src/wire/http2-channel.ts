@@ -226,7 +226,7 @@ class Http2Channel implements Channel {
     const { gatherMs } = this.#options;
     const reads = gatherMs === undefined ? undefined : new SocketReadBatcher(gatherMs);
     const socket = await this.#socket(timeoutMs, reads?.onread);
-    this.#giveUp = () => socket.destroy(new ConnectAbortedError('connection given up'));
+    this.#giveUp = () => socket.destroy(new ConnectAbortedError('connection attempt canceled'));
     return new Promise((resolve, reject) => {
       let ready = false;
       const lost = (error: Error): void => {
@@ -298,7 +298,7 @@ class Http2Channel implements Channel {
         rejectUnauthorized: false,
         checkServerIdentity: () => undefined,
       });
-      this.#giveUp = () => socket.destroy(new ConnectAbortedError('connection given up'));
+      this.#giveUp = () => socket.destroy(new ConnectAbortedError('connection attempt canceled'));
       const timer = setTimeout(
         () => socket.destroy(new ConnectAbortedError('connection timed out')),
         Math.max(1, timeoutMs),

@@ -265,7 +265,7 @@ class ChainRecorder {
         if (isOutOfSpaceError(error)) this.#baseWanted.abort();
       },
       recovered: (revision) =>
-        options.log(`${session.storage.name} stores changes again: the backup is complete up to revision ${revision}`),
+        options.log(`${session.storage.name} is writable again: the backup is complete up to revision ${revision}`),
       stored: (stored) => options.observe?.({ type: 'stored', ...stored }),
       replaced: () => this.#end(),
     });
@@ -447,7 +447,7 @@ class ChainRecorder {
       this.#progress = { ...now, partialRows: 0 };
     }
     if (this.#lag.tryClearProblem(follower.isOpen))
-      this.#options.log(`changes arrive again: the backup is complete up to revision ${this.#tail.last}`);
+      this.#options.log(`receiving changes again: the backup is complete up to revision ${this.#tail.last}`);
     return probeMs;
   }
 
@@ -499,7 +499,7 @@ class ChainRecorder {
       const { firstRevision } = this.#writer;
       if (revision + 1 < firstRevision)
         throw recorderError(
-          `${base.name} ends with revision ${revision}, before the changes that follow from ${firstRevision} on`,
+          `${base.name} ends with revision ${revision}, but the recorded changes start at revision ${firstRevision} on`,
         );
       if (this.#base === undefined || this.#base === joined?.base)
         this.#options.log(`following every change from revision ${revision + 1} on`);

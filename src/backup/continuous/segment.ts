@@ -138,7 +138,7 @@ export function parseSegmentFile(file: Uint8Array, name: string): VerifiedSegmen
   if (bytes.length < headerBytes + digestBytes || !bytes.subarray(0, magic.length).equals(magic))
     throw new BackupError(`${name} is not a change segment, or is truncated`);
   if ((bytes[8] as number) > formatVersion)
-    throw new BackupError(`${name} was written by a newer version`, 'use a newer tsetcd');
+    throw new BackupError(`${name} was written by a newer version`, 'upgrade tsetcd');
   const end = bytes.length - digestBytes;
   if (!computeDigest(bytes.subarray(0, end)).equals(bytes.subarray(end)))
     throw new BackupError(`${name} was altered, or is corrupt or truncated`);

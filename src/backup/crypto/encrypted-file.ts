@@ -119,10 +119,10 @@ export class SecretKeyDecryptingFile extends DecryptingChunkedFile {
     if (header === undefined) throw new BackupError(`${file.path} is not an encrypted backup`);
     const id = header.toString('hex', keyIdAt, saltAt);
     if (id !== key.id)
-      throw new BackupError(`${file.path} was encrypted with the key ${id}, and this one is ${key.id}`);
+      throw new BackupError(`${file.path} was encrypted with the key ${id}, but the given key is ${key.id}`);
     const power = header[9] as number;
     if (header[8] !== formatVersion || power < 12 || power > 24)
-      throw new BackupError(`${file.path} has a format that this version does not know`, 'use a newer tsetcd');
+      throw new BackupError(`${file.path} has a format that this version does not support`, 'upgrade tsetcd');
     super(file, { from: headerBytes, chunkBytes: 2 ** power, cipher: createChunkCipher(key, header) });
   }
 }

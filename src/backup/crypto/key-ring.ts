@@ -66,7 +66,7 @@ export class DecryptionKeyRing {
       if (key === undefined)
         throw new BackupError(`${name} is encrypted`, 'give --encryption-key-file or --encryption-key-command');
       if (this.#keyWithId(keyId) === undefined)
-        throw new BackupError(`${name} was encrypted with the key ${keyId}, and this one is ${key.id}`);
+        throw new BackupError(`${name} was encrypted with the key ${keyId}, but the given key is ${key.id}`);
       return;
     }
     // A rebuilt manifest does not list the recipients.

@@ -88,7 +88,7 @@ export class DifferentialBackup {
     const header = Buffer.alloc(headerBytes);
     if (file.read(header, 0) < headerBytes || !header.subarray(0, magic.length).equals(magic)) return undefined;
     if (header[8] !== formatVersion)
-      throw new BackupError(`${file.path} was written by a newer version`, 'use a newer tsetcd');
+      throw new BackupError(`${file.path} was written by a newer version`, 'upgrade tsetcd');
     const bytes = header.readUInt32LE(12);
     if (bytes > headBytesMax) throw corruptFileError(file);
     const head = parseHeader(readBytes(file, headerBytes, bytes));
@@ -183,7 +183,7 @@ function readBytes(file: DiskFile, from: number, length: number): Buffer {
 /** A read-only view of the file from an offset. */
 function sliceFileFrom(file: DiskFile, from: number): DiskFile {
   const no = (): never => {
-    throw new TypeError('a backup is only read');
+    throw new TypeError('backups are read-only');
   };
   return {
     path: file.path,

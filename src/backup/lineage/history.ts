@@ -56,7 +56,7 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
   const trace = tracer.trace(options.key !== undefined || since !== undefined);
   if (tracer.hasMarkerLease && catalogue.entries.length + catalogue.problems.length === 0)
     report(
-      `${storage.name} had no backup, though this cluster was backed up before: if this is the same location, its disk is not mounted, or the name is wrong`,
+      `${storage.name} contained no backup, although this cluster was backed up before: if you expected earlier backups there, check that its disk is mounted and its name is correct`,
     );
   const proven = tracer.contained().filter((e) => !corrupt || e.corrupt === true);
   // If this backup has no marker lease, keep the earlier ones as proof for the next backup.

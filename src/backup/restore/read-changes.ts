@@ -140,7 +140,7 @@ export async function readChangesToTarget(
   if (revision !== undefined && revision < base && !backupContainsRevision(manifest, revision))
     throw new BackupError(
       `${manifest.name} does not have revision ${revision} any more: it was compacted`,
-      '--revision without --backup looks for another one that has it',
+      'use --revision without --backup to search the other backups',
     );
   const segments = manifest.line === undefined ? [] : (groupSegmentsByChain(files).get(manifest.line) ?? []);
   const corrupt = new Map<string, SegmentCorruptError>();

@@ -23,7 +23,7 @@ export function adviseOnRestorePlan(
   if (base.corrupt === true) {
     const sound = others.find((plan) => plan.base.corrupt !== true)?.base;
     lines.push(
-      `${describeCorruptSource(base)}${sound ? `; the newest of another one is ${sound.name} of ${sound.time}, revision ${sound.revision}` : ''}`,
+      `${describeCorruptSource(base)}${sound ? `; the newest backup from another member is ${sound.name} of ${sound.time}, revision ${sound.revision}` : ''}`,
     );
   }
   if (revision !== undefined) {
@@ -32,7 +32,7 @@ export function adviseOnRestorePlan(
     )?.base;
     if (other !== undefined)
       lines.push(
-        `${other.name} of ${other.time} leads to revision ${revision}, too, in another history of this cluster; --backup=${other.name} --revision=${revision} selects that one`,
+        `${other.name} of ${other.time} leads to revision ${revision} as well, but in another history of this cluster (from before or after a restore); --backup=${other.name} --revision=${revision} selects that one`,
       );
     return lines;
   }
@@ -40,7 +40,7 @@ export function adviseOnRestorePlan(
   const newest = next !== undefined && base.line !== undefined && next.timeMs > base.timeMs ? next : base;
   if (newest !== base)
     lines.push(
-      `${newest.name} of ${newest.time} is newer, but ${isCorruptVersusSound(newest, base) ? describeCorruptSource(newest) : 'the changes after this one reach a later revision'}`,
+      `${newest.name} of ${newest.time} is newer, but ${isCorruptVersusSound(newest, base) ? describeCorruptSource(newest) : 'the changes recorded after the selected backup reach a later revision'}`,
     );
   lines.push(...adviseOnClocks(graph, newest, atMs));
   const flags = ({ base, revision }: RestorePlan): string =>
@@ -154,5 +154,5 @@ export function findFallbackBase(
 export function warnOfSkippedNewerBackups({ problems }: BackupCatalog, than: Manifest, atMs = Infinity): string[] {
   const names = problems.flatMap((text) => /etcd-\d{8}T\d{6}Z-[0-9a-f]{8}/.exec(text)?.[0] ?? []);
   const newer = names.filter((name) => name > than.name && Date.parse(timeFromBackupId(name)) <= atMs).sort();
-  return newer.length === 0 ? [] : [`there is a newer one, which was left out: ${newer.at(-1)}.db`];
+  return newer.length === 0 ? [] : [`a newer backup was skipped: ${newer.at(-1)}.db`];
 }

@@ -107,7 +107,7 @@ export function planRestore(
       );
     const oldest = manifests.at(-1);
     if (oldest !== undefined)
-      throw new BackupError(`no backup in ${location} is that old: the oldest is from ${oldest.time}`);
+      throw new BackupError(`no backup in ${location} is old enough: the oldest is from ${oldest.time}`);
     throw new BackupError(
       `no backup${graph.entries.length === 0 ? '' : ` of the cluster ${clusterId}`} in ${location}`,
     );
@@ -130,7 +130,7 @@ export function planRestore(
   if (twin !== undefined)
     throw new BackupError(
       `${location} has backups of several clusters with the id ${twin.clusterId}`,
-      `give --backup; the newest of two of them: ${best.base.name} by ${best.base.host}, ${twin.name} by ${twin.host}`,
+      `select one with --backup; the newest backups of two of them are ${best.base.name} by ${best.base.host}, ${twin.name} by ${twin.host}`,
     );
   return [best, ...others];
 }

@@ -92,7 +92,7 @@ export async function openRestorePoint(
     for (const line of await describeChanges(storage, { entry: manifest, state, ...found }, replayTarget))
       reporter.log(line);
     if (named !== undefined && target.revision === undefined && plan.revision > changes.revision)
-      reporter.log(`the changes after it reach revision ${plan.revision}: --revision=${plan.revision} includes them`);
+      reporter.log(`changes recorded after this backup reach revision ${plan.revision}: --revision=${plan.revision} includes them`);
     // A compaction adds no revision, so it may follow the base directly. Only a backup's name alone excludes it.
     const compacted =
       named !== undefined && target.revision === undefined
@@ -192,6 +192,6 @@ async function describeChanges(
   // `--keep`. Also, a killed job may have last written that file before it made the backup.
   const untilMs = Math.max(entry.timeMs, state.revision > changes.revision ? (timeMs ?? 0) : state.timeMs);
   if (atMs !== undefined && atMs > untilMs)
-    lines.push(`the backup reaches up to ${time(untilMs)}: later changes are not in it`);
+    lines.push(`the backup covers changes up to ${time(untilMs)}: later changes are not in it`);
   return lines;
 }

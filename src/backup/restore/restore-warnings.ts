@@ -42,7 +42,7 @@ export function clockSkewWarnings(
         ]),
     ...(to === undefined
       ? []
-      : [`by the clock of another machine, revision ${to} had been made by then, too; ${flags(to)} selects it`]),
+      : [`according to the clock of another machine, revision ${to} had also been written by then; ${flags(to)} selects it`]),
   ];
 }
 
@@ -58,7 +58,7 @@ export async function warnOfMissingChainEnd(
   state: BackupChainState | undefined,
 ): Promise<string | undefined> {
   if (state === undefined)
-    return `the changes of a continuous backup (${chainStateFileName(chainId)}, *.changes) are missing in ${storage.name}: they were not copied, or somebody removed them`;
+    return `the changes of a continuous backup (${chainStateFileName(chainId)}, *.changes) are missing in ${storage.name}: they were not copied, or were deleted`;
   const { revision } = state;
   const lastIn = (files: readonly StorageFileInfo[]): number =>
     lastChangeSegment(groupSegmentsByChain(files).get(chainId) ?? [])?.to ?? 0;
@@ -68,7 +68,7 @@ export async function warnOfMissingChainEnd(
   const bases = (await readBackupCatalog(storage, files)).entries.filter((e) => e.line === chainId).map(backupRevision);
   const last = Math.max(lastIn(files), ...bases);
   if (last >= revision) return undefined;
-  return `changes from revision ${last + 1} to ${revision} were written, but are missing in ${storage.name}: it was not copied completely, or somebody removed them`;
+  return `changes from revision ${last + 1} to ${revision} were written, but are missing in ${storage.name}: the location was not copied completely, or files were deleted`;
 }
 
 /** Describes since when and why a continuous backup has been stalled. Undefined if it is not stalled. */

@@ -42,7 +42,7 @@ export class SegmentScratchFile {
 }
 
 function throwUnsupported(): never {
-  throw new TypeError('a stored piece is only read');
+  throw new TypeError('stored change segments are read-only');
 }
 
 export function readWholeDiskFile(file: DiskFile): Buffer {

@@ -50,7 +50,7 @@ export async function runTestRestore(
   let restored = { backup: '', revision: 0, dataDir: '', quotaBytes: 0 };
   let stop: AbortSignal | undefined;
   const throwIfStopped = (): void => {
-    if (stop?.aborted === true) throw new OperationError('interrupted', 'interrupted: the rehearsal was not finished');
+    if (stop?.aborted === true) throw new OperationError('interrupted', 'interrupted: the test restore did not finish');
   };
   try {
     await withVerifiedRestorePoint(selection, all, async ({ entry, file, content, compacted }) => {

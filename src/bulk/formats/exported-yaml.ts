@@ -75,7 +75,7 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
           chars += text.length + 1;
           if (chars > yamlBytesMax)
             throw invalidInputError(
-              `${name}:${number}: a pair has more than ${yamlBytesMax} bytes: use JSON lines instead of YAML`,
+              `${name}:${number}: a key-value pair has more than ${yamlBytesMax} bytes: use JSON lines instead of YAML`,
             );
         }
       }

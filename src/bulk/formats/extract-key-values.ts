@@ -84,7 +84,7 @@ function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | 
   // Refuse incomplete output: `apply --prune` would delete the missing keys.
   if (o.get('more') === 'true')
     throw invalidInputError(
-      `${file}:${o.line}: this dump has only the first keys: print it without --limit, or remove "more":true to take these alone`,
+      `${file}:${o.line}: this dump has only the first keys: print it without --limit, or remove "more":true to import only these keys`,
     );
   const found = (kvs ?? []).filter((kv) => kv instanceof DocumentMap);
   if (found.length < (kvs ?? []).length)

@@ -83,7 +83,7 @@ function checkFields({ names }: DocumentMap, where: string): void {
   const other = names.find((name) => !keyValueFieldNames.has(name));
   if (other !== undefined)
     throw invalidInputError(
-      `${where}: unknown field ${quoteExcerpt(other)}: a pair has key and value, or key_base64 and value_base64`,
+      `${where}: unknown field ${quoteExcerpt(other)}: a key-value pair has the fields key and value, or key_base64 and value_base64`,
     );
 }
 
@@ -111,7 +111,7 @@ export const isExportHeader = (o: DocumentMap): boolean => /^\d+$/.test(String(o
 /** The exported prefix. @throws OperationError for a file from a later version */
 export function parseExportPrefix(head: DocumentMap, where: string): Uint8Array {
   if (head.get('export') !== String(exportFormatVersion))
-    throw invalidInputError(`${where}: made by another version: export ${String(head.get('export'))}`);
+    throw invalidInputError(`${where}: unsupported export format version ${String(head.get('export'))}`);
   return parseBytesField(head, 'prefix', where) ?? new Uint8Array(0);
 }
 

@@ -75,7 +75,7 @@ class YamlReader {
   #checkUnquoted(node: Scalar, refused: RegExp): void {
     if (node.type !== 'PLAIN' || !refused.test(node.source ?? '')) return;
     throw invalidInputError(
-      `${this.#file}:${this.#lineOf(node)}: ${quoteExcerpt(node.source ?? '')} would be data in YAML: begin a comment with #, and put data in straight quotes`,
+      `${this.#file}:${this.#lineOf(node)}: ${quoteExcerpt(node.source ?? '')} would be read as data in YAML: begin a comment with #, and put data in straight quotes`,
     );
   }
 

@@ -182,7 +182,7 @@ export function computeClusterHealth(
     .map(({ endpoint, failure, status }) => ({
       endpoint,
       status,
-      why: failure?.text ?? 'it is none of the known members',
+      why: failure?.text ?? 'it is not one of the known members',
     }));
   const tolerance = faultTolerance(found);
   return {

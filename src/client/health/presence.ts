@@ -133,7 +133,7 @@ export function classifyMembers(
 
     if (at !== undefined && didEndpointRespond(at)) {
       const leads = reportsHavingLeader(at);
-      if (leads === false) return as('cut-off', false, 'it knows no leader');
+      if (leads === false) return as('cut-off', false, 'it has no leader');
       if (hasDiverged(at, members, observations)) return as('cut-off', false, 'it leads a cluster of its own');
       if (at.status !== undefined) return as('serves', true, '');
       return as('refuses', leads ?? seen, at.failure?.text ?? '');
@@ -146,7 +146,7 @@ export function classifyMembers(
         hangs: true,
       };
     if (seen === true && isUnheard)
-      return as('unknown', false, 'it does not answer, and the leader hears nothing from it');
+      return as('unknown', false, 'it does not respond, and the leader receives no messages from it');
     if (seen === true)
       return as('unreachable', true, 'it cannot be reached from here, but its peers are connected with it');
     return classifyByPeerPort(m, { peerProbes, isSpread, seen, clientFailure: perhaps[0]?.failure?.text }, as);
@@ -188,7 +188,7 @@ function classifyByPeerPort(
   // A probe without a response is inconclusive: the member may be running on the other side of a network partition.
   if (silent !== undefined)
     return as('unknown', undefined, `${silent.url}: ${silent.why}; its machine is off, or cannot be reached from here`);
-  return as('unknown', undefined, `it cannot be asked from here: ${doors.find((k) => k.why !== '')?.why ?? why}`);
+  return as('unknown', undefined, `it cannot be probed from this machine: ${doors.find((k) => k.why !== '')?.why ?? why}`);
 }
 
 /**

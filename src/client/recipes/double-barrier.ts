@@ -61,7 +61,7 @@ export class DoubleBarrier {
     let key = keyWithPrefix(this.#waiters, uniqueTimestampName());
     try {
       if ((await this.#readWaiters(signal)).waiters.length >= this.#count)
-        throw new BarrierFullError('barrier: enough have entered');
+        throw new BarrierFullError('barrier: too many participants');
       const { client, lease } = this.#session;
       let revision: number | undefined;
       while (
@@ -90,7 +90,7 @@ export class DoubleBarrier {
       if (ready !== undefined && ready.modRevision > revision) return;
       const position = waiters.findIndex((kv) => equalBytes(kv.key, key));
       if (position < 0) throw new LeaseExpiredError('barrier: session is expired');
-      if (position >= this.#count) throw new BarrierFullError('barrier: enough have entered');
+      if (position >= this.#count) throw new BarrierFullError('barrier: too many participants');
       if (waiters.length >= this.#count) {
         // Every process writes the `ready` key, since the last process to arrive may crash before writing it.
         await this.#session.client.put(this.#ready, '', { signal });

@@ -232,7 +232,7 @@ class SubscriberPosition {
 
   async move(revision: number): Promise<void> {
     if (!(await retryWhileUnreachable(() => this.write(revision), this.#signal)))
-      throw new SupersededError('another process has subscribed by this name, or it was unsubscribed');
+      throw new SupersededError('another process has subscribed under this name, or the subscription was deleted');
     this.revision = revision;
   }
 }

@@ -87,7 +87,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
   static async open<T>(source: ViewSource, range: KeyRange, options: ViewOptions<T>): Promise<View<T>> {
     validateOptions(options, knownOptions, 'view');
     if (options.schema !== undefined && options.parse !== undefined)
-      throw new TypeError('a view has either a schema or a parse function');
+      throw new TypeError('give a view either a schema or a parse function, not both');
     const view = new View(source, range, options);
     try {
       await view.#synchronizer.load();

@@ -84,7 +84,7 @@ export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Arra
     );
     if (before !== undefined) {
       const { name: last, time } = before.entry;
-      writeStderr(`${before.text} ${last} of ${time}; --backup=${last} shows what the key was there\n`);
+      writeStderr(`${before.text} ${last} of ${time}; --backup=${last} shows the key's value in that backup\n`);
     }
     if (hasGap(reader.changes))
       writeStderr('some changes in between are missing: no backup of this history has them\n');

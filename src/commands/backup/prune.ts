@@ -27,7 +27,7 @@ export const pruneCommand: CommandSpec = {
     withStorage(inv, 'from', async ({ backups, storage }) => {
       if (inv.args.length > 0) throw badArgsError('backup prune takes no arguments');
       const rules = backups.parseRetentionRules(inv.flags.strings('keep'));
-      if (rules.length === 0) throw badArgsError('--keep is empty: such as 24h,7d,4w');
+      if (rules.length === 0) throw badArgsError('--keep is empty: give a retention policy such as 24h,7d,4w');
       const clusterId = inv.flags.string('cluster-id');
       const expired = await findExpiredFiles(backups, storage, rules, { clusterId, report: writeStderr });
       const shown = 20;

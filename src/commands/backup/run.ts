@@ -153,7 +153,7 @@ async function backUpOnce(
         if (stop.aborted)
           throw new PruneFailedError(
             ExitCode.Interrupted,
-            `interrupted: ${entry.name} was made, and old backups may be left`,
+            `interrupted: ${entry.name} was made, but old backups may not have been removed`,
           );
         if (!(failure instanceof OperationError)) throw failure;
         throw new PruneFailedError(
@@ -164,7 +164,7 @@ async function backUpOnce(
       }
       if (!there)
         throw new backups.BackupError(
-          `${entry.name} was made, and is not in ${storage.name} any more`,
+          `${entry.name} was made, but is not in ${storage.name} any more`,
           'check what else deletes files in the backup location',
         );
     },

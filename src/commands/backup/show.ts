@@ -43,7 +43,7 @@ export const backupShowCommand: CommandSpec = {
     { command: 'backup show config/ --from=/mnt/backups --at=10m', about: 'the keys under config/ ten minutes ago' },
     {
       command: 'backup show config/ --from=/mnt/backups --at=10m -w json | tsetcd apply -f -',
-      about: 'and write them back to the cluster',
+      about: 'the same keys, written back to the cluster',
     },
   ],
   flags: sortFlagsByName([...backupSelectionFlags, ...decryptFlags, ...backupSourceFlags, ...outputFlags]),

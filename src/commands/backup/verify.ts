@@ -29,7 +29,7 @@ async function check(
       tool.progress?.({ what: 'verify', bytes, totalBytes: manifest.bytes }),
     );
     if (sha256 !== manifest.sha256) throw new backups.BackupError('checksum mismatch: it is corrupt or was altered');
-    if (hidden) return 'its checksum is right; what is in it needs the key';
+    if (hidden) return 'its checksum is correct; verifying its contents requires the encryption key';
     const tracer = new backups.Fingerprinter();
     backup = await backups.attachFullBackup(storage, await keys.open(file, manifest), keys, last);
     const { revision } = await last.check({ offline, tool }, backup, tracer);
@@ -102,7 +102,7 @@ export const backupVerifyCommand: CommandSpec = {
     { command: 'backup verify --from=/mnt/backups', about: 'all of them, once a month' },
     { command: 'backup verify --from=s3://backups/etcd etcd-20260102T030405Z-0a1b2c3d.db', about: 'one of them' },
     { command: 'backup verify --from=/mnt/backups --max-age=10m', about: 'a cheap check for cron and monitoring' },
-    { command: 'backup verify --from=/mnt/backups --restore', about: 'rehearse a restore' },
+    { command: 'backup verify --from=/mnt/backups --restore', about: 'test a restore' },
   ],
   flags: sortFlagsByName([
     ...decryptFlags,
@@ -118,7 +118,7 @@ export const backupVerifyCommand: CommandSpec = {
     {
       name: 'restore',
       type: 'bool',
-      usage: 'rehearse: restore to a temporary directory, start a member and write to it',
+      usage: 'test a restore: restore to a temporary directory, start a member and write to it',
     },
   ]),
   required: ['from'],

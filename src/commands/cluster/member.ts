@@ -277,7 +277,7 @@ async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<s
     const { members } = await listMembers(clusterAccess(inv));
     const learner = await fetchRaftIndex(members.find((m) => m.ID === id));
     if (learner.leader === 0n)
-      return 'it has lost the leader: see whether the members reach each other at their peer URLs';
+      return 'it has no connection to the leader: check that the members can reach each other at their peer URLs';
     const leader = await fetchRaftIndex(members.find((m) => m.ID === learner.leader));
     return `it has ${learner.index} of the leader's ${leader.index} log entries: try again when it has nearly all`;
   } catch {
@@ -320,7 +320,7 @@ async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<
     ExitCode.Error,
     found.presence === 'gone'
       ? `nothing was done: ${name} is not running (${found.why}), and promoting it would put the quorum at risk: start it first`
-      : `nothing was done: ${name} is not participating (${found.why}), and promoting it would put the quorum at risk. Its log names the reason; see also whether the members reach each other at their peer URLs`,
+      : `nothing was done: ${name} is not participating (${found.why}), and promoting it would put the quorum at risk. Its log shows the reason; also check that the members can reach each other at their peer URLs`,
   );
 }
 

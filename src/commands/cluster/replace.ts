@@ -47,7 +47,7 @@ export const clusterReplaceCommand: CommandSpec = {
     // Reject an empty name, which may come from an unset shell variable and would match members that have not started
     // yet.
     if (inv.args.length !== 1 || old === undefined || old === '')
-      throw badArgsError('cluster replace needs one argument: the name or the id of the old member');
+      throw badArgsError('cluster replace needs one argument: the name or the ID of the old member');
     const { format } = await inv.printer();
     if (format !== 'simple') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const urls = checkPeerUrls(inv.flags.string('peer-urls').split(','));

@@ -66,11 +66,11 @@ export const rescueCommand: CommandSpec = {
   complete: ['files'],
   async run(inv) {
     const { flags, args } = inv;
-    if (args.length === 0) throw badArgsError('cluster rescue needs the data directories of the members that are left');
+    if (args.length === 0) throw badArgsError('cluster rescue needs the data directories of the surviving members');
     if (args.includes(''))
       throw badArgsError('cluster rescue: the path of a data directory is empty; is a variable not set?');
     const walDir = flags.string('wal-dir');
-    if (walDir !== '' && args.length > 1) throw badArgsError('--wal-dir is for one data directory');
+    if (walDir !== '' && args.length > 1) throw badArgsError('--wal-dir can only be used with a single data directory');
     const { format } = await inv.printer();
     if (format !== 'simple') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const left = await readSurvivors(inv, walDir);
@@ -114,8 +114,8 @@ export const rescueCommand: CommandSpec = {
       how: { user: flags.string('user').replace(/:.*/s, ''), certificate: true },
     });
     writeStdout(
-      `\n${newest.dataDir} is ready; its previous state is saved in ${copy}${walDir === '' ? '' : ` and ${copy}.wal`}. Start its member with the flags that it always had.\n` +
-        `When it serves, bring up each of the others with an empty data directory; never start them with their old ones:\n\n` +
+      `\n${newest.dataDir} is ready; its previous state is saved in ${copy}${walDir === '' ? '' : ` and ${copy}.wal`}. Start its member with its usual flags.\n` +
+        `Once it is serving, start each of the other members with an empty data directory; never start them with their old ones:\n\n` +
         `  ${join}\n\n${otherSettingsHint}\n`,
     );
     return 0;
@@ -320,7 +320,7 @@ async function refuseLiveCluster(
   if (newest.members.some((m) => !isHere(m.id))) {
     const url = await listenForPeerConnection(newest.members.filter((m) => isHere(m.id)).flatMap((m) => m.peerUrls));
     if (url !== undefined)
-      doubts.push({ who: 'another member', why: `somebody connects to ${url}, which only other members would do` });
+      doubts.push({ who: 'another member', why: `something is connecting to ${url}, which only other members would do` });
   }
   return doubts.map(({ who, why }) => ({
     who,
@@ -418,8 +418,8 @@ function confirmAbandonedMembers(inv: CommandInvocation, doubts: readonly Possib
   if (doubts.length === 0 || inv.flags.bool('end-other-members')) return;
   throw new CommandError(
     ExitCode.Error,
-    `nothing was done: other members may run, and the cluster may serve.\n${doubts.map(({ who, why }) => `  ${who}: ${why}\n`).join('')}` +
-      'Name them with --endpoints as they are reached from here, and give the login and certificates that they require (--user, --cacert, --cert, --key). ' +
+    `nothing was done: other members may still be running, and the cluster may still be serving.\n${doubts.map(({ who, why }) => `  ${who}: ${why}\n`).join('')}` +
+      'Pass their addresses, as reachable from this machine, with --endpoints, and give the credentials and certificates that they require (--user, --cacert, --cert, --key). ' +
       'Pass --end-other-members only if you are sure that they are lost: a member that is still running then stops permanently, and writes that only it has are lost.',
   );
 }
@@ -457,7 +457,7 @@ function formatRescueReport(
   if (hasMajority(here.length, voters.length) && voters.length > 1)
     lines.push(
       '',
-      `${namesOf(here)} are a majority: started with their data at their old addresses they serve, and nothing is lost.`,
+      `${namesOf(here)} are a majority: if you start them with their data at their old addresses, the cluster recovers and nothing is lost.`,
     );
   lines.push('', `Forcing a new cluster from ${name(newest.memberId)}:`);
   const open = newest.lastIndex - newest.commit;

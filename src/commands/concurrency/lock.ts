@@ -18,7 +18,7 @@ async function acquireLock({ flags }: CommandInvocation, mutex: Mutex, stop: Abo
   const limitMs = own('timeout') ? flags.duration('timeout') : Infinity;
   if ((own('try') && flags.bool('try')) || limitMs <= 0) {
     if (await mutex.tryLock({ signal: stop })) return;
-    throw new CommandError(ExitCode.Error, 'somebody else has the lock');
+    throw new CommandError(ExitCode.Error, 'the lock is held by another client');
   }
   if (limitMs === Infinity) return mutex.lock({ signal: stop });
   const late = AbortSignal.timeout(Math.min(limitMs, timerMsMax));
@@ -26,7 +26,7 @@ async function acquireLock({ flags }: CommandInvocation, mutex: Mutex, stop: Abo
     await mutex.lock({ signal: AbortSignal.any([stop, late]) });
   } catch (error) {
     if (!late.aborted || stop.aborted) throw error;
-    throw new CommandError(ExitCode.Error, `somebody else had the lock for ${limitMs / 1000} s`);
+    throw new CommandError(ExitCode.Error, `the lock was held by another client for ${limitMs / 1000} s`);
   }
 }
 
@@ -34,7 +34,7 @@ async function acquireLock({ flags }: CommandInvocation, mutex: Mutex, stop: Abo
 function reportWhenLost(mutex: Mutex, name: string): () => void {
   const { lost } = mutex;
   const report = (): void =>
-    writeStderr(`the lock ${quote(name)} was lost while the command runs: another may have it now\n`);
+    writeStderr(`the lock ${quote(name)} was lost while the command was running: another client may hold it now\n`);
   lost.addEventListener('abort', report, { once: true });
   if (lost.aborted) report();
   return () => lost.removeEventListener('abort', report);

@@ -56,8 +56,8 @@ export class ConflictingKeys {
     const other = this.#leased === 0 ? 'with another value' : 'under another lease';
     const they =
       this.count === 1
-        ? `${name} is there ${other}: --overwrite changes it`
-        : `${this.count} keys are there ${others}: --overwrite changes them`;
+        ? `${name} already exists ${other}: --overwrite changes it`
+        : `${this.count} keys already exist ${others}: --overwrite changes them`;
     throw new CommandError(ExitCode.Error, `${they}. Nothing more was written`);
   }
 }

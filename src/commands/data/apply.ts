@@ -116,7 +116,7 @@ async function refusePruningSkippedFiles(
     const lost = await findKey(name, (key) => hasPrefix(key, prefix) && !known.has(asBuffer(key).toString('latin1')));
     if (lost !== undefined)
       throw badArgsError(
-        `${lost.location}: --prune would delete ${quoteIfUnprintable(lost.key)}: this type of file is not read with its directory, so name it with -f too`,
+        `${lost.location}: --prune would delete ${quoteIfUnprintable(lost.key)}: files of this type are skipped when a directory is read, so name it explicitly with -f`,
       );
   }
 }

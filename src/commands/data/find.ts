@@ -35,7 +35,7 @@ export const findKeysCommand: CommandSpec = {
     { command: "find --name='services/*/port'", about: 'by a pattern for the whole name' },
     { command: "find services/ --name='web-*'", about: 'by the last part of the name' },
     { command: 'find config/ --value=10.0.0.7', about: 'where an address is used' },
-    { command: 'find --larger=100k', about: 'what makes the store large' },
+    { command: 'find --larger=100k', about: 'the keys with large values' },
   ],
   flags: [
     { name: 'larger', type: 'string', value: 'SIZE', usage: 'match values larger than this size, such as 100k' },

@@ -23,7 +23,7 @@ export class RevisionGuardedWriter extends Writes {
     } catch (error) {
       if (this.unanswered > 0)
         writeStderr(
-          `No answer came for the last ${pluralizeCount(this.unanswered, 'key')}: they may or may not have been written.\n`,
+          `No response was received for the last ${pluralizeCount(this.unanswered, 'key')}: they may or may not have been written.\n`,
         );
       throw error;
     }
@@ -32,7 +32,7 @@ export class RevisionGuardedWriter extends Writes {
   /** Lists the keys that were skipped. @throws CommandError if there are any */
   reportSkippedKeys(since: string, again: string): void {
     const { foreign, lost } = this;
-    const left = `${pluralizeCount(foreign.length, 'key')} left out, whose lease also has keys that you may not write`;
+    const left = `${pluralizeCount(foreign.length, 'key')} skipped, because their lease is shared with keys that you may not write`;
     printSampleKeys(foreign);
     if (lost.length === 0 && foreign.length > 0) throw new CommandError(ExitCode.Error, left);
     if (foreign.length > 0) writeStderr(`${left}\n`);

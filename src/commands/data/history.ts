@@ -190,8 +190,8 @@ export const historyCommand: CommandSpec = {
     if (steps.length > 0 && showsTimes && known.size === 0 && sink === undefined)
       writeStderr(
         inv.flags.given('from')
-          ? '(when this was written is not known: no continuous backup ran then, or the cluster was restored since)\n'
-          : '(no member knows when this was written: etcd does not store it, and tsetcd cannot tell it for restored data, or after a clock was wrong)\n',
+          ? '(the time of this change is unknown: no continuous backup ran then, or the cluster was restored since)\n'
+          : '(the time of this change is unknown: etcd does not record times, and tsetcd has none for restored data or for periods in which a clock was wrong)\n',
       );
     if (sink === undefined)
       return isGrid ? inv.page(await gridText(steps, known, options)) : writeStdout(simpleText(steps, known, options));

@@ -71,7 +71,7 @@ class ImportPlan {
     if (lease !== 0n && ttlSeconds === undefined)
       throw new CommandError(
         ExitCode.InvalidInput,
-        `${quoteIfUnprintable(key)} had a lease, and the file does not say for how long: --leases=none writes such keys without one, --leases=skip leaves them out`,
+        `${quoteIfUnprintable(key)} had a lease, but the file does not give its TTL: --leases=none writes such keys without one, --leases=skip leaves them out`,
       );
     if (lease !== 0n && !this.leases.has(lease)) this.leases.set(lease, ttlSeconds ?? 0);
     this.plan.add(planWrite(key, now, { value, lease }));
@@ -143,7 +143,7 @@ function parseImportSettings(inv: CommandInvocation, prefix: Uint8Array | undefi
     throw badArgsError('`--overwrite` and `--skip-existing` cannot be set at the same time, choose one');
   let rename = (key: Uint8Array): Uint8Array => key;
   if (inv.flags.given('to')) {
-    if (prefix === undefined) throw badArgsError('--to needs a file that says which prefix was exported');
+    if (prefix === undefined) throw badArgsError('--to needs a file that records the exported prefix, as written by `export`');
     const to = argumentToBytes(inv.flags.string('to'));
     rename = (key) => replaceKeyPrefix(key, { from: prefix, to });
   }

@@ -16,9 +16,9 @@ import { confirmAndApplyPlan } from './apply-plan.ts';
 
 /** The notes that a rollback prints after a count of keys. */
 const notes: Readonly<Record<RestoreNote, string>> = {
-  ended: 'left out, whose lease has ended since',
-  foreign: 'left out, whose lease also has keys that you may not read',
-  lock: 'of locks or elections left as they are',
+  ended: 'skipped, because their lease has expired',
+  foreign: 'skipped, because their lease is shared with keys that you may not read',
+  lock: 'skipped, because they belong to locks or elections',
   keepsLease: 'kept on the current lease, since the earlier lease cannot be used',
   leased: 'to delete with a live lease: a running program may depend on them',
 };
@@ -102,6 +102,6 @@ export const undeleteCommand: CommandSpec = {
     const hindrance = await new LeaseReuseChecker(inv).findBlocker(lease);
     await putIfUnmodified(inv, { key, value, lease: hindrance === undefined ? lease : 0n }, 0);
     const why = hindrance === 'ended' ? 'has ended' : 'also has keys that you may not read';
-    if (hindrance !== undefined) writeStderr(`its lease ${why}: the key now stays until somebody deletes it\n`);
+    if (hindrance !== undefined) writeStderr(`its lease ${why}: the key no longer expires\n`);
   },
 };

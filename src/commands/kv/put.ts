@@ -22,7 +22,7 @@ import { reportExtraArgs } from './key-range.ts';
 function readFileFlag(flags: ParsedFlags, args: readonly string[]): Uint8Array | undefined {
   if (!flags.has('file') || !flags.given('file')) return undefined;
   if (args.length > 1 || flags.bool('ignore-value'))
-    throw badArgsError('--file gives the value: leave out the other one');
+    throw badArgsError('--file and a value argument cannot be given together');
   try {
     return readFileSync(flags.string('file'));
   } catch (error) {

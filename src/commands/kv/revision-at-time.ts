@@ -137,22 +137,22 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
   if (other !== undefined && sound.length === 0)
     throw new CommandError(
       ExitCode.Error,
-      `the clocks of the members are ${Math.round(Math.abs(other.aheadMs) / 1000)} seconds ${other.aheadMs > 0 ? 'ahead of' : 'behind'} the one here: say how long ago it was, such as 10m, or give a revision`,
+      `the clocks of the members are ${Math.round(Math.abs(other.aheadMs) / 1000)} seconds ${other.aheadMs > 0 ? 'ahead of' : 'behind'} this machine's: give a relative time, such as 10m, or give a revision`,
     );
   if (answers.length > 0 && answers.every((a) => a.isBehind))
     throw new CommandError(
       ExitCode.Error,
-      'no member that answers has a leader, so none knows what was written: ask the other members too, try again when there is a leader, or give a revision',
+      'no reachable member has a leader, so the revision at that time cannot be determined: add the other members to --endpoints, try again when there is a leader, or give a revision',
     );
   if (answers.some((a) => a.isApart))
     throw new CommandError(
       ExitCode.Error,
-      'no member that answers knows for sure which revision there was then, since the clocks of the members differ: correct them, ask the other members too, or give a revision instead',
+      "the revision at that time cannot be determined, because the members' clocks differ: correct the clocks, add the other members to --endpoints, or give a revision instead",
     );
   if (answers.some((a) => a.inDoubt))
     throw new CommandError(
       ExitCode.Error,
-      'no member knows for sure which revision there was then, since a clock was set or times are missing: give a revision instead',
+      'the revision at that time cannot be determined, because a clock was changed or times are missing: give a revision instead',
     );
   const silent = endpoints.filter((_, i) => all[i] instanceof Error);
   if (answers.length === 0 && silent.length > 0)
@@ -165,7 +165,7 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
     ExitCode.Error,
     first === undefined
       ? 'no endpoint reports revision times; only tsetcd members do, and not through a gRPC proxy, a Unix socket or a port without HTTP (--listen-client-http-urls): give a revision, or the members themselves as --endpoints'
-      : `the time given is ${when.replace('at ', '')}, but the members remember times since ${first} only: give a revision instead`,
+      : `the time given is ${when.replace('at ', '')}, but the members have recorded times only since ${first}: give a revision instead`,
   );
 }
 

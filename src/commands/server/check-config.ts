@@ -23,14 +23,14 @@ export function explainConfig(
   if (options.configFile !== undefined) {
     lines.push(`Configuration read from ${options.configFile}.`);
     const ignored = [...flags.filter((f) => f.name !== 'config-file').map((f) => `--${f.name}`), ...variables];
-    if (ignored.length > 0) lines.push(`Ignored because of the file: ${ignored.join(', ')}.`);
+    if (ignored.length > 0) lines.push(`Ignored, because a configuration file is used: ${ignored.join(', ')}.`);
   } else lines.push('From flags and the environment; there is no config file.');
   const settings =
     options.configFile === undefined
       ? serverFlagTable
       : [...serverFlagTable, ...configFileOnlySettings].filter((f) => f.key !== undefined);
   const set = settings.filter((f) => options.given.has(f.name) && f.section !== 'Meta');
-  lines.push('', set.length === 0 ? 'Everything is at its default.' : 'Set:');
+  lines.push('', set.length === 0 ? 'All settings have their default values.' : 'Set:');
   for (const flag of set) {
     const value = options.values.get(flag.name);
     const shown = flag.name.endsWith('password') ? '***' : value === undefined ? '' : formatServerFlagValue(value);
@@ -47,6 +47,6 @@ export function explainConfig(
         (r) => `  ${[r.message, ...Object.values(r.fields).filter((v) => typeof v === 'string')].join(': ')}`,
       ),
     );
-  lines.push('', 'A member would start with this.', '');
+  lines.push('', 'The configuration is valid.', '');
   return lines.join('\n');
 }

@@ -76,7 +76,7 @@ export function checkHealth(path = findHealthSocket(), timeoutMs = healthTimeout
       socket.destroy();
       resolve({ isHealthy: text === healthy, text });
     };
-    socket.setTimeout(timeoutMs, () => finish('unhealthy: no answer in time; the member may have no quorum'));
+    socket.setTimeout(timeoutMs, () => finish('unhealthy: the health check timed out; the member may have no quorum'));
     socket.on('data', (text: string) => (answer += text));
     socket.on('end', () => finish(answer === '' ? 'unhealthy: the member closed the connection' : answer));
     socket.on('error', () => finish('unhealthy: no member serves here yet, or it runs without TSETCD_HEALTH_SOCKET=1'));

@@ -112,7 +112,7 @@ export const completionCommand: CommandSpec = {
 
 export const completeWordCommand: CommandSpec = {
   name: '__complete',
-  summary: 'Answer a completion script',
+  summary: 'Print completions (used by the completion scripts)',
   hidden: true,
   rawArgs: true,
   async run(inv) {

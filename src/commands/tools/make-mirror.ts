@@ -202,7 +202,7 @@ export const makeMirrorCommand: CommandSpec = {
     const newPrefix = destPrefix !== '' ? argumentToBytes(destPrefix) : stripped ? new Uint8Array(0) : prefix;
     if (inv.isTsetcd && hasPrefix(newPrefix, prefix) && (await sameCluster(inv, source, target)))
       throw badArgsError(
-        'the destination is the same cluster, and the copies would be copied again: give a --dest-prefix outside of --prefix',
+        'the destination is the same cluster, so the mirrored keys would be mirrored again: give a --dest-prefix outside of --prefix',
       );
     const mirror = new Mirror(source, target, prefix, newPrefix);
     const report = setInterval(() => writeStdout(`${mirror.copied}\n`), reportMs);

@@ -24,7 +24,7 @@ import { GrpcServer } from '../../wire/server-call.ts';
 /** Messages for visitors who can authenticate with neither a token nor a login. */
 const needsToken = 'This URL has no valid token. Open the URL that tsetcd printed.';
 const needsUsers =
-  'This console is for users of the cluster, and the cluster has none. Add users and enable authentication, or run "tsetcd ui" on your own machine, without --login and --public-url.';
+  'This console requires a login, but the cluster has no users. Add users and enable authentication, or run "tsetcd ui" on your own machine, without --login and --public-url.';
 
 export interface ServeConsoleOptions {
   readonly client: ClientOptions;

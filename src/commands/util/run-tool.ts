@@ -50,7 +50,7 @@ export async function runOfflineTool<T>(
     );
     const result = await work(offline, { ...tool, salvage });
     if (salvage !== undefined && salvage.count > 0)
-      writeStderr(`corrupt regions skipped: ${salvage.count}; everything else is there\n`);
+      writeStderr(`corrupt regions skipped: ${salvage.count}; all other data was recovered\n`);
     return result;
   } catch (error) {
     if (!(error instanceof offline.OfflineToolError)) throw error;

@@ -59,7 +59,7 @@ export async function handleAuthChange({
       else await client.call(Auth.authDisable, {}, callOptions);
       return {};
     default:
-      throw new BadRequest('there is no such change');
+      throw new BadRequest('unknown change');
   }
 }
 
@@ -134,7 +134,7 @@ async function addUser(
 
 async function grant({ client }: ClusterAccess, name: string, { type, range }: ConsolePermission): Promise<void> {
   const permType = permissionTypeNames.indexOf(type) as 0 | 1 | 2 | -1;
-  if (permType < 0) throw new BadRequest('a permission is to read, write, or both');
+  if (permType < 0) throw new BadRequest('the permission must be read, write, or both');
   await client.call(
     Auth.roleGrantPermission,
     { name, perm: { permType: permType as 0 | 1 | 2, ...parseWireRange(range) } },

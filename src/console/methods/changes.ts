@@ -62,7 +62,7 @@ export async function handleListRecent(request: ConsoleRequest<'recent'>): Promi
 export async function handleJobDiff(request: ConsoleRequest<'jobDiff'>): Promise<ConsoleResponse<'jobDiff'>> {
   const plan = planId(request.params.batch, request.params.revision);
   const [job] = await listVisibleJobs(request, ({ spec }) => spec.plan === plan);
-  if (job === undefined) throw new BadRequest('the console no longer knows this change');
+  if (job === undefined) throw new BadRequest('the console no longer has a record of this change');
   const diffs = new KeyDiffCollector();
   for await (const change of listSentChanges(job, request)) diffs.addChange(change);
   return diffs.list;

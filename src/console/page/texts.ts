@@ -222,7 +222,7 @@ export const englishTexts = {
     blankInName: 'The key begins or ends with whitespace.',
     brokenJson: 'The key ends in .json, but this value is not valid JSON.',
     takeTheirs: 'Discard mine',
-    overwrite: 'Write mine over it',
+    overwrite: 'Overwrite with my version',
     create: 'Create it again',
   },
 
@@ -560,7 +560,7 @@ export const englishTexts = {
     'cut-off': {
       text: 'This member is cut off from its peers: it rejects writes, and its data may be stale.',
       remedy:
-        'Check whether the members reach each other at their peer URLs, and whether their certificates are valid. Its log names the reason.',
+        'Check whether the members reach each other at their peer URLs, and whether their certificates are valid. Its log shows the reason.',
     },
     'two-clusters': {
       text: 'This member leads a cluster of its own, since it was rescued or started with --force-new-cluster: each cluster accepts writes that the other never receives.',
@@ -601,17 +601,17 @@ export const englishTexts = {
     'cut-off': {
       label: 'cut off',
       text: 'This member is cut off from its peers: it rejects writes, and its data may be stale.',
-      remedy: 'Check whether the members reach each other at their peer URLs. Its log names the reason.',
+      remedy: 'Check whether the members reach each other at their peer URLs. Its log shows the reason.',
     },
     refuses: {
       label: 'refuses the console',
-      text: 'This member runs, and refuses the console.',
+      text: "This member is running, but rejects the console's credentials.",
       remedy:
         'Nothing is wrong with its data: leave it in the cluster. Start the console with the user or certificate that it asks for.',
     },
     unreachable: {
       label: 'unreachable from here',
-      text: 'This member runs, but the console cannot reach it.',
+      text: 'This member is running, but the console cannot reach it.',
       remedy:
         'Leave it in the cluster. Check whether its client URL is right, and whether a firewall or DNS blocks it.',
     },
@@ -632,7 +632,7 @@ export const englishTexts = {
   >,
 
   users: {
-    off: 'Authentication is off: everybody may do everything.',
+    off: 'Authentication is disabled: every client has full access.',
     users: 'Users',
     roles: 'Roles',
     noRoles: 'There are no roles.',
@@ -707,12 +707,12 @@ export const englishTexts = {
       on: {
         title: 'Enable authentication',
         about:
-          'From then on everybody has to log in, programs too. There must be a user root, who may do everything: know its password.',
+          'Every user and program then has to log in. A user named root must exist, which has all permissions: make sure that you know its password.',
         button: 'Enable',
       },
       off: {
         title: 'Disable authentication',
-        about: 'From then on everybody who reaches the cluster may do everything, without a login.',
+        about: 'Anyone who can reach the cluster then has full access, without a login.',
         button: 'Disable',
       },
     },

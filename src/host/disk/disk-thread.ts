@@ -295,7 +295,7 @@ export class SharedDiskThread {
     const { positions } = this.#ring;
     switch (op.kind) {
       case 'read':
-        throw new Error(`an urgent disk thread does not read: ${op.file.path}`);
+        throw new Error(`a dedicated disk thread supports no reads: ${op.file.path}`);
       case 'sync':
         this.#setOp(
           this.#skipSyncs ? ring.diskOpCode.nothing : ring.diskOpCode.sync,

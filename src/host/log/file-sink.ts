@@ -62,7 +62,7 @@ export class FileLogSink implements LogSink {
   write(line: string): void {
     if (this.#closed) return;
     if (this.#heldBytes + line.length > this.#options.heldBytesMax) {
-      this.#drop(1, 'the file is too slow');
+      this.#drop(1, 'writes to the log file are too slow');
       return;
     }
     if (this.#lines.length === 0) this.#reportLoss();

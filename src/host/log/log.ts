@@ -148,7 +148,7 @@ export class PipeLogSink implements LogSink {
       this.#backlog.shift();
     }
     if (this.#dropped > 0) {
-      const line = formatDroppedLinesNotice('nobody read them', this.#dropped);
+      const line = formatDroppedLinesNotice('the log output was not being read', this.#dropped);
       this.#dropped = 0;
       this.write(line);
     }
@@ -215,7 +215,7 @@ export class SocketLogSink implements LogSink {
       return;
     }
     if (this.#dropped > 0) {
-      this.#stream.write(formatDroppedLinesNotice('nobody read them', this.#dropped));
+      this.#stream.write(formatDroppedLinesNotice('the log output was not being read', this.#dropped));
       this.#dropped = 0;
     }
     this.#stream.write(line);

@@ -184,7 +184,7 @@ export class TlsFiles {
     } catch (error) {
       const { message } = error as Error;
       if (message !== this.#failure)
-        log.warn('failed to reload TLS files; the former ones stay in use', { ...paths, error });
+        log.warn('failed to reload TLS files; continuing with the previously loaded ones', { ...paths, error });
       this.#failure = message;
     }
     return this.#material;
@@ -402,7 +402,7 @@ async function sanMismatch(
 ): Promise<string | undefined> {
   const { addresses, hosts } = parseSubjectAltNames(certificate.subjectAltName);
   if (addresses.length === 0 && hosts.length === 0) return undefined;
-  if (remote === undefined) return 'tls: a certificate with names needs an address to compare them with';
+  if (remote === undefined) return "tls: cannot verify the certificate's names, because the remote address is unknown";
   const address = remote.replace(/^::ffff:(?=\d+\.)/, '');
   if (addresses.length > 0) {
     if (certificate.checkIP(address) !== undefined) return undefined;

@@ -133,7 +133,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
     ]);
     const isStalled = isUnanswered;
     if (alarms === undefined && isLeaderless(probes) && !unseen.some((what) => what.startsWith('alarms: ')))
-      unseen.push('alarms: members without a leader do not hear of new ones');
+      unseen.push('alarms: members without a leader do not receive new alarms');
     const access = await collectAuthFacts(auth, members !== undefined && isAnonymous(probeOptions.client), () =>
       call(Auth.userList, {}),
     );

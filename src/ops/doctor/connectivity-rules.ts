@@ -82,7 +82,7 @@ function* checkPeerUrlsReachable(c: RuleContext): Generator<DoctorFinding, void>
       id: 'wrong-peer-url',
       severity: 'warning',
       member: id,
-      what: `the others know ${c.nameOf(m.ID)} as ${text(shut.url)}, and do not reach it there (${text(shut.why)}): they cannot send it a snapshot, and are connected only while it reaches them`,
+      what: `the others know ${c.nameOf(m.ID)} as ${text(shut.url)}, but cannot reach it there (${text(shut.why)}): they cannot send it a snapshot, and stay connected only through the connections that it opens`,
       remedy: `set its peer URL to where it listens (--listen-peer-urls): ${c.command(`member update ${id} --peer-urls=URL`)}`,
     };
   }
@@ -104,13 +104,13 @@ function* checkLogins({ facts }: RuleContext): Generator<DoctorFinding, void> {
       id: 'plain-password',
       severity: 'warning',
       endpoint: plain.endpoint,
-      what: `the password travels to ${text(plain.endpoint)} unencrypted`,
+      what: `the password is sent to ${text(plain.endpoint)} unencrypted`,
       remedy: "enable TLS with the member's --cert-file and --key-file; `cert` creates certificates",
     };
 }
 
 const runsElsewhereHint =
-  'it runs: give the endpoint at which it is reached from here; if it was just started, wait until it serves clients, as shown in its log; if clients do not reach it either, start it with the right --advertise-client-urls=URL';
+  'it is running: use an endpoint that is reachable from this machine; if it was just started, wait until it serves clients, as shown in its log; if clients do not reach it either, start it with the right --advertise-client-urls=URL';
 
 /** A member that exited by itself, for example on a full disk, would exit again. Only its log gives the reason. */
 const checkLogHint = 'the last warning or error in its log says why, such as a full disk';
@@ -131,9 +131,9 @@ function hungBackendFinding(c: RuleContext, { endpoint: at }: EndpointProbe): Do
     id: 'silent',
     severity: 'critical',
     endpoint: at,
-    what: `${text(at)} leads to several members, and one of them accepts connections, but does not answer${which}`,
+    what: `${text(at)} is a load balancer for several members, and one of them accepts connections, but does not answer${which}`,
     remedy:
-      'take it out of the load balancer, and see its log; if it hangs, start it again. To see which one it is, ask each at its own address, with --endpoints',
+      "remove that member from the load balancer and check its log; if it hangs, restart it. To identify it, pass each member's own address to --endpoints",
   };
 }
 
@@ -245,8 +245,8 @@ function remedyForProbeFailure(
       return `start the member there, or give the port of its --listen-client-urls. If it exits again, ${checkLogHint}`;
     case 'silent':
       if (hangs === true)
-        return 'a member that has just started waits for a majority, so start the others; if they run, it hangs, or its machine is overloaded: see its log, and what else runs there. Behind a load balancer, ask each member at its own address';
-      return 'see whether the machine is up, and whether a firewall drops what is sent there';
+        return "a member that has just started waits for a majority, so start the others; if they are running, the member hangs or its machine is overloaded: check its log and the machine's load. Behind a load balancer, check each member at its own address";
+      return 'check that the machine is up and that no firewall blocks the connection';
     case 'needs-tls':
       return `use --endpoints=https://${text(bare)}, with --cacert=FILE if you use a private CA`;
     case 'speaks-plain':
@@ -254,14 +254,14 @@ function remedyForProbeFailure(
     case 'certificate':
       if (/unknown authority/.test(why)) return 'pass the CA that signed it: --cacert=FILE';
       if (/expired|not yet valid/.test(why))
-        return 'give the member a new certificate: `cert issue` makes one; and see whether the clocks are right';
+        return 'give the member a new certificate: `cert issue` makes one; also check the clocks';
       return `use a name that is in its certificate, or give it a certificate for ${text(host)}: \`cert issue\` makes one`;
     case 'client-certificate':
       return 'give a certificate signed by a CA that the member trusts: --cert=FILE --key=FILE';
     case 'peer-port':
       return instead === undefined ? 'give the port of its --listen-client-urls' : `use --endpoints=${text(instead)}`;
     case 'not-etcd':
-      return 'give the port of a member: --listen-client-urls has it';
+      return 'use the client port of a member, as set by its --listen-client-urls';
     case 'failing':
     case 'login':
       return "see the member's log";
@@ -353,7 +353,7 @@ function* checkExpiry(
       severity: 'critical',
       what: `${whose} is not valid before ${new Date(validity.fromMs).toISOString().replace(/\.\d+Z$/, 'Z')}`,
       remedy:
-        'see whether the clocks are right, here and where it was issued; if they are, issue a new one: `cert issue`',
+        'check the clocks of this machine and of the one that issued it; if they are correct, issue a new one: `cert issue`',
     };
     return;
   }

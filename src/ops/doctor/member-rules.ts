@@ -24,13 +24,13 @@ const corruptingReleases = { from: '3.5.0', before: '3.5.3' };
 
 /** The remedy when there is certainly no leader. */
 const noLeaderRemedy =
-  'start the members that are down; if all are running, see in their logs why they do not reach each other. Never remove one now; when half of them or more are permanently lost: cluster rescue';
+  'start the members that are down; if all are running, check their logs to see why they cannot reach each other. Never remove one now; when half of them or more are permanently lost: cluster rescue';
 /**
  * The remedy when the members that were not probed may have a leader. It suggests neither removing a member nor forcing
  * a new cluster, which would lose their writes.
  */
 const leaderElsewhereRemedy =
-  'ask the other members too, each at its own address, with --endpoints, and start those that are down. Never remove one now, and do not force a new cluster: the others may be serving. When they are permanently lost: docs/runbooks/quorum-loss.md';
+  'check the other members too, by passing their own addresses to --endpoints, and start those that are down. Never remove one now, and do not force a new cluster: the others may be serving. When they are permanently lost: docs/runbooks/quorum-loss.md';
 
 /** The remedy if the database is still full after old revisions were compacted. */
 const fullDatabaseRemedy =
@@ -69,7 +69,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       case 'no-leader':
         yield mayLeadElsewhere(c)
           ? found(
-              `no leader is known at ${c.met.map(({ probe }) => quoteIfUnprintable(argumentToBytes(probe.endpoint))).join(', ')}. Either no member leads, and nothing can be written, or the others lead without it`,
+              `no leader is known at ${c.met.map(({ probe }) => quoteIfUnprintable(argumentToBytes(probe.endpoint))).join(', ')}. Either the cluster has no leader and accepts no writes, or the other members have a leader that this endpoint cannot reach`,
               leaderElsewhereRemedy,
             )
           : found(
@@ -86,7 +86,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       case 'cut-off':
         yield found(
           `${name} is cut off from the others: it accepts no writes, and its data may be stale`,
-          'see whether the members reach each other at their peer URLs, and whether their peer certificates are valid; its log names the reason',
+          'check that the members can reach each other at their peer URLs and that their peer certificates are valid; its log shows the reason',
         );
         break;
       case 'two-clusters':
@@ -102,7 +102,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         yield found(
           `${name} was added, and never started`,
           leader === ''
-            ? 'start it, with server --join or --initial-cluster-state=existing: it cannot be removed while no member leads'
+            ? 'start it, with server --join or --initial-cluster-state=existing: it cannot be removed while the cluster has no leader'
             : `${c.command(`member remove ${member}`)}  # unless it is just being started; or start it, with --initial-cluster-state=existing. If it has data from before, the others have lost theirs: cluster rescue`,
         );
         break;
@@ -114,14 +114,14 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         if (findActiveDowngrade(c) === undefined)
           yield found(
             `the members run different versions: ${detail}`,
-            'finish the upgrade: start each member with the newest of them',
+            'finish the upgrade: restart each member with the newest of these versions',
           );
         break;
       case 'quota-near':
         yield found(
           `the database of ${name} takes ${detail} of its quota`,
           c.isLearner(id)
-            ? 'promote it (member promote), and then defrag it, which a learner refuses'
+            ? 'promote it (member promote), then defragment it; a learner cannot be defragmented'
             : `${c.freeSpaceCommand(id)}  # ${fullDatabaseRemedy}`,
         );
         break;
@@ -165,8 +165,8 @@ function learnerRemedy(c: RuleContext, lines: readonly MemberOverview[], member:
     return 'first make sure that there is a leader: only then can it be promoted (member promote)';
   if (!hasCaughtUp(lines, member)) return 'wait until it has caught up: only then can it be promoted (member promote)';
   if (c.memberHealth(BigInt(`0x${member ?? '0'}`))?.apartFrom !== undefined)
-    return 'first let it reach all other members, as another warning says: once it is promoted (member promote), the cluster would need those through which it is connected';
-  if (voters === 1) return 'let a third member join first (server --join): of two voters both are needed';
+    return 'first fix its connections to the other members (see the other warning): after its promotion (member promote), the quorum would depend on the members that it can reach';
+  if (voters === 1) return 'let a third member join first (server --join): a cluster of two voters tolerates no failure';
   return c.command(`member promote ${member}`);
 }
 
@@ -175,7 +175,7 @@ function* checkStall(c: RuleContext): Generator<DoctorFinding, void> {
     yield {
       id: 'stalled',
       severity: 'critical',
-      what: 'the members know a leader, but the cluster does not answer: requests that need a quorum time out',
+      what: 'the members have a leader, but the cluster does not respond: requests that need a quorum time out',
       remedy: "check the leader's disk and CPU, and the network between the members: their logs show what was slow",
     };
 }
@@ -230,7 +230,7 @@ function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFin
     id: 'no-leader',
     severity: 'critical',
     endpoint: reported[0]?.endpoint,
-    what: `${reported.map(({ endpoint }) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')}: the metrics show no leader there, so nobody can log in. Either no member leads, and nothing can be written, or the others lead without it`,
+    what: `${reported.map(({ endpoint }) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')}: the metrics show no leader there, so nobody can log in. Either the cluster has no leader and accepts no writes, or the other members have a leader that this endpoint cannot reach`,
     remedy: leaderElsewhereRemedy,
   };
 }
@@ -298,7 +298,7 @@ function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
 }
 
 const corruptRowText =
-  'a record is corrupt on the disk of the member: its key, or an earlier version of it, cannot be read. All others are served';
+  'a record is corrupt on the disk of the member: its key, or an earlier version of it, cannot be read. All other keys are still served';
 const corruptRowRemedy =
   "check the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md saves everything else to another disk";
 
@@ -334,7 +334,7 @@ function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
     return {
       ...about,
       what: 'the members do not hold the same data, and it is unknown which one is wrong',
-      remedy: `${compare}  # shows who differs. Take a snapshot of each before anything else, then replace the one that is wrong`,
+      remedy: `${compare}  # shows which members differ. Take a snapshot of each before anything else, then replace the one that is wrong`,
     };
   return {
     ...about,
@@ -369,7 +369,7 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
       what: `${voters} voters tolerate no more failures than ${voters - 1} would`,
       remedy:
         down !== undefined && c.health.leader !== 0n && c.health.faultTolerance >= 0
-          ? `${c.command(`member remove ${down.id.toString(16)}`)}  # ${c.nameOf(down.id)} is gone; or start it again with its data`
+          ? `${c.command(`member remove ${down.id.toString(16)}`)}  # ${c.nameOf(down.id)} is down; or start it again with its data`
           : 'start one more with server --join: it has no vote until it has caught up',
     };
   for (const { ID, clientURLs } of members)
@@ -378,8 +378,8 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
         id: 'unstarted',
         severity: 'warning',
         member: ID.toString(16),
-        what: `${c.nameOf(ID)} is joining: it runs, and has not caught up with the others yet`,
-        remedy: 'wait until it has; its log shows the progress, or what blocks it',
+        what: `${c.nameOf(ID)} is joining: it is running, but has not caught up with the others yet`,
+        remedy: 'wait until it has caught up; its log shows the progress, or what blocks it',
       };
   const names = members.map((m) => m.name).filter((name) => name !== '');
   const twice = new Set(names.filter((name, i) => names.indexOf(name) !== i));
@@ -399,7 +399,7 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
       severity: 'critical',
       what: `the endpoints belong to ${clusters.size} clusters: ${[...clusters].join(', ')}`,
       remedy:
-        'give the endpoints of one cluster; members that should be one were started with different --initial-cluster or --initial-cluster-token',
+        'give the endpoints of one cluster; if they should form one cluster, they were started with different --initial-cluster or --initial-cluster-token',
     };
   else yield* checkDivergedMembers(c, members);
   yield* checkDuplicateMembers(c);
@@ -478,7 +478,7 @@ function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[
         endpoint,
         what: `${where} is not a member of the cluster that ${known.where} belongs to, and knows no leader: clients may read stale data there`,
         remedy:
-          'if it was removed from this cluster, stop it, and take it out of the endpoints that clients use; if it belongs to another one, ask that alone',
+          'if it was removed from this cluster, stop it, and take it out of the endpoints that clients use; if it belongs to another cluster, check that cluster separately',
       };
 }
 
@@ -543,7 +543,7 @@ function* checkUsers(c: RuleContext): Generator<DoctorFinding, void> {
   if (authEnabled !== false) return;
   const addRoot = c.facts.hasRoot === true ? '' : `${c.command('user add root')} && `;
   // Suggest the command with `--confirm`, since pasting it carelessly would lock out all clients.
-  const enable = `${addRoot}${c.command('auth enable --confirm')}  # from then on everybody without a user is refused`;
+  const enable = `${addRoot}${c.command('auth enable --confirm')}  # requests without a user are then rejected`;
   if (defined > 0)
     yield {
       id: 'auth-forgotten',
@@ -557,7 +557,7 @@ function* checkUsers(c: RuleContext): Generator<DoctorFinding, void> {
       id: 'open-to-all',
       severity: 'warning',
       endpoint: open.probe.endpoint,
-      what: 'everybody who reaches the members can read and change all keys: they require neither a login nor a client certificate',
+      what: 'anyone who can reach the members can read and change all keys: they require neither a login nor a client certificate',
       remedy: `${enable}; or start the members with --client-cert-auth`,
     };
 }

@@ -25,7 +25,7 @@ export const diskLatencyThresholds: readonly (DiskLatencyLimits &
     verb: 'commits its database',
     warning: 0.25,
     critical: 2.5,
-    remedy: 'give it a faster disk, or less to do',
+    remedy: 'use a faster disk, or reduce the load',
   },
 ];
 /** Thresholds for the round-trip time to other members, ms. */
@@ -165,6 +165,6 @@ function* checkRevisionCount(
     id: 'history',
     severity: 'warning',
     what: `${name} keeps ${kept} old revisions for ${keys} keys`,
-    remedy: `${c.freeSpaceCommand(id)}  # and have it done regularly: --auto-compaction-retention=1h`,
+    remedy: `${c.freeSpaceCommand(id)}  # to compact regularly: --auto-compaction-retention=1h`,
   };
 }

@@ -180,7 +180,7 @@ class ClusterJoiner {
         );
         this.#log.info('the cluster has this member as a learner', { 'member-id': formatIdAsHex(member?.ID ?? 0n) });
         // The next check will find this member in the list.
-        return { key: 'added', what: 'its members do not know about this one yet' };
+        return { key: 'added', what: 'its members have not applied the addition of this member yet' };
       }
       if (own.name !== '' || own.clientURLs.length > 0) throw new JoinError(missingDataMessage(own, this.#config));
       // A starting member fetches the member list from one of its peers, so wait until that peer knows about the new
@@ -254,7 +254,7 @@ class ClusterJoiner {
       if (down !== undefined)
         return {
           key: `away ${down.ID}`,
-          what: `${down.name} is a learner, and gives no answer at ${down.peerURLs.join(',')}: start it again, or remove it with tsetcd member remove ${formatIdAsHex(down.ID)}`,
+          what: `${down.name} is a learner, and does not respond at ${down.peerURLs.join(',')}: start it again, or remove it with tsetcd member remove ${formatIdAsHex(down.ID)}`,
         };
       return {
         key: 'learner',
@@ -273,11 +273,11 @@ class ClusterJoiner {
     if (view === undefined)
       return {
         key: 'peers',
-        what: `no member answers at its peer URL (${peerUrls.join(', ')}); they have to be reached from here, and tsetcd member update changes them`,
+        what: `no member answers at its peer URL (${peerUrls.join(', ')}); they must be reachable from this machine; change them with tsetcd member update`,
       };
     if (view.clusterId !== clusterId)
       throw new JoinError(
-        `the peer URLs ${peerUrls.join(', ')} lead from here to another cluster than ${this.#config.join.endpoints.join(', ')}`,
+        `the peer URLs ${peerUrls.join(', ')} belong, as seen from this machine, to a different cluster than ${this.#config.join.endpoints.join(', ')}`,
       );
     return this.#checkVersion(peerUrls);
   }
@@ -349,7 +349,7 @@ class ClusterJoiner {
       .catch(() => ({ members: [] as Member[] }));
     const answers = await Promise.all(members.map((m) => this.#remote.version(m.peerURLs, peerMs)));
     const down = members.filter((_, i) => answers[i] === undefined);
-    if (down.length === 0) return 'All its members answer; they may have connected only just now.';
+    if (down.length === 0) return 'All its members respond, but they may have connected only a moment ago.';
     const names = down.map((m) => `${m.name === '' ? formatIdAsHex(m.ID) : m.name} (${m.peerURLs.join(',')})`);
     return `No answer from ${names.join(', ')}: start it again, or remove it with tsetcd member remove ${formatIdAsHex(down[0]?.ID ?? 0n)}`;
   }
@@ -377,7 +377,7 @@ function missingDataMessage(own: Member, { dataDir }: ServerConfig): string {
   const id = formatIdAsHex(own.ID);
   return (
     `member ${id} (${own.name}) has served at these peer URLs already, but there is no data in ${dataDir}: writes that it acknowledged could be lost. ` +
-    `Start it with its data, or take it out and start this one again: tsetcd member remove ${id}`
+    `Start it with its data, or remove it and start this one again: tsetcd member remove ${id}`
   );
 }
 
@@ -442,7 +442,7 @@ export function requestPromotionToVoter(
     const isSecond = wouldBeSecondVoter(member);
     if (isSecond && clock.mono() - began < waitMs) {
       report(
-        `the cluster has one voter, and of two both are needed: it has to run for ${waitMs / 1000} s first, or a third member has to join`,
+        `the cluster has one voter, and two voters tolerate no failure: this member has to run for ${waitMs / 1000} s first, or a third member has to join`,
       );
       again();
       return;

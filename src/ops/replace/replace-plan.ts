@@ -186,7 +186,7 @@ export class ReplacementPlanner {
     if (named.length > 1)
       throw new OperationError(
         'usage',
-        `there are ${named.length} members called ${toPrintableText(this.old)}: give the id of the one that is meant`,
+        `there are ${named.length} members called ${toPrintableText(this.old)}: specify the member by its ID`,
       );
     return named[0] ?? members.find((m) => formatUnpaddedHexId(m.ID) === this.old.toLowerCase().replace(/^0+/, ''));
   }
@@ -213,7 +213,7 @@ export class ReplacementPlanner {
     throw new OperationError(
       'failed',
       `nothing was done: the endpoints lead to two clusters, since a member was rescued or forced into a new cluster. ` +
-        `${other.endpoint} belongs to one, and the other has the members ${names}. Give the endpoints of the one that is meant`,
+        `${other.endpoint} belongs to one, and the other has the members ${names}. Give the endpoints of only one of them`,
     );
   }
 

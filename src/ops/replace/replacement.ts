@@ -138,7 +138,7 @@ export class Replacement {
     }
     const isLeftBehind = others.length > 0 && !given.some((endpoint) => others.includes(endpoint));
     completeMemberRemovalRecord(note, env, isLeftBehind ? { id: plan.oldId, endpoints: others, given } : undefined);
-    this.#options.print(`${this.#name} is in the place of ${this.#old}\n`);
+    this.#options.print(`${this.#name} has replaced ${this.#old}\n`);
   }
 
   async #remove(old: Member, text: string): Promise<void> {
@@ -253,7 +253,7 @@ export class Replacement {
     if (first.length === 0) return;
     const names = first.map((m) => (m.name === '' ? formatUnpaddedHexId(m.id) : toPrintableText(m.name))).join(' and ');
     await this.#retryUntil(
-      `${this.#name} to be connected with ${names}, since ${this.#old} would be missed: each has to reach the peer URL of the other`,
+      `${this.#name} to be connected with ${names}, since ${this.#old} is still needed for the quorum until then: each has to reach the peer URL of the other`,
       retryTimeoutMs,
       async () => (await missed()).length === 0,
     );

@@ -48,11 +48,11 @@ export function configToConfState(config: MembershipConfig): ConfState {
 export function validateMembershipConfig(config: MembershipConfig): string | undefined {
   for (const id of config.learners) {
     if (config.voters.has(id) || config.votersOutgoing.has(id))
-      return `${id.toString(16)} is learner and voter at once`;
+      return `${id.toString(16)} is both a learner and a voter`;
   }
   for (const id of config.learnersNext) {
-    if (!config.votersOutgoing.has(id)) return `${id.toString(16)} is a learner to be, but no outgoing voter`;
-    if (config.voters.has(id)) return `${id.toString(16)} is a learner to be, but an incoming voter`;
+    if (!config.votersOutgoing.has(id)) return `${id.toString(16)} is about to become a learner, but is not an outgoing voter`;
+    if (config.voters.has(id)) return `${id.toString(16)} is about to become a learner, but is also an incoming voter`;
   }
   if (!isJointConfig(config) && config.autoLeave) return 'automatic leave without a joint configuration';
   if (config.voters.size === 0 && (config.learners.size > 0 || isJointConfig(config))) return 'no voters';

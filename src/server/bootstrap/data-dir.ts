@@ -70,7 +70,7 @@ export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock
   makeDir(disk, paths.dataDir, log);
   for (const name of disk.list(paths.dataDir)) {
     if (name === 'proxy')
-      throw new UnusableDataError(`invalid datadir: ${paths.dataDir}/proxy is of a v2 proxy, which no longer exists`);
+      throw new UnusableDataError(`invalid datadir: ${paths.dataDir}/proxy belongs to a v2 proxy, which is no longer supported`);
     if (!knownNames.has(name))
       log.warn('found invalid file under data directory', { filename: name, 'data-dir': paths.dataDir });
   }
@@ -82,7 +82,7 @@ export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock
     const incomplete = detectIncompleteDataDir(disk, paths);
     if (incomplete === 'being written')
       throw new DataDirLockedError(
-        `a restore or a conversion into ${paths.dataDir} is running: start the member when that has ended`,
+        `a restore or a conversion into ${paths.dataDir} is running: start the member after it has finished`,
       );
     if (incomplete === 'left') {
       throw new UnusableDataError(

@@ -213,7 +213,7 @@ export async function closeAndExportStore(options: CloseStoreOptions): Promise<v
     try {
       return await work();
     } catch (error) {
-      log.warn('failed to leave the store as a bbolt file; the store itself is whole', {
+      log.warn('failed to export the store as a bbolt file at shutdown; the store itself is intact', {
         error: error instanceof Error ? error : new Error(String(error)),
       });
       return false;
@@ -238,7 +238,7 @@ export async function closeAndExportStore(options: CloseStoreOptions): Promise<v
 export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }: CloseStoreOptions): Promise<boolean> {
   const { export_ } = databasePathsIn(snapDir);
   if (backend.sizeInUseBytes > bboltExportBytesMax) {
-    log.info('the store is too large to be left as a bbolt file at each stop; tsetcd util migrate-to-etcd makes one', {
+    log.info('the store is too large to export as a bbolt file at each shutdown; use tsetcd util migrate-to-etcd to create one', {
       'size-in-use-bytes': backend.sizeInUseBytes,
       'bytes-max': bboltExportBytesMax,
     });
@@ -246,7 +246,7 @@ export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }:
   }
   const freeBytes = disk.freeBytes(snapDir);
   if (backend.sizeInUseBytes > freeBytes) {
-    log.warn('no space left to leave the store as a bbolt file', {
+    log.warn('no space left to export the store as a bbolt file', {
       'size-in-use-bytes': backend.sizeInUseBytes,
       'free-bytes': freeBytes,
     });

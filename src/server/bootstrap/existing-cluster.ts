@@ -62,7 +62,7 @@ function refuseNewClusterIfAdded(
   );
   if (added === undefined) return;
   throw new BootstrapError(
-    `a running cluster waits for this member, which was added to it as ${formatIdAsHex(added.id)}: start it with --initial-cluster-state=existing`,
+    `a running cluster is waiting for this member, which was added to it as ${formatIdAsHex(added.id)}: start it with --initial-cluster-state=existing`,
   );
 }
 
@@ -175,7 +175,7 @@ async function matchMembers(
       if (match === undefined && (await urls.compare(m.peerUrls, peerUrls)).same) match = m;
     if (match === undefined) {
       throw refuse(
-        `unmatched member while checking PeerURLs (${JSON.stringify(peerUrls)} of ${JSON.stringify(name)} are no member's)`,
+        `unmatched member while checking PeerURLs (${JSON.stringify(peerUrls)} of ${JSON.stringify(name)} do not belong to any member)`,
       );
     }
     left.delete(formatUrls(match.peerUrls));

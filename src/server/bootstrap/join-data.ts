@@ -14,7 +14,7 @@ export function checkJoinData({ config, backend, paths, log }: BootstrapOptions,
   const isAlone = readStoredMembers(backend).length === 1;
   if (found === undefined && isAlone)
     log.warn(
-      'no answer from the endpoints of --join; continuing with the data that is there, as the only member of its cluster',
+      'no answer from the endpoints of --join; continuing with the existing data, as the only member of its cluster',
       { endpoints, 'data-dir': paths.dataDir },
     );
   if (found === undefined || found.clusterId === own.clusterId) return;
@@ -27,7 +27,7 @@ export function checkJoinData({ config, backend, paths, log }: BootstrapOptions,
     );
   if (found.clusterId !== 0n)
     log.warn(
-      '--join names another cluster than that of the data; continuing with the data: to join the other, start with an empty data directory',
+      '--join names a different cluster than the one in the data directory; continuing with the existing data. To join the other cluster, start with an empty data directory',
       { 'cluster-id': own.clusterId, 'cluster-id-of-join': found.clusterId, 'data-dir': paths.dataDir },
     );
 }

@@ -90,7 +90,7 @@ export async function bootstrapNewCluster(
   const { memberId, clusterId, hardState, entries } = first;
   const empty = emptyLogBootstrapState(options, wal, snapshotter);
   if (others.length > 0) {
-    options.log.info('the other members have data already; this one gets it from them', {
+    options.log.info('the other members already have data; this member will replicate it from them', {
       'local-member-id': memberId,
     });
     return { ...empty, memberId, clusterId, remotes: others };

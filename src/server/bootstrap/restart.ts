@@ -135,13 +135,13 @@ function refuseMismatchedData(
     );
   if (recovered.lastIndex < consistentIndex)
     throw new UnusableDataError(
-      `the WAL in ${paths.walDir} ends at raft index ${recovered.lastIndex}, before what the store holds (${consistentIndex}): acknowledged writes would be lost; ` +
+      `the WAL in ${paths.walDir} ends at raft index ${recovered.lastIndex}, which is behind the store (${consistentIndex}): acknowledged writes would be lost; ` +
         'remove this member from the cluster and add it again with an empty data directory',
     );
   const termThere = termOf(recovered.entries, snapshotIndex, snapshotTerm, consistentIndex);
   if (consistentIndex > 0 && termThere !== undefined && termThere !== consistentTerm)
     throw new UnusableDataError(
-      `the store in ${paths.backendDir} and the WAL in ${paths.walDir} do not belong together: raft index ${consistentIndex} has term ${consistentTerm} in the one and ${termThere} in the other`,
+      `the store in ${paths.backendDir} and the WAL in ${paths.walDir} do not belong together: raft index ${consistentIndex} has term ${consistentTerm} in the store and ${termThere} in the WAL`,
     );
 }
 
@@ -219,7 +219,7 @@ function checkedConfState(confState: ConfState, backend: Backend, log: Log): Con
   const strangers = known.size === 0 ? [] : unknownIdsInConfState(confState, known);
   if (strangers.length === 0) return confState;
   log.warn(
-    "raft's configuration names voters or learners that are no members of the cluster; continuing without them",
+    "raft's configuration names voters or learners that are not members of the cluster; continuing without them",
     {
       'unknown-member-ids': strangers.map(formatIdAsHex),
       'member-ids': [...known].map(formatIdAsHex),

@@ -306,7 +306,7 @@ function buildTlsSettings({ text, number, bool, list }: TypedFlagValues, remarks
   if (missing.length > 0)
     remarks.push({
       level: 'warn',
-      message: 'TLS cipher suites are left out: this build does not have them',
+      message: 'ignoring TLS cipher suites that this build does not support',
       fields: { missing },
     });
   return {
@@ -535,7 +535,7 @@ function verifyLogFlags({ text, bool, list }: FlagAccessors): void {
   const outputs = list('log-outputs');
   if (outputs.includes('systemd/journal'))
     failVerification(
-      '--log-outputs systemd/journal is not supported by this build: write to stderr, which systemd takes into the journal',
+      '--log-outputs systemd/journal is not supported by this build: write to stderr, which systemd forwards to the journal',
     );
   if (outputs.length > 1 && outputs.includes('default')) {
     failVerification(`multi logoutput for "default" is not supported yet`);

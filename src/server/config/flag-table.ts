@@ -129,7 +129,7 @@ section('Member', (flag) => {
   flag('grpc-keepalive-timeout', 'duration', '20s', 'Time a client has to answer a ping; 0 turns it off.');
   flag('socket-reuse-port', 'bool', 'false', 'SO_REUSEPORT on listeners.', {
     key: 'socket-options.reuse-port',
-    reason: 'Node shares a port between processes only from 23.1 on; an upgrade of one member needs no shared port',
+    reason: 'Node supports sharing a port between processes only since 23.1, and upgrading a member does not require it',
   });
   flag('socket-reuse-address', 'bool', 'false', 'SO_REUSEADDR on listeners (always set here).', {
     key: 'socket-options.reuse-address',
@@ -235,7 +235,7 @@ section('Clustering', (flag) => {
     'false',
     'Above 80 % of the quota, compact early, defragment, and clear the NOSPACE alarm.',
   );
-  flag('v2-deprecation', 'enum', 'write-only', 'Without effect, as in etcd.', {
+  flag('v2-deprecation', 'enum', 'write-only', 'Has no effect, as in etcd.', {
     choices: ['write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'],
   });
 });

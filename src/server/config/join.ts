@@ -32,7 +32,7 @@ export function parseJoinConfig({ values, given }: Pick<RawServerOptions, 'value
   const [user, passwordFile] = [text('join-user'), text('join-password-file')];
   if (hosts.length === 0) {
     if (user !== '' || passwordFile !== '')
-      refuse('--join-user and --join-password-file are for --join, which is not given');
+      refuse('--join-user and --join-password-file require --join');
     return undefined;
   }
   if (given.has('force-new-cluster'))
@@ -41,7 +41,7 @@ export function parseJoinConfig({ values, given }: Pick<RawServerOptions, 'value
   if (others.length > 0)
     refuse(`--join discovers the cluster's members: leave out ${others.map((name) => `--${name}`).join(' and ')}`);
   if (given.has('initial-cluster-state') && text('initial-cluster-state') === 'new')
-    refuse('--join is for a cluster that exists: leave out --initial-cluster-state');
+    refuse('--join always joins an existing cluster: leave out --initial-cluster-state');
   if (user.includes(':'))
     refuse('--join-user takes only a name: put the password in --join-password-file or TSETCD_JOIN_PASSWORD');
   return Object.freeze({

@@ -750,7 +750,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   suspended(ms: number): void {
-    this.log.warn('the process did not run for longer than an election timeout', { took: formatDuration(ms) });
+    this.log.warn('the process was paused for longer than an election timeout', { took: formatDuration(ms) });
     if (this.#soleVoter) return;
     this.leases.doubt();
     if (!this.isLeader) return;

@@ -375,7 +375,7 @@ export class ReadyLoop {
     this.#raft.tick();
     this.#watchDisk(now);
     if (this.#droppedMessages > 0) {
-      this.#options.logger.warn('dropped raft messages: too many arrived in one turn', {
+      this.#options.logger.warn('dropped raft messages: too many arrived at once', {
         dropped: this.#droppedMessages,
         max: inboxMax,
       });
@@ -384,7 +384,7 @@ export class ReadyLoop {
     this.#peerProposals.retry(now, true);
     const dropped = this.#peerProposals.takeDropped();
     if (dropped > 0)
-      this.#options.logger.warn('dropped proposals that other members passed on: no leader took them', { dropped });
+      this.#options.logger.warn('dropped proposals forwarded by other members: no leader accepted them', { dropped });
     this.#turn();
   }
 

@@ -179,5 +179,5 @@ function describeDoubt(rule: Verdict<'message'>['rule']): string {
       'another member has writes from before this one first served, and may belong to a cluster that was bootstrapped again, so its vote does not count. ' +
       'Start the other members. If that member has merely been down since then, restart this one with --unsafe-skip-fencing'
     );
-  return 'another member does not know that this one has served; it may have lost its data, so its vote counts only if no leader appears within 30 seconds';
+  return 'another member has no record that this one has ever served clients; it may have lost its data, so its vote counts only if no leader appears within 30 seconds';
 }

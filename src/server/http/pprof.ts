@@ -23,9 +23,9 @@ const cpuSampleMicros = 1000;
 
 /** Go's profiles that do not exist here, with the reason. */
 const unsupportedProfiles: Readonly<Record<string, string>> = {
-  symbol: 'profiles of V8 carry their names',
+  symbol: 'V8 profiles already contain function names',
   trace: 'V8 has no execution trace; see profile',
-  threadcreate: 'the member is one event loop and a few named threads',
+  threadcreate: 'a member runs one event loop and a fixed set of threads',
   block: 'nothing blocks on an event loop; see the metric nodejs_eventloop_delay_seconds',
   mutex: 'there are no locks',
 };
@@ -156,7 +156,7 @@ const indexPage = `<html><head><title>/debug/pprof/</title></head><body>
 <p>Profiles of V8</p>
 <ul>
 <li><a href="profile?seconds=10">profile</a>: CPU, as .cpuprofile</li>
-<li><a href="heap?seconds=10">heap</a>: what is allocated meanwhile and lives, as .heapprofile</li>
+<li><a href="heap?seconds=10">heap</a>: objects allocated during the interval that are still alive, as .heapprofile</li>
 <li><a href="goroutine">goroutine</a>: what the event loop waits for</li>
 <li><a href="cmdline">cmdline</a></li>
 <li><a href="../log/level">log level</a></li>

@@ -279,7 +279,7 @@ const unknownHost = `
 etcd received your request, but the Host header was unrecognized.
 
 To fix this, choose one of the following options:
-- Call this member by a name that it knows, or by its address
+- Address this member by a host name that it is configured with, or by its IP address
 - Start it with --host-whitelist naming this host
 - Use TLS on the client URL
 `;

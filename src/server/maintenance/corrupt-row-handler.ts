@@ -152,7 +152,7 @@ export class CorruptRowHandler {
             break;
           }
         } catch (error) {
-          this.#options.log.warn('the search for corrupt records was given up', {
+          this.#options.log.warn('the search for corrupt records was aborted', {
             error: error instanceof Error ? error.message : String(error),
           });
         }

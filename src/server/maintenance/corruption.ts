@@ -215,7 +215,7 @@ export class CorruptionMonitor {
         this.#log.warn("Skipped peer's hash", {
           'leader-id': memberId,
           'peer-id': id,
-          reason: peer === undefined ? 'no response' : 'the peer compacted elsewhere',
+          reason: peer === undefined ? 'no response' : 'the peer has compacted at a different revision',
         });
         continue;
       }

@@ -117,7 +117,7 @@ export class PeerRowRepairer {
       if (result === 'unfit') row.isRefused = true;
       if ((result !== 'repaired' && result !== 'gone') || !this.#rows.delete(location)) return;
       if (result === 'repaired')
-        this.#options.log.info('repaired a corrupt record with the copy of another member', row.fields);
+        this.#options.log.info('repaired a corrupt record with a copy from another member', row.fields);
     });
   }
 }

@@ -75,7 +75,7 @@ export function checkJoinableClusterVersion(clusterVersion: string): string | un
   )
     return undefined;
   return (
-    `the cluster is at version ${majorMinorVersion(clusterVersion)}, and its members and those of ${majorMinorVersion(etcdServerVersion)} would stop each other: ` +
+    `the cluster is at version ${majorMinorVersion(clusterVersion)}, whose members cannot run in one cluster with members of ${majorMinorVersion(etcdServerVersion)}: ` +
     `upgrade it to ${majorMinorVersion(oldestToJoin)} first, one minor version at a time`
   );
 }

@@ -22,11 +22,11 @@ export function registerLegacyV2Metrics(r: MetricsRegistry): void {
   r.counter('etcd_debugging_store_expires_total', `Expired keys of the v2 store. ${none}`);
   r.counter('etcd_debugging_store_watch_requests_total', `Watches of the v2 store. ${none}`);
   r.gauge('etcd_debugging_store_watchers', `Watchers of the v2 store. ${none}`);
-  r.gauge('etcd_grpc_proxy_cache_hits_total', `Of a gRPC proxy. ${none}`);
-  r.gauge('etcd_grpc_proxy_cache_keys_total', `Of a gRPC proxy. ${none}`);
-  r.gauge('etcd_grpc_proxy_cache_misses_total', `Of a gRPC proxy. ${none}`);
-  r.counter('etcd_grpc_proxy_events_coalescing_total', `Of a gRPC proxy. ${none}`);
-  r.gauge('etcd_grpc_proxy_watchers_coalescing_total', `Of a gRPC proxy. ${none}`);
+  r.gauge('etcd_grpc_proxy_cache_hits_total', `A metric of the gRPC proxy. ${none}`);
+  r.gauge('etcd_grpc_proxy_cache_keys_total', `A metric of the gRPC proxy. ${none}`);
+  r.gauge('etcd_grpc_proxy_cache_misses_total', `A metric of the gRPC proxy. ${none}`);
+  r.counter('etcd_grpc_proxy_events_coalescing_total', `A metric of the gRPC proxy. ${none}`);
+  r.gauge('etcd_grpc_proxy_watchers_coalescing_total', `A metric of the gRPC proxy. ${none}`);
 }
 
 /** Registers metrics under the names of Go's runtime. */

@@ -179,8 +179,8 @@ export class ServerMetrics {
       checks: r.counters('etcd_server_healthchecks_total', 'Runs of each check.', ['name', 'status', 'type']),
       ranged: (ok, ms) => this.ranged(ok, ms),
     };
-    const fsync = r.histogram('etcd_disk_wal_fsync_duration_seconds', 'Time of syncs of the WAL.', diskBuckets);
-    const walWrite = r.histogram('etcd_disk_wal_write_duration_seconds', 'Time of writes to the WAL.', diskBuckets);
+    const fsync = r.histogram('etcd_disk_wal_fsync_duration_seconds', 'Latency of WAL syncs.', diskBuckets);
+    const walWrite = r.histogram('etcd_disk_wal_write_duration_seconds', 'Latency of WAL writes.', diskBuckets);
     const walBytes = r.gauge('etcd_disk_wal_write_bytes_total', 'Bytes written to the WAL.');
     this.wal = {
       synced: (ms) => fsync.observe(ms / 1000),
@@ -196,7 +196,7 @@ export class ServerMetrics {
     );
     this.snapshotFsync = r.histogram(
       'etcd_snap_fsync_duration_seconds',
-      'Time of syncs of raft snapshots.',
+      'Latency of raft snapshot syncs.',
       diskBuckets,
     );
     this.snapshotEncode = r.histogram(
@@ -206,12 +206,12 @@ export class ServerMetrics {
     );
     const commit = 'etcd_debugging_disk_backend_commit';
     this.#commit = {
-      whole: r.histogram('etcd_disk_backend_commit_duration_seconds', 'Time of commits of the backend.', diskBuckets),
-      write: r.histogram(`${commit}_write_duration_seconds`, 'Time of writing and syncing in commits.', diskBuckets),
-      spill: r.histogram(`${commit}_spill_duration_seconds`, 'A log has no pages to spill: always 0.', diskBuckets),
+      whole: r.histogram('etcd_disk_backend_commit_duration_seconds', 'Latency of backend commits.', diskBuckets),
+      write: r.histogram(`${commit}_write_duration_seconds`, 'Time that backend commits spend writing and syncing.', diskBuckets),
+      spill: r.histogram(`${commit}_spill_duration_seconds`, 'Always 0: this metric is specific to bbolt.', diskBuckets),
       rebalance: r.histogram(
         `${commit}_rebalance_duration_seconds`,
-        'A log has no tree to rebalance: always 0.',
+        'Always 0: this metric is specific to bbolt.',
         diskBuckets,
       ),
     };
@@ -234,7 +234,7 @@ export class ServerMetrics {
         'Defragment',
         r.histogram(
           'etcd_disk_backend_defrag_duration_seconds',
-          'Time of defragmentations.',
+          'Duration of defragmentations.',
           exponentialBuckets(0.1, 2, 13),
         ),
       ],
@@ -242,7 +242,7 @@ export class ServerMetrics {
         'Snapshot',
         r.histogram(
           'etcd_disk_backend_snapshot_duration_seconds',
-          'Time of snapshots sent.',
+          'Time to send a snapshot.',
           exponentialBuckets(0.01, 2, 17),
         ),
       ],
@@ -262,7 +262,7 @@ export class ServerMetrics {
     this.#compaction = {
       total: r.histogram(
         'etcd_debugging_mvcc_db_compaction_total_duration_milliseconds',
-        'Time of compactions.',
+        'Duration of compactions.',
         exponentialBuckets(100, 2, 14),
       ),
       last: r.gauge('etcd_debugging_mvcc_db_compaction_last', 'When the last compaction ended, Unix time.'),
@@ -276,7 +276,7 @@ export class ServerMetrics {
     );
     this.#request = r.histograms(
       'etcd_server_request_duration_seconds',
-      'Time from a request to its answer.',
+      'Time from a request to its response.',
       ['success', 'type'],
       diskBuckets,
     );
@@ -286,7 +286,7 @@ export class ServerMetrics {
     ]);
     this.#rangeDuration = r.histograms(
       'etcd_server_range_duration_seconds',
-      'Time of ranges.',
+      'Latency of range requests.',
       ['success'],
       applyBuckets,
     );
@@ -298,7 +298,7 @@ export class ServerMetrics {
       sent: r.counters('grpc_server_msg_sent_total', 'Messages sent.', grpcLabels),
       seconds:
         level === 'extensive'
-          ? r.histograms('grpc_server_handling_seconds', 'Time of RPCs.', grpcLabels, grpcBuckets)
+          ? r.histograms('grpc_server_handling_seconds', 'Latency of RPCs.', grpcLabels, grpcBuckets)
           : undefined,
       receivedBytes: r.counter(
         'etcd_network_client_grpc_received_bytes_total',
@@ -481,12 +481,12 @@ export class ServerMetrics {
     const id = member.memberId.toString(16);
 
     gauge('etcd_server_has_leader', 'Whether a leader is known.', () => (member.leader === 0n ? 0 : 1));
-    gauge('etcd_server_is_leader', 'Whether this member leads.', () => (member.isLeader ? 1 : 0));
+    gauge('etcd_server_is_leader', 'Whether this member is the leader.', () => (member.isLeader ? 1 : 0));
     gauge('etcd_server_is_learner', 'Whether this member is a learner.', () => (member.isLearner ? 1 : 0));
-    counter('etcd_server_leader_changes_seen_total', 'Changes of the leader seen.', () => member.leadership.changes);
+    counter('etcd_server_leader_changes_seen_total', 'Leader changes seen.', () => member.leadership.changes);
     gauge(
       'tsetcd_leader_changes_last_hour',
-      'Changes of the leader in the last hour, up to 100.',
+      'Leader changes in the last hour, up to 100.',
       () => member.leadership.changesLastHour,
     );
     counter('etcd_server_heartbeat_send_failures_total', 'Heartbeats sent too late.', () => member.heartbeatFailures);
@@ -586,7 +586,7 @@ export class ServerMetrics {
     gauge('etcd_debugging_mvcc_watch_stream_total', 'Watch streams.', () => kv.watchers.streamCount);
     gauge('etcd_debugging_auth_revision', 'Revision of the auth store.', () => member.auth.revision);
     counter('etcd_debugging_server_lease_expired_total', 'Leases that expired.', () => member.duties.expiredLeases);
-    counter('etcd_debugging_lease_renewed_total', 'Leases renewed here.', () => member.leaseRenewals);
+    counter('etcd_debugging_lease_renewed_total', 'Leases renewed on this member.', () => member.leaseRenewals);
     gauge('tsetcd_leases', 'Leases.', () => lessor.count);
   }
 
@@ -654,7 +654,7 @@ export class ServerMetrics {
     r.summary('nodejs_eventloop_delay_seconds', 'How late the event loop ran, since the last scrape.', () =>
       f.loopDelay(),
     );
-    r.read('nodejs_eventloop_utilization', 'gauge', 'Busy share of the event loop, since the last scrape.', () =>
+    r.read('nodejs_eventloop_utilization', 'gauge', 'Event loop utilisation, since the last scrape.', () =>
       f.loopUtilization(),
     );
     const longest = r.gauges(
@@ -665,7 +665,7 @@ export class ServerMetrics {
     r.onCollect(() => {
       for (const [work, ms] of f.turns.take()) longest.with(work).set(ms / 1000);
     });
-    r.registerHistograms('nodejs_gc_duration_seconds', 'Time of garbage collections.', 'kind', f.gc);
+    r.registerHistograms('nodejs_gc_duration_seconds', 'Duration of garbage collections.', 'kind', f.gc);
     const heap = (name: string, help: string, part: 'used' | 'total' | 'limit' | 'external' | 'arrayBuffers'): void =>
       r.read(name, 'gauge', help, () => f.heap()[part]);
     heap('nodejs_heap_size_used_bytes', 'JavaScript heap in use.', 'used');

@@ -44,7 +44,7 @@ async function adopt(tool: OfflineToolContext, paths: DataDirPaths): Promise<voi
     if (isUnreadable(error, paths.databaseFile)) {
       const aside = setAsideCorruptDatabase(disk, paths.snapDir);
       if (aside !== undefined) {
-        tool.log.warn('the bbolt file that the last stop left cannot be read; continuing with the store beside it', {
+        tool.log.warn('the bbolt file exported at the last shutdown cannot be read; continuing with db.store', {
           path: paths.databaseFile,
           'set-aside': aside,
           error: (error as Error).message,
@@ -56,7 +56,7 @@ async function adopt(tool: OfflineToolContext, paths: DataDirPaths): Promise<voi
     const store = paths.backendDir;
     const remedy = disk.stat(store) === undefined ? '' : `; to continue with ${store}, remove the file`;
     throw new UnusableDataError(
-      `${paths.databaseFile} is a bbolt file that cannot be taken over: ${error.message}${remedy}`,
+      `${paths.databaseFile} is a bbolt file that cannot be imported: ${error.message}${remedy}`,
       { cause: error },
     );
   }

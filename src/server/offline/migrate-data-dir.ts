@@ -98,8 +98,8 @@ function refuseOldCluster(tool: OfflineToolContext, database: string): void {
     file.close();
   }
   throw new OfflineToolError(
-    'this is one of several members of a cluster older than 3.6, which would stop beside it: upgrade the cluster first, or stop and move all members ' +
-      'and say so with --whole-cluster',
+    'this member belongs to a multi-member cluster older than 3.6, whose other members cannot run together with it: upgrade the cluster first, or stop and migrate all members ' +
+      'and confirm that with --whole-cluster',
   );
 }
 
@@ -118,7 +118,7 @@ export function refuseNewerEtcd(tool: OfflineToolContext, database: string): voi
     if (newer === undefined) return;
     const own = majorMinorVersion(etcdServerVersion);
     throw new OfflineToolError(
-      `${database} was written by etcd ${majorMinorVersion(newer)}, and this program equals ${own}: downgrade the cluster to etcd ${own} first (etcdctl downgrade enable ${own})`,
+      `${database} was written by etcd ${majorMinorVersion(newer)}, but this program is compatible with etcd ${own}: downgrade the cluster to etcd ${own} first (etcdctl downgrade enable ${own})`,
     );
   } finally {
     file.close();
@@ -226,8 +226,8 @@ function migrateDataDir(
       if (old.kind !== kind && !left)
         throw new OfflineToolError(
           kind === 'etcd'
-            ? `${old.paths.dataDir} is a data directory of tsetcd already`
-            : `${old.paths.dataDir} is a data directory of etcd already`,
+            ? `${old.paths.dataDir} is already a tsetcd data directory`
+            : `${old.paths.dataDir} is already an etcd data directory`,
         );
       checkNewDataDir(disk, to, toWalDir);
       if (kind === 'etcd') refuseNewerEtcd(tool, old.database);

@@ -27,7 +27,7 @@ export function checkNewDataDir(disk: Disk, dataDir: string, walDir: string): vo
 const notEmpty = (dataDir: string, hint: string): OfflineToolError =>
   new OfflineToolError(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`, { hint });
 
-const beingWritten = 'another restore or conversion is writing into it: wait until that has ended';
+const beingWritten = 'another restore or conversion is writing into it: wait until it has finished';
 
 function recoveryHint(disk: Disk, dataDir: string, walDir: string): string {
   const { memberDir } = resolveDataDirPaths({ dataDir, walDir });

@@ -315,8 +315,8 @@ async function buildStore(
   const former = [...content.walk('members')].map(([key]) => utf8Text(key));
   if (former.length > 1 && former.includes(formatIdAsHex(founding.memberId)))
     tool.log.warn(
-      'this member gets the id that it had in the former cluster: if another of its members ever starts with its old data, both may mix. ' +
-        'To exclude that, restore with another --initial-cluster-token',
+      'this member gets the same ID as in the former cluster: if a member of that cluster ever starts with its old data, the two histories may be mixed. ' +
+        'To prevent that, restore with another --initial-cluster-token',
     );
   const alarms = new Set<AlarmType>();
   const builder = buildBackend({ ...defaultBackendOptions, disk, clock, log: storageLog, dir });

@@ -43,6 +43,6 @@ function describeLoss({ key, revision, lostBytes }: StoreCorruptError): string {
   const name = key === undefined ? '' : `key ${JSON.stringify(Buffer.from(key).toString('utf8'))}, `;
   const row = revision === undefined ? '' : ` (${name}revision ${revision.main})`;
   if (lostBytes === undefined) return row;
-  const range = lostBytes === Infinity ? 'all from there on' : `${lostBytes} bytes`;
+  const range = lostBytes === Infinity ? 'all later revisions' : `${lostBytes} bytes`;
   return `${row}; ${range}, which may have held other writes and deletions`;
 }

@@ -159,7 +159,7 @@ export async function lockUnlessReadOnly<T>(
     return await lock();
   } catch (error) {
     if (!(error instanceof DiskError) || !readOnlyCodes.includes(error.code)) throw error;
-    tool.storageLog.warn('reading without a lock, since nothing can be written here; no member may be running on it', {
+    tool.storageLog.warn('reading without a lock, because the directory is read-only; make sure that no member is using it', {
       path: dir,
       error: error.message,
     });

@@ -132,7 +132,7 @@ function checkLog(
     );
   if (index > lastIndex)
     throw new OfflineToolError(
-      `nothing was done: the log in ${paths.walDir} ends at index ${lastIndex}, before what the store holds (${index}), so this member cannot start. ` +
+      `nothing was done: the log in ${paths.walDir} ends at index ${lastIndex}, which is behind the store (${index}), so this member cannot start. ` +
         `Rescue another member whose log reaches that far, or ${withoutLog}`,
     );
 }
@@ -272,7 +272,7 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
         throw new OfflineToolError(
-          `${dataDir} was forced into a new cluster, but a note about that is missing (${formatDiskError(error)}): correct this, and run the command again before you start the member`,
+          `${dataDir} was forced into a new cluster, but the marker file that records this could not be written (${formatDiskError(error)}): correct this, and run the command again before you start the member`,
           { cause: error },
         );
       }
@@ -300,7 +300,7 @@ async function readMembership(
     const consistentIndex = metaNumber(entries('meta'), 'consistent_index');
     if (consistentIndex < snapshotIndex)
       throw new OfflineToolError(
-        `${dataDir} holds a snapshot that has not become its store yet: start the member for a moment, then stop it and try again`,
+        `${dataDir} contains a received snapshot that is not installed yet: start the member briefly, then stop it and try again`,
       );
     return { consistentIndex, entries, get: (bucket, key) => entries(bucket).find(([k]) => equalBytes(k, key))?.[1] };
   } finally {

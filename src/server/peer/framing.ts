@@ -306,7 +306,7 @@ class MsgAppDecoder implements PeerStreamDecoder {
     }
     const commit = this.#in.u64();
     if (commit === undefined) return undefined;
-    if (!Number.isSafeInteger(commit)) throw new PeerStreamFrameError('a commit index that no raft reaches');
+    if (!Number.isSafeInteger(commit)) throw new PeerStreamFrameError('the commit index is out of range');
     const entries = this.#entries;
     this.#entries = [];
     this.#entriesLeft = undefined;

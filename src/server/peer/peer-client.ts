@@ -293,7 +293,7 @@ export class PeerClient {
         response.on('data', (chunk: Buffer) => {
           total += chunk.length;
           if (total > options.bytesMax) {
-            finish(new Error(`${options.method} ${url}${options.path}: the answer is too large`), undefined);
+            finish(new Error(`${options.method} ${url}${options.path}: the response is too large`), undefined);
             current.destroy();
           } else parts.push(chunk);
         });

@@ -40,13 +40,13 @@ export class PeerMetrics {
     ]);
     this.#roundTrip = r.histograms(
       'etcd_network_peer_round_trip_time_seconds',
-      'Round trips to members.',
+      'Round-trip time to other members.',
       ['To'],
       exponentialBuckets(0.0001, 2, 16),
     );
     this.#databaseSync = r.histogram(
       'etcd_snap_db_fsync_duration_seconds',
-      'Time of syncs of received databases.',
+      'Time to sync a received database snapshot.',
       exponentialBuckets(0.001, 2, 14),
     );
     this.#databaseSave = r.histogram(
@@ -107,7 +107,7 @@ class SnapshotMetrics {
     this.#inflight = r.gauges(`${name}_inflights_total`, 'Database snapshots under way.', [label]);
     this.#duration = r.histograms(
       `${name}_total_duration_seconds`,
-      'Time of a database snapshot.',
+      'Duration of database snapshot transfers.',
       [label],
       exponentialBuckets(0.1, 2, 10),
     );

@@ -47,7 +47,7 @@ export function fetchPeerVersion(
 ): void {
   client.request({ method: 'GET', path: '/version', timeoutMs, bytesMax: smallBytesMax }, (error, answer) => {
     const version = answer?.status === 200 ? parsePeerVersion(answer.body.toString('utf8')) : undefined;
-    done(version, error?.message ?? `unexpected answer with status ${answer?.status ?? 0}`);
+    done(version, error?.message ?? `unexpected response with status ${answer?.status ?? 0}`);
   });
 }
 

@@ -67,7 +67,7 @@ export class PeerProber {
         this.#wallOffsetMs = undefined;
         const now = answer?.status === 200 ? parseProbeTime(answer.body.toString('utf8')) : undefined;
         if (error !== undefined || now === undefined) {
-          this.#error = error?.message ?? `unexpected answer with status ${answer?.status ?? 0}`;
+          this.#error = error?.message ?? `unexpected response with status ${answer?.status ?? 0}`;
           return;
         }
         const took = clock.mono() - start;

@@ -120,7 +120,7 @@ export class RemoteClusterClient implements RemoteClusterSource {
     const { error, answer } = await this.#request(url, path, timeoutMs);
     if (answer?.status === 200) return answer;
     const fields = { address: `${url}${path}`, error: error?.message ?? `status ${answer?.status ?? 0}` };
-    this.#options.log[isExpected ? 'debug' : 'warn']("failed to get a peer's answer", fields);
+    this.#options.log[isExpected ? 'debug' : 'warn']('failed to get a response from a peer', fields);
     return undefined;
   }
 

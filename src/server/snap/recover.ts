@@ -24,7 +24,7 @@ export function openWalAtNewestSnapshot(options: WalOptions, snapshotter: Snapsh
       return { ...opened, snapshot };
     } catch (error) {
       if (!isSnapshotNotInWal(error)) throw error;
-      options.log.warn('skipped a snapshot that the WAL does not know', { name: name.name, error: error.message });
+      options.log.warn('skipped a snapshot that is not recorded in the WAL', { name: name.name, error: error.message });
     }
   }
   return { ...WAL.open(options, { index: 0, term: 0 }), snapshot: undefined };

@@ -30,7 +30,7 @@ export interface MemberConsoleOptions extends Pick<ServerOptions, 'config' | 'cl
 const anonymousAddressesMax = 64;
 
 const noUsersMessage =
-  "The cluster has no users: without them the console is for the member's own machine, and with --client-cert-auth for holders of a certificate, but never through a proxy. Add users and switch authentication on.";
+  "The cluster has no users, so the console is available only from the member's own machine or, with --client-cert-auth, with a client certificate, and never through a proxy. Add users and enable authentication.";
 
 type Credentials = Pick<ClientOptions, 'username' | 'password' | 'tokens'>;
 

@@ -32,7 +32,7 @@ export function buildEmbeddedConfig(options: {
     readServerOptions({ argv, env: {}, readFile: refuseConfigFile, parseYaml: refuseConfigFile }),
   );
   if (options.dataDir === undefined && (config.clientTls.auto || config.peerTls.auto))
-    throw new Error('auto-tls keeps its certificate in a data directory: give one');
+    throw new Error('auto-tls stores its certificate in the data directory, so a data directory is required');
   return config;
 }
 
@@ -64,5 +64,5 @@ export function embeddedServerOptions(
 }
 
 function refuseConfigFile(): never {
-  throw new Error('a config file is for the program, not for an embedded member');
+  throw new Error('an embedded member does not support a configuration file');
 }

@@ -48,7 +48,7 @@ export function refuseKnownMember(state: {
 }
 
 const restoredAloneMessage =
-  'this member was restored from a backup, and the others know it as one that has served: they are running with their former data. ' +
+  'this member was restored from a backup, but the other members are still running with their former data, in which this member has already served clients. ' +
   'To continue with the backup, stop them, restore those of the new cluster from the same file, and start this one again. ' +
   'To continue with their data, remove this member from the cluster and add it again with an empty data directory';
 

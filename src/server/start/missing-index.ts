@@ -42,7 +42,7 @@ export async function buildMissingIndex({
     await buildIndex(dir, log);
   } catch (error) {
     // Only warn: opening the store will build the index again, and report any error that matters.
-    log.warn('failed to build the index beforehand', { path: dir, error });
+    log.warn('failed to build the index before opening the store', { path: dir, error });
   } finally {
     timer?.cancel();
   }

@@ -55,13 +55,13 @@ function foreignDatabase(paths: DataDirPaths): string {
 /** Converts a database written by etcd or its tools to a store. */
 async function convertBoltDatabase({ config, disk, clock, log }: ServerOptions, paths: DataDirPaths): Promise<void> {
   const start = clock.mono();
-  log.info('taking over the bbolt file of etcd', { path: paths.databaseFile });
+  log.info("importing etcd's bbolt file", { path: paths.databaseFile });
   const { convertEtcdDatabaseInPlace } = await import('../offline/adopt.ts');
   await convertEtcdDatabaseInPlace(
     { disk, clock, log, storageLog: log, lockTimeoutMs: 1, memory: reducedStoreMemory(config) },
     paths,
   );
-  log.info('took over the bbolt file of etcd', {
+  log.info("imported etcd's bbolt file", {
     path: paths.databaseFile,
     took: formatDuration(clock.mono() - start),
   });

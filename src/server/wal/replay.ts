@@ -57,7 +57,7 @@ export function walSegmentsFromIndex(disk: Disk, dir: string, index: number): Wa
   const all = listWalSegments(disk, dir);
   let first = all.length - 1;
   while (first >= 0 && (all[first] as WalSegmentName).index > index) first--;
-  if (first < 0) throw new WalError('segment-not-found', `no segment reaches down to index ${index}`, { path: dir });
+  if (first < 0) throw new WalError('segment-not-found', `no segment contains index ${index}`, { path: dir });
   const wanted = all.slice(first);
   for (let i = 1; i < wanted.length; i++) {
     const segment = wanted[i] as WalSegmentName;
@@ -110,7 +110,7 @@ function consumeRecord(log: WalContentCollector, reader: WalSegmentReader, path:
     const location = { path, offset, record: reader.count - 1 };
     if (error instanceof MisplacedRecordError) throw new WalError(error.code, error.message, location, error);
     if (error instanceof ProtoDecodeError)
-      throw new WalError('corrupt', `a record does not decode: ${error.message}`, location, error);
+      throw new WalError('corrupt', `a record cannot be decoded: ${error.message}`, location, error);
     throw error;
   }
 }
@@ -213,7 +213,7 @@ class WalContentCollector {
   #snapshot(snapshot: WalSnapshot): void {
     if (snapshot.index === this.#start.index && snapshot.term !== this.#start.term)
       throw new MisplacedRecordError(
-        `the log knows snapshot ${snapshot.index} with term ${snapshot.term}`,
+        `the log records snapshot ${snapshot.index} with term ${snapshot.term}`,
         'snapshot-mismatch',
       );
     this.#snapshots.push(snapshot);

@@ -80,7 +80,7 @@ export class WalSegmentReader {
     const left = this.#size - at;
     if (left < walFrameHeaderBytes) {
       if (left === 0 || this.#isZero(at, this.#size)) return 'end';
-      return this.#tornOrCorrupt('the last frame is cut');
+      return this.#tornOrCorrupt('the last frame is truncated');
     }
     const w = this.#load(at, walFrameHeaderBytes);
     const p = at - this.#windowFrom;
@@ -98,7 +98,7 @@ export class WalSegmentReader {
     const body = this.#load(at + walFrameHeaderBytes, bodyBytes);
     const from = at + walFrameHeaderBytes - this.#windowFrom;
     if (!parseRecord(body, from, from + bodyBytes, this.#parsed) || this.#parsed.to !== from + bodyBytes)
-      return this.#classifyBadRecord(at, bodyBytes, 'a record does not parse');
+      return this.#classifyBadRecord(at, bodyBytes, 'a record cannot be parsed');
     if (!this.#checksumMatches(body)) return this.#classifyBadRecord(at, bodyBytes, 'walpb: crc mismatch');
     this.#take(body, at + walFrameHeaderBytes + bodyBytes + padding);
     return 'record';

@@ -184,7 +184,7 @@ export class WAL {
   static create(options: WalOptions, metadata: Uint8Array): WAL {
     const { disk, dir } = options;
     if (disk.stat(dir) !== undefined && listWalSegments(disk, dir).length !== 0)
-      throw new WalError('exists', 'a log is there already', { path: dir });
+      throw new WalError('exists', 'a WAL already exists', { path: dir });
     const building = `${dir}.tmp`;
     disk.removeTree(building);
     makeDirsDurably(disk, parentDirPath(dir), 0o700);
@@ -453,7 +453,7 @@ export class WAL {
   markAllEntriesLost(): WalError {
     return markLostEntries(
       this.#options,
-      'the others know this member as one that has served, and its log is new or an old copy: what it had acknowledged is lost',
+      'the other members have recorded that this member has served clients, but its log is new or an old copy: entries that it had acknowledged are lost',
     );
   }
 

@@ -132,7 +132,7 @@ export class BoltReader {
       throw new BoltFormatError({ path: this.path, page: id, what: `outside the file's ${pages} pages` });
     const page = this.#read(id * pageBytes, pageBytes);
     if (readU64(page, 0) !== id)
-      throw new BoltFormatError({ path: this.path, page: id, what: `says that it is page ${readU64(page, 0)}` });
+      throw new BoltFormatError({ path: this.path, page: id, what: `has the page ID ${readU64(page, 0)}` });
     const overflow = page.readUInt32LE(12);
     if (overflow === 0) return page;
     if (id + overflow >= pages || (overflow + 1) * pageBytes > runBytesMax)
@@ -293,7 +293,7 @@ class TreeCursor implements BoltCursor {
       start < boltPageHeaderBytes + boltElementHeaderBytes * frame.count ||
       start + keyBytes + valueBytes > run.length
     )
-      this.#fail(id, 'an entry that reaches beyond its page');
+      this.#fail(id, 'an entry extends beyond its page');
     if (flags !== (this.#ofBuckets ? boltBucketLeafFlag : 0)) this.#fail(id, `an entry of kind ${flags} out of place`);
     if (
       !this.#isBelow(run, start, keyBytes) ||
@@ -338,13 +338,13 @@ class TreeCursor implements BoltCursor {
     const start = at + run.readUInt32LE(at);
     const keyBytes = run.readUInt32LE(at + 4);
     if (start < boltPageHeaderBytes + boltElementHeaderBytes * frame.count || start + keyBytes > run.length)
-      this.#fail(id, 'an entry that reaches beyond its page');
+      this.#fail(id, 'an entry extends beyond its page');
     if (!this.#isBelow(run, start, keyBytes)) this.#fail(id, 'keys out of order');
     const key = run.subarray(start, start + keyBytes);
     this.#visit(readU64(run, at + 8));
     const child = this.#stack[this.#stack.length - 1] as Frame;
     const first = child.count === 0 ? undefined : firstKey(child);
-    if (first === undefined || compareBytes(first, key) < 0) this.#fail(child.id, 'keys below those its parent says');
+    if (first === undefined || compareBytes(first, key) < 0) this.#fail(child.id, "keys are lower than the parent page's separator key");
   }
 
   #visit(page: number): void {
@@ -352,7 +352,7 @@ class TreeCursor implements BoltCursor {
     const pages = run.length / this.#reader.meta.pageBytes;
     for (let i = page; i < page + pages; i++) {
       const bit = 1 << (i & 7);
-      if (((this.#seen[i >>> 3] as number) & bit) !== 0) this.#fail(i, 'belongs to two places');
+      if (((this.#seen[i >>> 3] as number) & bit) !== 0) this.#fail(i, 'is referenced twice');
       this.#seen[i >>> 3] = (this.#seen[i >>> 3] as number) | bit;
     }
     this.#push(page, run, false);

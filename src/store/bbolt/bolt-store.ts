@@ -79,13 +79,13 @@ class BoltRows implements RowScan {
   #read(cursor: BoltCursor): RevisionRow | BoltFormatError {
     const { bytes, keyAt, keyBytes, value } = cursor;
     if (!isRevisionKey(bytes, keyAt, keyBytes))
-      return this.#error(`${Buffer.from(cursor.key).toString('hex')} is no revision`);
+      return this.#error(`${Buffer.from(cursor.key).toString('hex')} is not a valid revision`);
     const main = readRevisionKeyMain(bytes, keyAt);
     const sub = readRevisionKeySub(bytes, keyAt);
     const tombstone = keyBytes === tombstoneKeyBytes;
     if (main < this.#main || main > mainMax || sub > subMax || (main === this.#main && sub <= this.#sub))
       return this.#error(`revision ${main}.${sub} cannot follow ${this.#main}.${this.#sub}`);
-    if (!isEncodedKeyValue(value, tombstone)) return this.#error(`revision ${main}.${sub} is no stored key`);
+    if (!isEncodedKeyValue(value, tombstone)) return this.#error(`revision ${main}.${sub} is not a valid key-value record`);
     this.#main = main;
     this.#sub = sub;
     return { main, sub, tombstone, value };

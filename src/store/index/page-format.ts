@@ -154,7 +154,7 @@ export class IndexRebuildNeededError extends Error {
   readonly path: string;
 
   constructor(path: string, cause: IndexPageError) {
-    super(`${path}: the index has to be built again, which the next start does: ${cause.message}`, { cause });
+    super(`${path}: the index is invalid and will be rebuilt at the next start: ${cause.message}`, { cause });
     this.path = path;
   }
 }

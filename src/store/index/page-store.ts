@@ -195,7 +195,7 @@ export class IndexPageStore {
           throw new IndexPageError({
             path,
             offset: (slot - 1) * indexPageBytes,
-            what: `page ${id} lies where another one does`,
+            what: `page ${id} overlaps another page`,
           });
         }
         store.#slotUsed[slot - 1] = 1;
@@ -661,7 +661,7 @@ export class IndexPageStore {
   #load(id: number): number {
     const slot = this.#slotOf[id] ?? 0;
     const offset = (slot - 1) * indexPageBytes;
-    if (slot === 0 || id <= 0 || id >= this.#pageCount) throw this.#corruptionError(0, `page ${id} is not there`);
+    if (slot === 0 || id <= 0 || id >= this.#pageCount) throw this.#corruptionError(0, `page ${id} is missing`);
     const f = this.#takeFrame();
     const b = this.chunks[f >> chunkShift] as Buffer;
     const o = (f & (chunkFrames - 1)) * indexPageBytes;

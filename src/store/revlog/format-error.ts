@@ -17,7 +17,7 @@ export class NewerFormatError extends BackendFormatError {
   constructor(path: string, version: number, known: number) {
     super(
       path,
-      `written by a newer tsetcd, in format ${version} of the store (this one knows up to ${known}): nothing was changed; start the version that wrote it, or a later one`,
+      `written by a newer tsetcd, in format ${version} of the store (this version supports up to ${known}): nothing was changed; start the version that wrote it, or a later one`,
     );
     this.version = version;
   }

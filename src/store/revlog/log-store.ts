@@ -366,7 +366,7 @@ export class SegmentStore {
     }
     const found = this.findIn(file, main, sub);
     if (found === undefined) {
-      const what = `row ${main}.${sub} is not there`;
+      const what = `row ${main}.${sub} is missing`;
       throw new StoreCorruptError({
         path: file.path,
         offset: this.#firstCorruptOffset(file, main, sub),

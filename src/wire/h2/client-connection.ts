@@ -287,7 +287,7 @@ export class Http2ClientConnection {
 
   #frame(type: number, flags: number, id: number, payload: Buffer): void {
     if (this.#block !== undefined && (type !== Http2FrameType.continuation || id !== this.#block.id))
-      throw new H2Error(Http2ErrorCode.protocolError, 'headers were broken off');
+      throw new H2Error(Http2ErrorCode.protocolError, 'a header block was interrupted');
     switch (type) {
       case Http2FrameType.data:
         return this.#data(id, flags, payload);
@@ -300,7 +300,7 @@ export class Http2ClientConnection {
       }
       case Http2FrameType.continuation: {
         const block = this.#block;
-        if (block === undefined) throw new H2Error(Http2ErrorCode.protocolError, 'nothing to continue');
+        if (block === undefined) throw new H2Error(Http2ErrorCode.protocolError, 'CONTINUATION without HEADERS');
         block.parts.push(payload);
         block.bytes += payload.length;
         if (block.bytes > headerBytesMax) throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'headers too large');
@@ -336,7 +336,7 @@ export class Http2ClientConnection {
         return;
       }
       case Http2FrameType.pushPromise:
-        throw new H2Error(Http2ErrorCode.protocolError, 'nothing may be pushed');
+        throw new H2Error(Http2ErrorCode.protocolError, 'server push is not allowed');
     }
   }
 

@@ -491,7 +491,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     const flags = b[at + 4] as number;
     const id = readUint32(b, at + 5) & 0x7fffffff;
     if (this.#blockStream !== 0 && (type !== Http2FrameType.continuation || id !== this.#blockStream)) {
-      throw new H2Error(Http2ErrorCode.protocolError, 'a header block was broken off');
+      throw new H2Error(Http2ErrorCode.protocolError, 'a header block was interrupted');
     }
     if (!this.#settingsSeen && type !== Http2FrameType.settings)
       throw new H2Error(Http2ErrorCode.protocolError, 'the first frame must be SETTINGS');
@@ -879,7 +879,7 @@ export class Http2ServerConnection implements ConnectionLoad {
       throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too many WINDOW_UPDATE frames');
     const increment = readUint32(b, start) & 0x7fffffff;
     if (id === 0) {
-      if (increment === 0) throw new H2Error(Http2ErrorCode.protocolError, 'WINDOW_UPDATE of nothing');
+      if (increment === 0) throw new H2Error(Http2ErrorCode.protocolError, 'WINDOW_UPDATE with an increment of 0');
       this.#sendWindow += increment;
       if (this.#sendWindow > flowWindowBytesMax)
         throw new H2Error(Http2ErrorCode.flowControlError, 'connection window too large');

@@ -102,7 +102,7 @@ it('a follower that is up to date comes first, then the leader, then who is behi
   const order = [follower, leader, learner, behind].map((m) => m.endpoint);
   // The last one has the last word.
   expect(said.err.split('\n')).toEqual([
-    ...order.slice(0, -1).map((e) => `${e}: etcdserver: corrupt cluster; asking another member`),
+    ...order.slice(0, -1).map((e) => `${e}: etcdserver: corrupt cluster; trying another member`),
     '',
   ]);
   expect([taken, written]).toEqual([
@@ -118,7 +118,7 @@ it('a member that is cut off comes last, and is named when nobody else can give 
   expect(said.err).toBe('');
   expect((await take(alone)).taken).toMatchObject({ memberId: '3' });
   expect(said.err).toBe(
-    `${alone.endpoint}: it knows no leader, so that the newest writes may be missing from its snapshot\n`,
+    `${alone.endpoint}: it has no leader, so the newest writes may be missing from its snapshot\n`,
   );
 });
 
@@ -164,7 +164,7 @@ it.each(['memberID:2 alarm:CORRUPT', 'memberID:2  alarm:CORRUPT ', 'alarm:CORRUP
       corrupt: true,
     });
     expect(said.err).toBe(
-      `${corrupt.endpoint}: its data differs from that of other members (alarm CORRUPT), so that its backup replaces no earlier one\n`,
+      `${corrupt.endpoint}: its data differs from that of other members (alarm CORRUPT), so its backup does not replace earlier ones\n`,
     );
   },
 );

@@ -49,7 +49,7 @@ it('so is a wrong number, lease or part of a transaction', async () => {
   ])
     await expect(call).rejects.toThrow('the id of a lease must be a bigint');
   for (const wrong of ['x', undefined, null])
-    expect(() => client.txn().then(wrong as never)).toThrow('made of compare and op');
+    expect(() => client.txn().then(wrong as never)).toThrow('takes values created by compare and op');
 });
 
 it('a call fails with host, port and reason when nobody is there', async () => {

@@ -227,11 +227,11 @@ describe('mistakes', () => {
       () => client.get('a', 'prefix' as never),
       'the options of get must be an object, not a string',
     ],
-    ['an unknown order', () => client.get('a', { sort: 'ASCEND' as never }), "sort must be such as { by: 'KEY'"],
+    ['an unknown order', () => client.get('a', { sort: 'ASCEND' as never }), "sort must be an object such as { by: 'KEY'"],
     [
       'an unknown comparison',
       () => compare.value('a', '==' as never, 'b'),
-      'a comparison is one of = != > <, not "=="',
+      'the comparison operator must be one of = != > <, not "=="',
     ],
     ['a port for endpoints', () => connect(2379 as never), 'connect takes endpoints or options, not a number'],
     [

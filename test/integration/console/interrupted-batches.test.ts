@@ -187,7 +187,7 @@ describe('a deletion whose page is gone', () => {
       const change = await served.deleteHalf();
       expect(await served.interrupted(other.access)).toEqual([]);
       const undo = handleApplyBatch(served.question<'carryOut'>(undoOf(change), other.access));
-      await expect(undo).rejects.toThrow('reaches another cluster');
+      await expect(undo).rejects.toThrow('is now connected to a different cluster');
       expect((await other.member.client.get('', { prefix: true })).kvs).toEqual([]);
       expect(await served.interrupted()).toEqual([change]);
     } finally {

@@ -334,7 +334,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
       return commandLine([...words, '--from=half'], { cwd: place.dir });
     };
     const [, second, third] = revisions;
-    const missing = `changes from revision ${third} to ${third} were written, but are missing in half: it was not copied completely`;
+    const missing = `changes from revision ${third} to ${third} were written, but are missing in half: the location was not copied completely`;
     for (const at of [[], ['--at=0s']]) {
       const shown = await without(third, 'backup', 'show', 'copied', ...at);
       expect([shown.stdout, shown.stderr]).toEqual(['copied\n2\n', expect.stringContaining(missing)]);
@@ -609,7 +609,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
       const past = (...flags: string[]): ReturnType<typeof commandLine> =>
         commandLine(['history', 'lost', '--from=place', ...flags], { cwd: place.dir });
       const hint = `--backup=${backups[1]?.name}`;
-      expect((await past()).stderr).toContain(`${hint} shows what the key was there`);
+      expect((await past()).stderr).toContain(`${hint} shows the key's value in that backup`);
       expect((await past(hint)).stdout.match(/\d$/gm)).toEqual(['0', '1', '2', '3']);
     } finally {
       await again.stop('SIGKILL');

@@ -235,7 +235,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
       return expect([back.code, back.stderr]).toEqual([1, expect.stringContaining('only tsetcd members do')]);
     expect(back).toMatchObject({ code: 0, stdout: 'changed 1\n' });
     expect(await client.getText('past')).toBe('then');
-    expect((await tsetcd(['rollback', 'past', '--to=10h'])).stderr).toMatch(/remember times since 20/);
+    expect((await tsetcd(['rollback', 'past', '--to=10h'])).stderr).toMatch(/have recorded times only since 20/);
     expect((await tsetcd(['rollback', 'past', '--to=yesterday'])).code).toBe(128);
   });
 

@@ -78,7 +78,7 @@ describe.each(kinds)('a cluster of %s', { timeout: 120_000 }, (kind) => {
       expect(away.findings.find((f) => f.id === 'refused')?.what).toContain('m1 is down');
       await c.member(2).stop('SIGKILL');
       await until('the leader to be missed', async () => stagedIn(await report([endpoint])).includes('no-leader'));
-      expect((await report([endpoint])).unseen).toContain('alarms: members without a leader do not hear of new ones');
+      expect((await report([endpoint])).unseen).toContain('alarms: members without a leader do not receive new alarms');
     }));
 
   it('of one member has nothing, until an alarm is raised, users are forgotten and a downgrade begins', () =>

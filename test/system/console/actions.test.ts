@@ -235,7 +235,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await page.getByRole('button', { name: 'Review' }).click();
     await at.client.put('new', 'theirs', { lease: ID });
     await page.getByRole('button', { name: 'Save' }).click();
-    await page.getByRole('button', { name: 'Write mine over it' }).click();
+    await page.getByRole('button', { name: 'Overwrite with my version' }).click();
     await page.getByRole('heading', { name: 'new' }).waitFor();
     await at.client.revokeLease(ID);
     expect(await all()).toEqual({ new: '' });

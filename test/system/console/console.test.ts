@@ -141,7 +141,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await page.getByText('Somebody changed this key').waitFor();
     expect(await client.getText('edited')).toBe('somebody else');
     await page.locator('.diff .removed', { hasText: 'somebody else' }).waitFor();
-    await page.getByRole('button', { name: 'Write mine over it' }).click();
+    await page.getByRole('button', { name: 'Overwrite with my version' }).click();
     await expect.poll(() => value(page).textContent()).toContain('TWO');
     // The line ends are those that were there.
     expect(await client.getText('edited')).toBe('one\r\nTWO\r\n');
@@ -565,7 +565,7 @@ describe.skipIf(browserPath === undefined)('for others', () => {
         await page.getByLabel('Password').fill('secret');
         await page.getByRole('button', { name: 'Log in' }).click();
       };
-      await page.getByText('This console is for users of the cluster, and the cluster has none').waitFor();
+      await page.getByText('This console requires a login, but the cluster has no users').waitFor();
       await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
       await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
       await client.call(rpc.Auth.authEnable, {});

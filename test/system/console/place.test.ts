@@ -100,7 +100,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await page.getByRole('button', { name: 'Review' }).click();
     await page.route('**/api/save', async (route) => void (await route.fetch(), await route.abort()), { times: 1 });
     await page.getByRole('button', { name: 'Save' }).click();
-    await dialogOf(page).getByText('Whether anything was changed is not known').waitFor();
+    await dialogOf(page).getByText('It is unknown whether anything was changed').waitFor();
     await page.keyboard.press('Escape');
     await dialogOf(page).getByText('Your changes may already be saved').waitFor();
     expect(await at.client.getText('slow')).toBe('new');

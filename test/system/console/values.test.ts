@@ -98,7 +98,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     await page.locator('.diff .removed', { hasText: 'theirs' }).waitFor();
     expect(await at.client.getText('filed')).toBe('theirs');
     expect(await page.locator('.main h1').textContent()).toBe('filed');
-    await page.getByRole('button', { name: 'Write mine over it' }).click();
+    await page.getByRole('button', { name: 'Overwrite with my version' }).click();
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('mine');
     await at.done(opened);
   });

@@ -129,7 +129,7 @@ describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
       await row(tab, 'elsewhere').waitFor();
       await page.getByRole('button', { name: 'Save' }).click();
       // What was written can still be copied.
-      await page.getByText('reaches another cluster now: nothing was changed').waitFor();
+      await page.getByText('is now connected to a different cluster: nothing was changed').waitFor();
       await page.getByRole('button', { name: 'Back to editing' }).click();
       expect(await page.getByLabel('Key', { exact: true }).inputValue()).toBe('meant/for/the/first');
       await page.keyboard.press('Escape');
@@ -324,7 +324,7 @@ describe.skipIf(browserPath === undefined)('a user', () => {
       const [{ page }, { page: other }] = await Promise.all([openPage(browser, ui.url), openPage(browser, ui.url)]);
       for (const one of [page, other]) {
         await one.getByRole('link', { name: 'Users' }).click();
-        await one.getByText('Authentication is off').waitFor();
+        await one.getByText('Authentication is disabled').waitFor();
       }
       const dialog = page.getByRole('dialog');
       await page.getByRole('button', { name: 'New user' }).click();
@@ -338,12 +338,12 @@ describe.skipIf(browserPath === undefined)('a user', () => {
         await form.getByLabel('User').fill('root');
         await form.getByLabel('Password').fill('secret');
         await form.getByRole('button', { name: 'Log in' }).click();
-        await one.getByText('Authentication is off').waitFor({ state: 'detached' });
+        await one.getByText('Authentication is disabled').waitFor({ state: 'detached' });
       }
       // The address that the program has printed lets its tabs in again.
       await page.getByRole('button', { name: 'Disable authentication' }).click();
       await dialog.getByRole('button', { name: 'Disable' }).click();
-      await page.getByText('Authentication is off').waitFor();
+      await page.getByText('Authentication is disabled').waitFor();
       await other.getByRole('link', { name: 'Cluster' }).click();
       await other.getByText('The cluster is healthy.').waitFor();
     } finally {

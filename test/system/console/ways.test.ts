@@ -75,7 +75,7 @@ describe.skipIf(browserPath === undefined)('the feed', () => {
       port = other.options.clientPort;
       way.cut();
       await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
-      await page.getByText('reaches another cluster now: nothing was changed').waitFor();
+      await page.getByText('is now connected to a different cluster: nothing was changed').waitFor();
       expect((await there.get('', { prefix: true })).count).toBe(30);
       await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
       await page.getByText('This is the console of another cluster now').waitFor();

@@ -115,7 +115,7 @@ describe('an entry', () => {
   });
 
   it('of a newer version is not understood', () => {
-    expect(parsed({ format: 3 })).toBe(`${a}.json was written by a newer version; use a newer tsetcd`);
+    expect(parsed({ format: 3 })).toBe(`${a}.json was written by a newer version; upgrade tsetcd`);
   });
 
   it.each([
@@ -186,7 +186,7 @@ it('a backup is left out with the damaged whole one that it needs', async () => 
     .add(manifestFileName(d), encodeManifest(entry(d, { since: backupDataFileName(b) })))
     .add(backupDataFileName(d), 100);
   expect((await readBackupCatalog(held.storage)).problems[1]).toMatch(
-    `${d}.db and 1 before it need ${b}.db, which is 99 bytes long`,
+    `${d}.db and 1 earlier backups need ${b}.db, which is 99 bytes long`,
   );
   for (const name of [manifestFileName(d), backupDataFileName(d)]) held.files.delete(name);
   // The whole one may lie there without its entry.
@@ -260,7 +260,7 @@ describe('the one that is meant', () => {
     const all = of(entry(c), entry(a));
     expect(() => choose(all, 'x', { ...wanted, clusterId: 'c2' })).toThrow(/^no backup of the cluster c2 in x$/);
     expect(() => choose(all, 'x', { ...wanted, atMs: 0 })).toThrow(
-      /^no backup in x is that old: the oldest is from 2026-01-02T03:00:00.000Z$/,
+      /^no backup in x is old enough: the oldest is from 2026-01-02T03:00:00.000Z$/,
     );
   });
 
@@ -368,7 +368,7 @@ describe('the one that is meant', () => {
         }),
       );
     expect(() => choose(turns('xyxyxy'), 'x', wanted)).toThrow(
-      /^x has backups of several clusters with the id c1; give --backup; .* by host-x, etcd-20260102T22.* by host-y$/,
+      /^x has backups of several clusters with the id c1; select one with --backup; .* by host-x, etcd-20260102T22.* by host-y$/,
     );
     expect(choose(turns('xxxyyy'), 'x', wanted).history).toBe('x');
     // One backup of the lost cluster has a wrong time.
@@ -572,7 +572,7 @@ describe('the sign of life of a backup', () => {
     const held = new Listed();
     const blind = { ...held.storage, stat: async () => undefined } as BackupStorage;
     await expect(new BackupRunHeartbeat(blind, a, 10_000).begin()).rejects.toThrow(
-      'the place does not show a file that was just written',
+      'the place does not list a file that was just written to it',
     );
   });
 });

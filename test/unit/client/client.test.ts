@@ -120,7 +120,7 @@ describe('keys', () => {
     expect(script.called.at(-1)?.method).toBe('Put');
     await expect(client.put('a', 'v', { ttl: 0.5 })).rejects.toThrow('a ttl must be a whole number');
     for (const both of [{ lease: 1n }, { ignoreLease: true }])
-      await expect(client.put('a', 'v', { ttl: 60, ...both })).rejects.toThrow('either a ttl or a lease');
+      await expect(client.put('a', 'v', { ttl: 60, ...both })).rejects.toThrow('either ttl or lease, not both');
   });
 
   it('are watched as the options say', async () => {

@@ -101,7 +101,7 @@ it('a pause ends with its signal, and leaves nothing on one that lives on', asyn
 
 describe('a connection', () => {
   it('needs endpoints and a way to connect', () => {
-    expect(() => new FailoverConnection({ endpoints: ['a'] })).toThrow('needs a way to connect');
+    expect(() => new FailoverConnection({ endpoints: ['a'] })).toThrow('the connect option is required');
     expect(() => make({ endpoints: [] })).toThrow('client has no endpoints');
   });
 

@@ -39,7 +39,7 @@ export function chooseCredentialSource(env: AwsEnvironment, profile: AwsProfile)
     if (secretAccessKey === '')
       throw new BackupError(
         'AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY',
-        'set both, or neither for a profile',
+        'set both variables, or unset both to use a profile',
       );
     const sessionToken = env['AWS_SESSION_TOKEN'] || env['AWS_SECURITY_TOKEN'] || undefined;
     return { kind: 'static', credentials: { accessKeyId, secretAccessKey, sessionToken } };

@@ -71,7 +71,7 @@ export class S3HttpClient {
           parts.push(part);
           bytes += part.length;
           if (bytes > responseBytesMax)
-            response.destroy(new Error(`the answer has more than ${responseBytesMax} bytes`));
+            response.destroy(new Error(`the response has more than ${responseBytesMax} bytes`));
         });
         response.once('error', reject);
         response.once('end', () =>

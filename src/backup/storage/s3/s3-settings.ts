@@ -36,10 +36,10 @@ export function resolveS3Settings(location: string, endpoint: string, env: AwsEn
   const m = /^s3:\/\/([^/]+)(?:\/(.*))?$/s.exec(location);
   const bucket = m?.[1] ?? '';
   if (!bucketName.test(bucket))
-    throw new BackupError(`${location} names no bucket`, 'it is s3://BUCKET or s3://BUCKET/PREFIX');
+    throw new BackupError(`${location} names no bucket`, 'use s3://BUCKET or s3://BUCKET/PREFIX');
   const path = (m?.[2] ?? '').replace(/\/+$/, '');
   if (path.split('/').some((part) => part === '.' || part === '..'))
-    throw new BackupError(`${location} has "." or ".." as a part`, 'a bucket has no directories: write out the prefix');
+    throw new BackupError(`${location} has "." or ".." as a path segment`, 'a bucket has no directories: write out the prefix');
   const profile = readAwsProfile(env);
   const region = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || profile.settings.get('region') || 'us-east-1';
   const service = endpoint || configuredEndpoint('s3', env, profile);
@@ -86,7 +86,7 @@ function configuredEndpoint(
   if (!found && name !== 'default')
     throw new BackupError(
       `there is no profile ${name} in ${files.config} or ${files.credentials}`,
-      'AWS_PROFILE names it',
+      'the profile name comes from AWS_PROFILE',
     );
   return services.get(`${service}.endpoint_url`) || settings.get('endpoint_url') || '';
 }

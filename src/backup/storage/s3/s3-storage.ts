@@ -96,8 +96,8 @@ export class S3Storage implements BackupStorage {
       if (status !== 200) return;
       if (xmlRootName(text) !== kind)
         throw new BackupError(
-          `the service of ${this.name} does not speak S3`,
-          'check the endpoint: a console often has another port',
+          `the storage service of ${this.name} is not S3-compatible`,
+          "check the endpoint: the port may belong to the service's web console instead of its S3 API",
         );
       yield text;
       if (xmlElementText(text, 'IsTruncated') !== 'true') return;
@@ -105,10 +105,10 @@ export class S3Storage implements BackupStorage {
         from === 'NextKeyMarker' ? this.#decodeListedKey(text, xmlElementText(text, from)) : xmlElementText(text, from);
       const following = Object.fromEntries(Object.entries(next).map(([name, from]) => [name, parseMarker(from)]));
       if (Object.values(following)[0] === '')
-        throw new BackupError(`the service of ${this.name} returned a truncated listing without a continuation token`);
+        throw new BackupError(`the storage service of ${this.name} returned a truncated listing without a continuation token`);
       from = following;
     }
-    throw new BackupError(`the service of ${this.name} repeats a page of its list`);
+    throw new BackupError(`the storage service of ${this.name} returned the same page of a listing twice`);
   }
 
   /**
@@ -142,7 +142,7 @@ export class S3Storage implements BackupStorage {
    */
   #parseTime(text: string): number {
     const ms = Date.parse(text);
-    if (Number.isNaN(ms)) throw new BackupError(`the service of ${this.name} does not report modification times`);
+    if (Number.isNaN(ms)) throw new BackupError(`the storage service of ${this.name} does not report modification times`);
     return ms;
   }
 

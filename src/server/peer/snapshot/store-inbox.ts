@@ -133,7 +133,7 @@ export class StoreTransferInbox {
   }: StoreTransferHeader): { readonly kind: 'decode' | 'room'; readonly text: string } | undefined {
     const { disk, dir } = this.#options;
     if (!kept.every((name) => this.#held.has(name)))
-      return { kind: 'decode', text: 'a file that should be here is missing' };
+      return { kind: 'decode', text: 'a file of the resumed transfer is missing' };
     let freeBytes = disk.freeBytes(dir);
     for (const [name, sum] of this.#held) {
       if (kept.includes(name)) continue;
@@ -250,7 +250,7 @@ export class StoreTransferInbox {
     this.#expiry = this.#options.clock.after(ms, () => {
       const idleMs = this.#options.clock.mono() - this.#lastProgressMs;
       if (idleMs < partialTransferRetentionMs) return this.#expireIn(partialTransferRetentionMs - idleMs);
-      this.#delivery?.cancel('nothing has arrived for ten minutes');
+      this.#delivery?.cancel('no data was received for ten minutes');
       this.#drop();
     });
   }

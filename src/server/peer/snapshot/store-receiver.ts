@@ -159,7 +159,7 @@ class StoreReceiver {
     if (records?.isWhole === false)
       return this.#fail(
         'save',
-        `${name}: record with a wrong checksum at ${records.offset}, by the sender's disk or the network`,
+        `${name}: record with a wrong checksum at ${records.offset}, caused by the sender's disk or the network`,
       );
     this.#file = undefined;
     this.#unfinishedFiles++;
@@ -204,7 +204,7 @@ class StoreReceiver {
     this.#parts.whole(4, (length) => {
       const bytes = length.readUInt32BE(0);
       if (bytes === 0) take(undefined);
-      else if (bytes > storeTransferJsonBytesMax) this.#fail('decode', 'a text is too long');
+      else if (bytes > storeTransferJsonBytesMax) this.#fail('decode', 'a string in the transfer is too long');
       else this.#parts.whole(bytes, (text) => take(text.toString('utf8')));
     });
   }

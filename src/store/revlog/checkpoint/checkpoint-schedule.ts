@@ -139,7 +139,7 @@ export class CheckpointSchedule {
     // A failed checkpoint loses no data, since the log contains everything. But the next checkpoint is larger, and a
     // restart before then replays more.
     this.bytesSince += this.#bytesMax;
-    this.#parts.housekeeping.rest('the index is not written for now', error);
+    this.#parts.housekeeping.rest('writing index checkpoints is paused', error);
     this.#abortRun(error);
     // Callers that requested a checkpoint while this one was running, such as a graceful shutdown, need another one.
     if (this.#pendingRequests.length > 0 && !this.#parts.isDisposed) this.#parts.commits.defer();
@@ -161,7 +161,7 @@ export class CheckpointSchedule {
       this.writeNow(commit, end);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      this.#parts.housekeeping.rest('the index is not written for now', error);
+      this.#parts.housekeeping.rest('writing index checkpoints is paused', error);
     }
   }
 

@@ -134,14 +134,14 @@ export class LogReplay {
       throw new IndexPageError({
         path: shown.path,
         offset: checkpoint.at.offset,
-        what: 'the commit that the index shows is corrupt',
+        what: 'the commit to which the index checkpoint refers is corrupt',
       });
     if (shown === undefined || commit === undefined || commit.number !== checkpoint.commit) {
       const path = shown?.path ?? dir;
       throw new StoreCorruptError({
         path,
         offset: checkpoint.at.offset,
-        what: `the log does not have commit ${checkpoint.commit}, which the index shows`,
+        what: `the log does not have commit ${checkpoint.commit}, to which the index checkpoint refers`,
       });
     }
     // Free the index pages of files that were replaced since the checkpoint.
@@ -251,7 +251,7 @@ export class LogReplay {
       file.close();
     }
     options.log.warn(
-      'the last commit of the revision log is corrupt; what it ended was set aside, and comes from the WAL again',
+      'the last commit of the revision log is corrupt; its records were set aside and will be replayed from the WAL',
       { path },
     );
   }
@@ -302,7 +302,7 @@ export class LogReplay {
     if (state.liveRows === this.#versions) return;
     const fields = { path: dir, rows: this.#versions, counted: state.liveRows };
     options.log.error(
-      'the revision log has other rows than the store counted; keys may be missing, or deleted ones back',
+      'the number of records in the revision log differs from the stored count; keys may be missing, or deleted keys may have reappeared',
       fields,
     );
     const what = `${this.#versions} rows were found, but the store counted ${state.liveRows}`;

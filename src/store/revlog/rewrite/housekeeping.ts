@@ -71,7 +71,7 @@ export class DiskHousekeeping {
       (error) => {
         if (error === undefined || error.code === 'ENOENT') return;
         this.#unremoved.push(path);
-        this.rest('a log segment that was replaced is still there', error);
+        this.rest('a replaced log segment has not been removed yet', error);
       },
     );
   }

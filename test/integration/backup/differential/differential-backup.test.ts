@@ -44,7 +44,7 @@ async function run(...words: string[]): Promise<Made> {
     'json',
     ...words,
   ]);
-  expect({ code, stderr: stderr.replace(/^.* had no backup, though .*\n|^removed 2 old backups\n/, '') }).toEqual({
+  expect({ code, stderr: stderr.replace(/^.* contained no backup, although .*\n|^removed 2 old backups\n/, '') }).toEqual({
     code: 0,
     stderr: '',
   });
@@ -163,7 +163,7 @@ describe('with a key that was deleted, and a compaction', () => {
     const aside = at('aside.db');
     copyFileSync(join(folder, whole.name), aside);
     rmSync(join(folder, whole.name));
-    const lacks = `${later.name} needs ${whole.name}, which is missing: copy that here, or delete what needs it`;
+    const lacks = `${later.name} needs ${whole.name}, which is missing: copy it to this location, or delete the backups that depend on it`;
     expect((await commandLine(['backup', 'list', from()])).stderr).toContain(`left out: ${lacks}\n`);
     expect(
       await commandLine(['backup', 'restore', from(), `--backup=${later.name}`, `--data-dir=${folder}.no`]),

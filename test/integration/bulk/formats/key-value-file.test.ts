@@ -229,7 +229,7 @@ describe('what is refused', () => {
     ['an empty file', '\n# nothing\n', `${name}: no keys: the file is empty`],
     ['an export that was cut off', '{"export":1,"revision":9}\n{"key":"a","value":"1"}\n', 'truncated'],
     ['a YAML export that was cut off', 'export: 1\nrevision: 9\nkeys:\n  - key: a\n    value: x\n', 'truncated'],
-    ['another version', '{"export":2,"revision":9}\n{"end":true}\n', 'another version: export 2'],
+    ['another version', '{"export":2,"revision":9}\n{"end":true}\n', 'unsupported export format version 2'],
     ['no JSON', '{"key":"a","value":"1"}\n{"key"}\n', `${name}:2: invalid JSON: `],
     ['a list on a line', '{"key":"a","value":"1"}\n[1]\n', `${name}:2: expected a JSON object`],
     ['null on a line', '{"key":"a","value":"1"}\nnull\n', `${name}:2: expected a JSON object`],
@@ -339,7 +339,7 @@ describe('what is refused', () => {
     [
       'a variable in double quotes',
       'A=1\nB="http://${A}/"\n',
-      `${name}:2: programs do not agree on what \${A is in double quotes`,
+      `${name}:2: env parsers do not agree on what \${A is in double quotes`,
     ],
     ['an apostrophe in an environment', "A=it's\n", 'put it in double quotes'],
     ['a YAML list of texts', '- a\n- b\n', `${name}:1: not a key-value pair`],

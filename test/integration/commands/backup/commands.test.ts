@@ -44,7 +44,7 @@ interface Entry {
 }
 /** What `run` says of a new folder: each test has one of its own, for the same cluster. */
 const newPlace = (folder: string): string =>
-  `${at(folder)} had no backup, though this cluster was backed up before: if this is the same location, its disk is not mounted, or the name is wrong\n`;
+  `${at(folder)} contained no backup, although this cluster was backed up before: if you expected earlier backups there, check that its disk is mounted and its name is correct\n`;
 const made = async (folder: string, ...words: string[]): Promise<Entry> => {
   const { code, stdout, stderr } = await backup(['run', `--to=${at(folder)}`, '-w', 'json', ...words]);
   expect({ code, stderr: stderr.replace(newPlace(folder), '') }).toEqual({ code: 0, stderr: '' });
@@ -163,7 +163,7 @@ describe('encrypted', () => {
     expect(readFileSync(join(at('sealed'), name)).includes('do not tell')).toBe(false);
     const from = `--from=${at('sealed')}`;
     expect((await backup(['verify', from])).stdout).toBe(
-      `${name}: its checksum is right; what is in it needs the key\n`,
+      `${name}: its checksum is correct; verifying its contents requires the encryption key\n`,
     );
     expect((await backup(['verify', from, right])).stdout).toBe(`${name}: sound\n`);
     expect(await backup(['fetch', at('out.db'), from])).toMatchObject({

@@ -151,7 +151,7 @@ it('says that a backup comes from a corrupt member, and names one that does not'
   try {
     const why = 'it comes from a member whose data differed from that of other members';
     expect((await restore(`--data-dir=${at('c1')}`, `--at=${first.time}`)).stderr).toContain(
-      `${why}; the newest of another one is ${further.name} of ${further.time}, revision ${further.revision}\n`,
+      `${why}; the newest backup from another member is ${further.name} of ${further.time}, revision ${further.revision}\n`,
     );
     expect((await restore(`--data-dir=${at('c2')}`, `--backup=${first.name}`)).stderr).toContain(`${why}\n`);
   } finally {
@@ -266,7 +266,7 @@ it('says that a newer one was left out, as where a place was copied in part', as
   const later = 'etcd-20990102T030405Z-0000000c';
   writeFileSync(join(backups, `${later}.db`), '');
   try {
-    const said = `\nthere is a newer one, which was left out: ${later}.db\n`;
+    const said = `\na newer backup was skipped: ${later}.db\n`;
     expect(await restore(`--data-dir=${at('part')}`, key)).toMatchObject({
       code: 0,
       stderr: expect.stringContaining(said) as string,

@@ -85,12 +85,12 @@ it('tells a backup that was made from old ones that could not be removed', async
   expect(await run('--keep=1d')).toMatchObject({
     code: 5,
     stdout: line,
-    stderr: `Error: interrupted: ${entry.name} was made, and old backups may be left\n`,
+    stderr: `Error: interrupted: ${entry.name} was made, but old backups may not have been removed\n`,
   });
   read.mockResolvedValue({ entries: [], problems: [] });
   stop = new AbortController();
   vi.spyOn(signals, 'createStopSignal').mockReturnValue(stop.signal);
-  expect((await run('--keep=1d')).stderr).toContain(`${entry.name} was made, and is not in ${dir} any more`);
+  expect((await run('--keep=1d')).stderr).toContain(`${entry.name} was made, but is not in ${dir} any more`);
 });
 
 it('once, it ends with what came of it', async () => {
@@ -158,7 +158,7 @@ it('removes no more old backups after a signal to stop', async () => {
   expect(await run('--keep=1d')).toMatchObject({
     code: 5,
     stdout: line,
-    stderr: `Error: interrupted: ${entry.name} was made, and old backups may be left\n`,
+    stderr: `Error: interrupted: ${entry.name} was made, but old backups may not have been removed\n`,
   });
   expect(removed).toHaveBeenCalledOnce();
 });

@@ -27,7 +27,7 @@ describe('doctor', () => {
     await desk.ok(['user', 'add', 'ops', '--no-password']);
     const { stdout } = await desk.run(['doctor']);
     await desk.ok(['user', 'delete', 'ops']);
-    expect(stdout).toMatch(/ auth enable --confirm[^#\n]*\n {10}from then on everybody without a user is refused\n/);
+    expect(stdout).toMatch(/ auth enable --confirm[^#\n]*\n {10}requests without a user are then rejected\n/);
   });
 
   it('sums up on the first line, and ends with what monitoring knows', async () => {

@@ -11,7 +11,7 @@ import { ScriptedMember } from '../scripted-member.ts';
 
 it.each<[string, { readonly leader: bigint; readonly hasUrl: boolean }, string]>([
   ['follows', { leader: 7n, hasUrl: true }, "it has 5 of the leader's 5 log entries"],
-  ['is cut off', { leader: 0n, hasUrl: true }, 'nothing was done: m7 is not participating (it knows no leader)'],
+  ['is cut off', { leader: 0n, hasUrl: true }, 'nothing was done: m7 is not participating (it has no leader)'],
   ['has never started', { leader: 7n, hasUrl: false }, 'it does not answer: is it running?'],
 ])('one that %s', async (_, { leader, hasUrl }, hint) => {
   const one = await ScriptedMember.start();

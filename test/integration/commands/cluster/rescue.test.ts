@@ -106,7 +106,7 @@ Forcing a new cluster from m1:
   m3: log up to index 2 of term 1 (/m3)
   m2: no data directory given, and no answer
 
-m1, m3 are a majority: started with their data at their old addresses they serve, and nothing is lost.
+m1, m3 are a majority: if you start them with their data at their old addresses, the cluster recovers and nothing is lost.
 
 Forcing a new cluster from m1:
   Its whole log is kept, including the tail (1 entry) that was not yet known to be committed.
@@ -154,8 +154,8 @@ describe('after the report', () => {
     const { code, stdout } = await rescue(['/m2', '/m1', '--yes']);
     expect([code, made]).toEqual([0, [sole]]);
     expect(stdout.slice(stdout.indexOf('\n/m1 is'))).toBe(`
-/m1 is ready; its previous state is saved in /m1.before-rescue. Start its member with the flags that it always had.
-When it serves, bring up each of the others with an empty data directory; never start them with their old ones:
+/m1 is ready; its previous state is saved in /m1.before-rescue. Start its member with its usual flags.
+Once it is serving, start each of the other members with an empty data directory; never start them with their old ones:
 
   tsetcd server --name NAME --data-dir DIR --join ${served.join()} --listen-peer-urls http://ADDRESS:2380 --listen-client-urls http://ADDRESS:2379
 
@@ -203,8 +203,8 @@ ${otherSettingsHint}
 
 describe('it is refused', () => {
   it.each<readonly [readonly string[], number, string]>([
-    [[], 128, 'cluster rescue needs the data directories of the members that are left'],
-    [['/m1', '/m2', '--wal-dir=/wal'], 128, '--wal-dir is for one data directory'],
+    [[], 128, 'cluster rescue needs the data directories of the surviving members'],
+    [['/m1', '/m2', '--wal-dir=/wal'], 128, '--wal-dir can only be used with a single data directory'],
     [['/m1', '/other'], 128, '/other belongs to cluster d, and /m1 to c'],
     [['/m1', '/copy'], 128, '/copy and /m1 belong to the same member: pass only the newer copy'],
     [['/none'], 1, 'no /none'],
@@ -275,7 +275,7 @@ describe('it is refused', () => {
         const { code, stderr } = await rescue(['/m1', '--yes']);
         expect([code, stderr.split('\n').slice(0, 2)]).toEqual([
           1,
-          ['Error: nothing was done: other members may run, and the cluster may serve.', `  m3: ${refusal.message}`],
+          ['Error: nothing was done: other members may still be running, and the cluster may still be serving.', `  m3: ${refusal.message}`],
         ]);
         expect(made).toEqual([]);
       }
@@ -438,7 +438,7 @@ describe('it is refused', () => {
     expect(real).toEqual(dryRun);
     expect([real.code, made]).toEqual([1, []]);
     expect(real.stdout).toContain(
-      '  m3: may run; it cannot be asked from here: the name m3.invalid does not resolve on this machine\n',
+      '  m3: may run; it cannot be probed from this machine: the name m3.invalid does not resolve on this machine\n',
     );
     expect((await rescue(['/m1', '--yes', '--end-other-members'])).code).toBe(0);
   });

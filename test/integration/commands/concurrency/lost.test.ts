@@ -85,9 +85,9 @@ it('a lock that is taken is given up at once, or after a time, and the command i
   const { ID } = await desk.member.client.grantLease(600);
   await desk.member.client.put(kvs[0]?.key ?? 'l/1', '', { lease: ID });
   for (const [flag, error] of [
-    ['--try', 'somebody else has the lock'],
-    ['--timeout=0s', 'somebody else has the lock'],
-    ['--timeout=200ms', 'somebody else had the lock for 0.2 s'],
+    ['--try', 'the lock is held by another client'],
+    ['--timeout=0s', 'the lock is held by another client'],
+    ['--timeout=200ms', 'the lock was held by another client for 0.2 s'],
   ] as const) {
     expect(await desk.run(['lock', flag, 'l', ...command])).toMatchObject({
       code: 1,
@@ -111,7 +111,7 @@ it('a lock that is lost while a command runs is told', async () => {
   await desk.member.client.delete('l/', { prefix: true });
   await expect
     .poll(() => running.stderr, { timeout: 30_000 })
-    .toContain('the lock "l" was lost while the command runs');
+    .toContain('the lock "l" was lost while the command was running');
   writeFileSync(stop, '');
   expect(await running.done).toMatchObject({ code: 3 });
 });

@@ -486,7 +486,7 @@ describe('copy and rename', () => {
     await client.put('a/1', '1', { lease: ID });
     await client.put('other', '1', { lease: ID });
     await desk.put({ 'a/2': '2', 'a/3': '3' });
-    const why = '1 key left out, whose lease also has keys that you may not write';
+    const why = '1 key skipped, because their lease is shared with keys that you may not write';
     await withUser({ read: [''], readwrite: ['a/', 'b/'] }, async () => {
       const copied = await desk.run(['copy', 'a/', 'b/', '--user=u:u']);
       expect(copied).toMatchObject({ code: 1, stdout: 'created 2\n' });
@@ -540,12 +540,12 @@ describe('rollback and undelete', () => {
     await client.revokeLease(ended);
     expect(await desk.run(['rollback', 'l/', `--to=${header.revision}`])).toMatchObject({
       stdout: 'created 1\n',
-      stderr: '1 key left out, whose lease has ended since\n',
+      stderr: '1 key skipped, because their lease has expired\n',
     });
     expect((await client.list('l/')).map(({ key, lease }) => [String(key), lease])).toEqual([['l/mine', alive]]);
     await client.delete('l/mine');
     await desk.ok(['undelete', 'l/mine']);
-    expect((await desk.run(['undelete', 'l/gone'])).stderr).toContain('stays until somebody deletes it');
+    expect((await desk.run(['undelete', 'l/gone'])).stderr).toContain('no longer expires');
     expect((await client.list('l/')).map(({ lease }) => lease)).toEqual([0n, alive]);
   });
 
@@ -559,9 +559,9 @@ describe('rollback and undelete', () => {
     await withUser({ readwrite: ['l/'] }, async () => {
       expect(await desk.run(['rollback', 'l/', `--to=${then}`, '--user=u:u'])).toMatchObject({
         stdout: 'created 1\n',
-        stderr: '1 key left out, whose lease also has keys that you may not read\n',
+        stderr: '1 key skipped, because their lease is shared with keys that you may not read\n',
       });
-      expect((await desk.run(['undelete', 'l/a', '--user=u:u'])).stderr).toContain('stays until somebody deletes it');
+      expect((await desk.run(['undelete', 'l/a', '--user=u:u'])).stderr).toContain('no longer expires');
     });
     expect(await desk.pairs('l/')).toEqual({ 'l/a': '1', 'l/b': '2' });
   });

@@ -138,7 +138,7 @@ describe('a revision by its time', () => {
     expect(await get('--at=2h')).toMatchObject({
       code: 1,
       stderr:
-        'Error: the time given is 2h ago, but the members remember times since 2026-01-01 only: give a revision instead\n',
+        'Error: the time given is 2h ago, but the members have recorded times only since 2026-01-01 give a revision instead\n',
     });
   });
 
@@ -178,7 +178,7 @@ describe('a revision by its time', () => {
 
   it('is not told while the clocks of the members differ', async () => {
     a.pages['/revision?ago=600'] = () => '{"revision":0,"since":"2026-01-01","inDoubt":true,"isApart":true}';
-    const stderr: unknown = expect.stringContaining('the clocks of the members differ: correct them');
+    const stderr: unknown = expect.stringContaining('the revision at that time cannot be determined, because the members\' clocks differ: correct');
     expect(await get('--at=10m')).toMatchObject({ code: 1, stderr });
   });
 

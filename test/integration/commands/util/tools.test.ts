@@ -167,7 +167,7 @@ it('what is damaged is left out when that is wanted, and told', async () => {
     code: 0,
     stdout: '7, 8, 5\n',
     stderr:
-      'left out: x.db: page 1: oh\nleft out: x.db: page 2: oh\ncorrupt regions skipped: 2; everything else is there\n',
+      'left out: x.db: page 1: oh\nleft out: x.db: page 2: oh\ncorrupt regions skipped: 2; all other data was recovered\n',
   });
   expect((await util(['hashkv', 'x.db'])).stderr).toBe('');
   vi.spyOn(offline, 'computeOfflineHashKv').mockRejectedValue(

@@ -72,7 +72,7 @@ describe('files that were still for a while', () => {
 
   it('that are broken are told of once for each reason', () => {
     const listener = filesOf().listenerTls();
-    const failed = 'failed to reload TLS files; the former ones stay in use';
+    const failed = 'failed to reload TLS files; continuing with the previously loaded ones';
     change(certFile, 'junk');
     listener.refresh();
     change(certFile, 'junk');

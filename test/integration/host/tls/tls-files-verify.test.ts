@@ -140,7 +140,7 @@ describe('a peer must come from where its certificate says', () => {
     expect(await from(own, '127.0.0.1')).toBeUndefined();
     expect(await from(own, '::ffff:127.0.0.1')).toBeUndefined();
     expect(await from(own, '10.0.0.9')).toBe('x509: certificate is valid for 127.0.0.1, not 10.0.0.9');
-    expect(await from(own, undefined)).toContain('needs an address');
+    expect(await from(own, undefined)).toContain('because the remote address');
     // One without names comes from anywhere.
     expect(await from(plain, '10.0.0.9')).toBeUndefined();
   });

@@ -132,7 +132,7 @@ describe('a look at a directory', () => {
   });
 
   it.each([
-    ['', { index: 6, term: 2 }, 'ends at index 5, before what the store holds (6)'],
+    ['', { index: 6, term: 2 }, 'ends at index 5, which is behind the store (6)'],
     ['/wal', { index: 6, term: 2 }, 'Give the --wal-dir that this member has run with'],
     ['/wal', { index: 5, term: 3 }, 'Give the --wal-dir that this member has run with'],
   ])('refuses a log with which the member would not start: %j, store at %j', async (walDir, position, text) => {

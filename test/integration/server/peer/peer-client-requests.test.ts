@@ -175,7 +175,7 @@ it.each<[string, () => void, Partial<PeerRequestOptions>, RegExp]>([
     {},
     /^(unexpected EOF|aborted)$/,
   ],
-  ['is too large', () => undefined, { bytesMax: 3 }, /: the answer is too large$/],
+  ['is too large', () => undefined, { bytesMax: 3 }, /: the response is too large$/],
 ])('an answer that %s is an error, and its connection ends', async (_, prepare, options, error) => {
   prepare();
   const got = await ask(options);

@@ -62,7 +62,7 @@ it('a server that is believed answers, and its connection serves the next questi
   expect([paths, connections]).toEqual([['/version', '/version'], 1]);
   // An answer may be as long as is allowed.
   expect((await ask(client, 4)).error).toBeUndefined();
-  expect((await ask(client, 3)).error).toContain('the answer is too large');
+  expect((await ask(client, 3)).error).toContain('the response is too large');
   expect((await ask(client)).error).toBeUndefined();
   client.close();
   await until('all connections to end', () => ended === connections);

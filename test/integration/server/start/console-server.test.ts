@@ -78,7 +78,7 @@ describe('without users', () => {
     const { status, text } = await ask(consoleOf(), 'login', { name: 'a', password: 'b' });
     expect([status, text]).toEqual([
       401,
-      expect.stringContaining("without them the console is for the member's own machine"),
+      expect.stringContaining("so the console is available only from the member's own machine"),
     ]);
   });
 

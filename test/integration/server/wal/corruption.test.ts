@@ -106,7 +106,7 @@ describe('a torn tail', () => {
     if (opened instanceof WalError) throw opened;
     expect(opened.lastIndex).toBe(4);
     expect(m.disk.list(dir)).toEqual([firstName]);
-    expect(m.warnings).toContain('no copy of the torn WAL segment is kept');
+    expect(m.warnings).toContain('failed to keep a copy of the torn WAL segment');
     await closed(m, opened.wal);
   });
 

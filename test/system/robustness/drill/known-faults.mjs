@@ -87,7 +87,7 @@ export const faults = [
     changes: [
       [
         'src/client/health/presence.ts',
-        "return as('cut-off', false, 'it knows no leader')",
+        "return as('cut-off', false, 'it has no leader')",
         "return as('serves', true, '')",
       ],
     ],

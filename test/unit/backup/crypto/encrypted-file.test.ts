@@ -97,7 +97,7 @@ describe('an encrypted file', () => {
   it('names the key that it wants', () => {
     const other = new BackupSecretKey(Buffer.from('0'.repeat(32)));
     expect(() => all(seal(randomBytes(5)), other)).toThrow(
-      `was encrypted with the key ${key.id}, and this one is ${other.id}`,
+      `was encrypted with the key ${key.id}, but the given key is ${other.id}`,
     );
     expect(() => new BackupSecretKey(Buffer.from('password'))).toThrow('openssl rand -hex 32');
     expect(() => all(randomBytes(500))).toThrow('not an encrypted backup');

@@ -65,7 +65,7 @@ describe('a file', () => {
   });
 
   it.each([
-    ['of a later format', changed(8, 2), 'x was written by a newer version; use a newer tsetcd'],
+    ['of a later format', changed(8, 2), 'x was written by a newer version; upgrade tsetcd'],
     ['that was cut short', head.subarray(0, 100), 'x was altered, or is corrupt or truncated'],
     ['with another description', changed(16, 0), 'x was altered, or is corrupt or truncated'],
     ['with a very long one', changed(15, 1), 'x was altered, or is corrupt or truncated'],

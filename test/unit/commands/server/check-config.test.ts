@@ -15,13 +15,13 @@ describe('--check-config', () => {
     expect(text).toContain('name = a  (--name; default "default")');
     expect(text).toContain('heartbeat-interval = 50  (ETCD_HEARTBEAT_INTERVAL; default "100")');
     expect(text).toContain('--max-snapshots is deprecated');
-    expect(text).toContain('A member would start');
+    expect(text).toContain('The configuration is valid');
   });
 
   it('says what a config file makes ignored', () => {
     const text = explain(['--config-file=x.yml', '--name', 'a'], { ETCD_PRE_VOTE: 'false' }, 'heartbeat-interval: 60');
     expect(text).toContain('Configuration read from x.yml.');
-    expect(text).toContain('Ignored because of the file: --name, ETCD_PRE_VOTE.');
+    expect(text).toContain('Ignored, because a configuration file is used: --name, ETCD_PRE_VOTE.');
     expect(text).toContain('heartbeat-interval = 60  (heartbeat-interval; default "100")');
     expect(text).not.toContain('name = a');
   });

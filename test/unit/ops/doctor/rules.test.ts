@@ -103,7 +103,7 @@ it('two members that reach each other only through the third: it may not fail, a
   expect(found.findings[0]?.remedy).toContain('curl -k http://10.0.0.2:2380/version');
   // With its vote, a learner would only make the third one more important.
   const withLearner = report({ probes: visits, members: well.members?.map((m) => ({ ...m, isLearner: m.ID === 1n })) });
-  expect(withLearner.findings.find((f) => f.id === 'learner')?.remedy).toMatch(/^first let it reach all other members/);
+  expect(withLearner.findings.find((f) => f.id === 'learner')?.remedy).toMatch(/^first fix its connections to the other members/);
 });
 
 describe('figures of a member', () => {
@@ -244,7 +244,7 @@ describe('figures of a member', () => {
     expect(found.map((f) => f.id)).toEqual(told ? ['history'] : []);
     if (told)
       expect(found[0]?.remedy).toBe(
-        `tsetcd compaction ${revision} --physical --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379; tsetcd defrag --endpoints=10.0.0.1:2379  # and have it done regularly: --auto-compaction-retention=1h`,
+        `tsetcd compaction ${revision} --physical --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379; tsetcd defrag --endpoints=10.0.0.1:2379  # to compact regularly: --auto-compaction-retention=1h`,
       );
   });
 });
@@ -316,7 +316,7 @@ describe('members', () => {
       ['refused', 'refused'],
     ]);
     expect(docker.findings[0]?.what).toContain('m2 cannot be reached from here');
-    expect(docker.findings[0]?.remedy).toMatch(/^it runs: give the endpoint.*; if it was just started, wait/);
+    expect(docker.findings[0]?.remedy).toMatch(/^it is running: use an endpoint.*; if it was just started, wait/);
     // Without metrics there is a leader still, and so a majority.
     expect(report({ probes: [visitOf(1), away(2), away(3)] })).toMatchObject({ verdict: 'warning', spare: 0 });
   });
@@ -387,7 +387,7 @@ describe('members', () => {
       { probes: [cut], members: undefined },
     ]) {
       const [found] = findings(facts);
-      expect(found?.what).toMatch(/^no leader is known at 10\.0\.0\.3:2379\. Either .* or the others lead without it$/);
+      expect(found?.what).toMatch(/^no leader is known at 10\.0\.0\.3:2379\. Either .* or the other members have a leader that this endpoint cannot reach$/);
       expect(findings(facts).filter((f) => /cluster (rescue|replace)|member remove/.test(f.remedy))).toEqual([]);
     }
     expect(findings({ probes: [cut, ...silent], peerProbes: closed })[0]?.remedy).toContain('cluster rescue');
@@ -397,7 +397,7 @@ describe('members', () => {
     const members = membersOf({}, { name: '', clientURLs: [] });
     const found = findings({ members, probes: [visitOf(1, {}, { leader: 0n })] });
     expect(found.map((f) => f.id)).toEqual(['no-leader', 'unstarted']);
-    expect(found[1]?.remedy).toMatch(/^start it, .*it cannot be removed while no member leads$/);
+    expect(found[1]?.remedy).toMatch(/^start it, .*it cannot be removed while the cluster has no leader$/);
   });
 
   it('that have not started, or have no vote yet', () => {
@@ -664,7 +664,7 @@ describe('members', () => {
   it('where users were defined and nobody is asked', () => {
     expect(said({ authEnabled: false, users: 2 })).toEqual([
       'warning auth-forgotten: 2 users are defined, but authentication is disabled',
-      'warning open-to-all: everybody who reaches the members can read and change all keys: they require neither a login nor a client certificate',
+      'warning open-to-all: anyone who can reach the members can read and change all keys: they require neither a login nor a client certificate',
     ]);
     expect(said({ authEnabled: undefined, users: 2 })).toEqual([]);
     const ownCertificate = { fromMs: nowMs, untilMs: nowMs + 9000 * hourMs };
@@ -688,7 +688,7 @@ it('without a leader nobody can log in, and the metrics still tell', () => {
     });
   const facts = { members: undefined, authEnabled: undefined };
   expect(said({ ...facts, probes: [closed(1, 0), closed(2, 0)] })).toEqual([
-    'critical no-leader: 10.0.0.1:2379, 10.0.0.2:2379: the metrics show no leader there, so nobody can log in. Either no member leads, and nothing can be written, or the others lead without it',
+    'critical no-leader: 10.0.0.1:2379, 10.0.0.2:2379: the metrics show no leader there, so nobody can log in. Either the cluster has no leader and accepts no writes, or the other members have a leader that this endpoint cannot reach',
   ]);
   expect(report({ ...facts, probes: [closed(1, 0), closed(2, 1)] })).toMatchObject({
     verdict: 'unknown',
@@ -703,7 +703,7 @@ describe('the way there', () => {
   it.each<readonly [ProbeFailure['kind'], string, string]>([
     ['unknown-name', 'x', 'fix the name'],
     ['refused', 'x', 'start the member there'],
-    ['silent', 'x', 'whether the machine is up'],
+    ['silent', 'x', 'check that the machine is up'],
     ['needs-tls', 'x', 'use --endpoints=https://10.0.0.9:2379,'],
     ['speaks-plain', 'x', 'use --endpoints=http://10.0.0.9:2379,'],
     ['certificate', 'x509: signed by unknown authority', '--cacert=FILE'],
@@ -799,7 +799,7 @@ describe('the way there', () => {
       visitOf(2, { ...at, metrics }),
     ];
     expect(said({ members: membersOf(shared, shared, shared), probes: visits })).toEqual([
-      'critical silent: balancer:2379 leads to several members, and one of them accepts connections, but does not answer: probably m3',
+      'critical silent: balancer:2379 is a load balancer for several members, and one of them accepts connections, but does not answer: probably m3',
     ]);
     // The balancer did not lead to m2, which its peers are connected with: m3 is the one that they miss.
     const peers = new ScrapedMetrics(
@@ -877,7 +877,7 @@ describe('the way there', () => {
     const doors = knocks('open', 'open', 'open').map((k, i) => (i === 1 ? { ...k, url: `http://${host(2)}:2379` } : k));
     expect(findings({ ...mistaken, peerProbes: doors }).map((f) => f.what)).toEqual([
       expect.stringContaining(
-        'the others know m2 as http://10.0.0.2:2379, and do not reach it there (clients are served there)',
+        'the others know m2 as http://10.0.0.2:2379, but cannot reach it there (clients are served there)',
       ),
     ]);
     for (const all of [

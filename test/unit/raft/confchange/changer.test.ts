@@ -176,7 +176,7 @@ test.each<[string, [number, number][], ConfState | undefined]>([
 });
 
 test.each<[string, Partial<ConfState>]>([
-  ['learner and voter', { voters: [1n], learners: [1n] }],
+  ['learner and a voter', { voters: [1n], learners: [1n] }],
   ['learner and outgoing voter', { voters: [1n], votersOutgoing: [2n], learners: [2n] }],
   ['learner to be and no outgoing voter', { voters: [1n], votersOutgoing: [1n], learnersNext: [2n] }],
   ['learner to be and incoming voter', { voters: [1n, 2n], votersOutgoing: [2n], learnersNext: [2n] }],

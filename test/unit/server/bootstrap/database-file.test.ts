@@ -355,7 +355,7 @@ describe('the database file', () => {
       await first.stop();
       disk.fault = () => undefined;
       expect(
-        lines.filter((l) => l.level === 'warn' && l.message.includes('the store itself is whole')).length,
+        lines.filter((l) => l.level === 'warn' && l.message.includes('the store itself is intact')).length,
         name,
       ).toBe(1);
       expect(isPlaceholderPath(disk, file), name).toBe(true);

@@ -129,7 +129,7 @@ describe('a member that joins', () => {
   it('stays away from a cluster whose entries it cannot read, or that cannot read its own', async () => {
     for (const cluster of ['3.4.0', '3.5.0'])
       await expect(join({ cluster })).rejects.toThrow(
-        `incompatible with current running cluster: the cluster is at version ${cluster.slice(0, 3)}, and its members and those of 3.7 would stop`,
+        `incompatible with current running cluster: the cluster is at version ${cluster.slice(0, 3)}, whose members cannot run in one cluster with members of 3.7 would stop`,
       );
     expect(await join({ cluster: '3.6.0' })).toMatchObject({ memberId: 0xbn });
   });
@@ -215,7 +215,7 @@ describe('names in peer URLs', () => {
     await expect(join({}, [list.replaceAll(':2380', ':2381')], resolve)).rejects.toThrow('error validating peerURLs');
     await expect(
       join({}, ['--initial-cluster=a=http://two.example:2380,b=http://10.0.0.2:2380'], resolve),
-    ).rejects.toThrow('are no member');
+    ).rejects.toThrow('do not belong to any member');
   });
 
   it('are not resolved where the text is the same, nor is localhost', async () => {

@@ -231,17 +231,17 @@ describe('a start is refused', () => {
     [
       'when the log ends before the store',
       { store: (b) => members(b, 6, 3) },
-      'the WAL in data/member/wal ends at raft index 5, before what the store holds (6)',
+      'the WAL in data/member/wal ends at raft index 5, which is behind the store (6)',
     ],
     [
       'when log and store tell of different terms',
       { store: (b) => members(b, 4, 1) },
-      'raft index 4 has term 1 in the one and 2 in the other',
+      'raft index 4 has term 1 in the store and 2 in the other',
     ],
     [
       'when they do so behind a snapshot',
       { snapshot: { index: 2, term: 1, confState: confStateOf(0xan) }, store: (b) => members(b, 4, 1) },
-      'raft index 4 has term 1 in the one and 2 in the other',
+      'raft index 4 has term 1 in the store and 2 in the other',
     ],
     [
       'when the store lags behind the snapshot',

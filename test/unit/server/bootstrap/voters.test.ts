@@ -77,7 +77,7 @@ describe('refused configuration changes', () => {
       await store.close();
       const { log, lines } = keptLog();
       const again = await startOn(disk, { args: [...args, ...more], log });
-      expect(lines.find((l) => l.message.includes('are no members'))?.fields['unknown-member-ids']).toEqual([
+      expect(lines.find((l) => l.message.includes('are not members'))?.fields['unknown-member-ids']).toEqual([
         'a56d',
         'a56e',
       ]);
@@ -87,7 +87,7 @@ describe('refused configuration changes', () => {
     }
     const quiet = keptLog();
     await (await startOn(disk, { args, log: quiet.log })).stop();
-    expect(quiet.lines.some((l) => l.message.includes('are no members'))).toBe(false);
+    expect(quiet.lines.some((l) => l.message.includes('are not members'))).toBe(false);
   });
 });
 

@@ -102,7 +102,7 @@ describe('a remark', () => {
     ['unsafe no-fsync is enabled', ['--unsafe-no-fsync'], []],
     ['Running http and grpc server on single port', [], ['--listen-client-http-urls=http://127.0.0.1:1']],
     [
-      'TLS cipher suites are left out',
+      'ignoring TLS cipher suites that',
       ['--cipher-suites=TLS_RSA_WITH_3DES_EDE_CBC_SHA'],
       ['--cipher-suites=TLS_AES_128_GCM_SHA256'],
     ],

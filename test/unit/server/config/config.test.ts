@@ -102,11 +102,11 @@ describe('the command line', () => {
     ],
     [
       ['--socket-reuse-port'],
-      '--socket-reuse-port is not supported by this build: Node shares a port between processes only from 23.1 on; an upgrade of one member needs no shared port',
+      '--socket-reuse-port is not supported by this build: Node supports sharing a port between processes only since 23.1, and upgrading a member does not require it',
     ],
     [
       ['--log-outputs', 'systemd/journal'],
-      '--log-outputs systemd/journal is not supported by this build: write to stderr, which systemd takes into the journal',
+      '--log-outputs systemd/journal is not supported by this build: write to stderr, which systemd forwards to the journal',
     ],
     [['--config-file', '/none'], 'open /none: no such file or directory'],
   ])('does not verify %j', (argv, message) => {

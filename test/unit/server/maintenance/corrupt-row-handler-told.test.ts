@@ -145,7 +145,7 @@ describe('a member alone', () => {
     rows.met(damaged(5));
     run();
     expect(lines.at(-1)).toEqual({
-      message: 'the search for corrupt records was given up',
+      message: 'the search for corrupt records was aborted',
       fields: { error: 'disk gone' },
     });
     expect([closed, found.length]).toEqual([1, 1]);

@@ -41,7 +41,7 @@ it('asks once, however often the row is met, until a copy fits', () => {
   for (const answer of [undefined, copy, copy, copy, copy]) asked[0]?.each(answer);
   expect(lines).toEqual([
     'a record is corrupt; fetching it from another member',
-    'repaired a corrupt record with the copy of another member',
+    'repaired a corrupt record with a copy from another member',
   ]);
   while (clock.step());
   expect(asked).toHaveLength(1);

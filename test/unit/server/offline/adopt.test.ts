@@ -70,7 +70,7 @@ describe('a file that cannot be read', () => {
 
 it('a file that does not fit the log is refused, with what can be done where there is a store', async () => {
   await etcdAt(disk, '/e', { index: 9 }, logged);
-  const refused = `${db} is a bbolt file that cannot be taken over: the raft log ends at index 4, before what ${db} holds (9)`;
+  const refused = `${db} is a bbolt file that cannot be imported: the raft log ends at index 4, before what ${db} holds (9)`;
   await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
     code: 'data-refused',
     message: refused,

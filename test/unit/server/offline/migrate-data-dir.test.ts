@@ -193,7 +193,7 @@ describe('who votes', () => {
       { terms },
     );
     const move = migrateFromEtcd(toolOn(disk), fromEtcd);
-    if (refused) await expect(move).rejects.toThrow('one of several members of a cluster older than 3.6');
+    if (refused) await expect(move).rejects.toThrow('member belongs to a multi-member cluster older than 3.6');
     else expect(await move).toMatchObject({ memberId: a });
   });
 });
@@ -258,7 +258,7 @@ describe('a stopped member’s directory', () => {
   it('goes on to etcd from the file that an orderly stop left beside the store', async () => {
     const disk = newDisk();
     await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
-    await expect(migrateToEtcd(toolOn(disk), fromEtcd)).rejects.toThrow('/e is a data directory of etcd already');
+    await expect(migrateToEtcd(toolOn(disk), fromEtcd)).rejects.toThrow('/e is already an etcd data directory');
     disk.mkdir('/e/member/snap/db.store', 0o700);
     expect(await migrateToEtcd(toolOn(disk), fromEtcd)).toMatchObject({ rows: 2, revision: 3, consistentIndex: 5 });
     expect(await computeOfflineHashKv(toolOn(disk), '/n', 0)).toEqual(

@@ -82,7 +82,7 @@ it.each(['token', 'another'])(
     const told: string[] = [];
     const log = { ...silentLog, warn: (message: string) => told.push(message) };
     await restoreSnapshot({ ...toolOn(disk), log }, { ...restoreDefaults, initialClusterToken });
-    expect(told.filter((text) => text.includes('the id that it had'))).toHaveLength(
+    expect(told.filter((text) => text.includes('the same ID as'))).toHaveLength(
       initialClusterToken === 'token' ? 1 : 0,
     );
   },

@@ -302,7 +302,7 @@ it('a directory into which a restore is running is neither served nor called a r
   const open = (): unknown => openDataDir(disk, resolveDataDirPaths({ dataDir: '/out', walDir: '' }), silentLog);
   expect(open).toThrow(DataDirLockedError);
   expect(() => createIncompleteDataDir(disk, '/out', '')).toThrow(OfflineToolError);
-  const hint = expect.stringContaining('wait until that has ended') as string;
+  const hint = expect.stringContaining('wait until it has finished') as string;
   await expect(restoreSnapshot(tool, restoreDefaults)).rejects.toMatchObject({ hint });
   release();
   expect(open).toThrow(UnusableDataError);

@@ -307,9 +307,9 @@ describe('a damaged bbolt file', () => {
     const page = Math.floor(file.indexOf('value 200 ') / 4096);
     file.writeUInt32LE(1, page * 4096);
     store(disk, path, file);
-    await expect(readSnapshotStatus(tool, path)).rejects.toThrow(`page ${page}: says that it is page 1`);
+    await expect(readSnapshotStatus(tool, path)).rejects.toThrow(`page ${page}: has the page ID 1`);
     await restoreSnapshot(salvaging(), { ...restoreDefaults, path, skipHashCheck: true, dataDir: '/new' });
-    expect(lines).toEqual([`${path}: page ${page}: says that it is page 1`]);
+    expect(lines).toEqual([`${path}: page ${page}: has the page ID 1`]);
     const found = keysIn(disk, '/new/member/snap/db.store');
     expect(found.length).toBeGreaterThan(350);
     expect(found).not.toContain(202);

@@ -81,7 +81,7 @@ it('a store that a received snapshot has not reached is refused', async () => {
   const disk = new FaultyDisk(clock);
   await etcdAt(disk, '/e', { ...two, index: 1 }, logged);
   await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow(
-    '/e holds a snapshot that has not become its store yet',
+    '/e contains a received snapshot that is not installed yet',
   );
   expect((await readSurvivingMember(toolOn(disk), '/e', '')).lastIndex).toBe(6);
 });

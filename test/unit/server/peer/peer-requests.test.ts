@@ -60,7 +60,7 @@ describe('versions', () => {
   it('that are none say why', () => {
     expect(told<unknown>((done) => fetchPeerVersion(answering(500), timeoutMs, done))).toEqual([
       undefined,
-      'unexpected answer with status 500',
+      'unexpected response with status 500',
     ]);
     expect(told<unknown>((done) => fetchPeerVersion(answering(undefined, 'away'), timeoutMs, done))).toEqual([
       undefined,

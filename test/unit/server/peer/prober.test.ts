@@ -85,7 +85,7 @@ it('a peer that does not answer, or not as it should, is told of every five seco
   asked.shift()?.(undefined, { status: 200, headers: {}, body: Buffer.from('{"Now":"yesterday"}') });
   runTo(15_000);
   expect(warnings.map(([message, fields]) => [message, fields?.['error']])).toEqual(
-    ['away', 'unexpected answer with status 404', 'unexpected answer with status 200'].map((e) => [
+    ['away', 'unexpected response with status 404', 'unexpected response with status 200'].map((e) => [
       'prober detected unhealthy status',
       e,
     ]),

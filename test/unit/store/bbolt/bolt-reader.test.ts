@@ -72,7 +72,7 @@ const twoLeaves = (...children: (readonly [string, number])[]): Buffer[] => [
 
 describe('a damaged page', () => {
   it.each<[string, Buffer[], string, string[]]>([
-    ['has another number', [patched(leaf(3, abc), (b) => (b[0] = 4))], 'page 3: says that it is page 4', []],
+    ['has another number', [patched(leaf(3, abc), (b) => (b[0] = 4))], 'page 3: has the page ID 4', []],
     [
       'runs beyond the file',
       [patched(leaf(3, abc), (b) => (b[12] = 1))],
@@ -95,19 +95,19 @@ describe('a damaged page', () => {
     [
       'has a key beyond its end',
       [patched(leaf(3, abc), (b) => b.writeUInt32LE(4096, 16 + 24))],
-      'page 3: an entry that reaches beyond its page',
+      'page 3: an entry extends beyond its page',
       ['a', 'c'],
     ],
     [
       'has a value beyond its end',
       [patched(leaf(3, abc), (b) => b.writeUInt32LE(4096, 16 + 28))],
-      'page 3: an entry that reaches beyond its page',
+      'page 3: an entry extends beyond its page',
       ['a', 'c'],
     ],
     [
       'has a key among its entries',
       [patched(leaf(3, abc), (b) => b.writeUInt32LE(47, 16 + 4))],
-      'page 3: an entry that reaches beyond its page',
+      'page 3: an entry extends beyond its page',
       ['b', 'c'],
     ],
     [
@@ -138,14 +138,14 @@ describe('a damaged page', () => {
     [
       'begins before the key that its parent says',
       twoLeaves(['b', 4], ['m', 5]),
-      'page 4: keys below those its parent says',
+      'page 4: keys are lower than the parent page\'s separator key',
       ['m', 'n'],
     ],
     ['has children out of order', twoLeaves(['m', 5], ['a', 4]), 'page 3: keys out of order', ['m', 'n']],
     [
       'has a child twice',
       twoLeaves(['a', 4], ['d', 4], ['m', 5]),
-      'page 4: belongs to two places',
+      'page 4: is referenced twice',
       ['a', 'b', 'c', 'm', 'n'],
     ],
     [
@@ -163,7 +163,7 @@ describe('a damaged page', () => {
     [
       'has a child without a place',
       [patched(twoLeaves(['a', 4], ['m', 5])[0] as Buffer, (b) => b.writeUInt32LE(5000, 16)), ...twoLeaves().slice(1)],
-      'page 3: an entry that reaches beyond its page',
+      'page 3: an entry extends beyond its page',
       ['m', 'n'],
     ],
     [
@@ -176,7 +176,7 @@ describe('a damaged page', () => {
         patched(leaf(4, abc), (b) => b.writeUInt32LE(5000, 24)),
         leaf(5, [{ key: 'm' }]),
       ],
-      'page 4: keys below those its parent says',
+      'page 4: keys are lower than the parent page\'s separator key',
       ['m'],
     ],
   ])('%s', (_name, pages, what, rest) => {
@@ -297,7 +297,7 @@ describe('rows', () => {
 
   const sound = { key: encodeRevisionKey(2 ** 47, 2 ** 32 - 2), value: kv('b') };
   it.each<[string, Entry, string, Entry[]]>([
-    ['is no revision', { key: Buffer.alloc(17, 1), value: kv('a') }, 'is no revision', []],
+    ['is not a valid revision', { key: Buffer.alloc(17, 1), value: kv('a') }, 'is not a valid revision', []],
     [
       'has a revision of 49 bits',
       { key: encodeRevisionKey(2 ** 48, 0), value: kv('a') },
@@ -310,11 +310,11 @@ describe('rows', () => {
       `revision 4.${2 ** 32 - 1} cannot follow 3.1`,
       [sound],
     ],
-    ['is no stored key', { key: encodeRevisionKey(4, 0), value: 'x' }, 'revision 4.0 is no stored key', [sound]],
+    ['is not a valid key-value record', { key: encodeRevisionKey(4, 0), value: 'x' }, 'revision 4.0 is not a valid key-value record', [sound]],
     [
       'is a tombstone with a value',
       { key: mark(encodeRevisionKey(4, 0)), value: kv('a') },
-      'revision 4.0 is no stored key',
+      'revision 4.0 is not a valid key-value record',
       [sound],
     ],
   ])('one that %s is told and left out', (_name, entry, what, behind) => {

@@ -101,7 +101,7 @@ describe('a damaged file', () => {
       branch(2, 3),
       branch(3, 2),
     ]);
-    expect(problemOf(circle)?.message).toContain('two places');
+    expect(problemOf(circle)?.message).toContain('is referenced twice');
     const far = Buffer.concat([encodeBoltMetaPage(0, meta), encodeBoltMetaPage(1, meta), branch(2, 77), branch(3, 2)]);
     expect(problemOf(far)?.message).toContain('outside');
   });

@@ -443,7 +443,7 @@ describe('page store', () => {
     made.free(2);
     const table = checkpoint(made);
     const store = IndexPageStore.open({ disk, path, cacheBytes, table });
-    for (const id of [0, 2, 4, 5000]) expect(() => store.fetch(id)).toThrow(`page ${id} is not there`);
+    for (const id of [0, 2, 4, 5000]) expect(() => store.fetch(id)).toThrow(`page ${id} is missing`);
     disk.fault = (op) => (op === 'read' ? 'EIO' : undefined);
     for (let i = 0; i < 300; i++) expect(() => store.fetch(3)).toThrow(/offset 4096: page 3 cannot be read: EIO/);
     expect(store.frames).toBe(1);
@@ -459,7 +459,7 @@ describe('page store', () => {
     ])
       expect(() =>
         IndexPageStore.open({ disk, path, cacheBytes, table: { ...table, slots: Uint32Array.from(slots) } }),
-      ).toThrow('where another one does');
+      ).toThrow('overlaps another page');
     expect(() => IndexPageStore.open({ disk, path: '/other.pages', cacheBytes, table })).toThrow(
       'cannot be opened: ENOENT',
     );

@@ -80,7 +80,7 @@ describe('where a bucket is', () => {
 
   it('not below parts that a URL does away with', () => {
     for (const place of ['s3://bkt/..', 's3://bkt/x/../y', 's3://bkt/./x', 's3://bkt/x/./'])
-      expect(() => resolveS3Settings(place, '', keys), place).toThrow('has "." or ".." as a part');
+      expect(() => resolveS3Settings(place, '', keys), place).toThrow('has "." or ".." as a path segment');
     expect(resolveS3Settings('s3://bkt/..x/.y', '', keys).prefix).toBe('..x/.y/');
   });
 

@@ -284,7 +284,7 @@ describe('names', () => {
     const page = { status: 200, body: '<!DOCTYPE html><html><body>Console</body></html>' };
     for (const answer of [page, { status: 200 }, { status: 200, body: '{}' }]) {
       service.instead = () => answer;
-      expect(await failure(bucket().list())).toContain(`the service of ${place} does not speak S3`);
+      expect(await failure(bucket().list())).toContain(`the storage service of ${place} is not S3-compatible`);
     }
   });
 
@@ -317,7 +317,7 @@ describe('errors that pass', () => {
   const isCompletion = ({ method, query }: Asked): boolean => method === 'POST' && query.has('uploadId');
 
   it.each<readonly [string, (asked: Asked) => boolean, Answer | 'cut']>([
-    ['a part that came too slowly', isPart, { status: 400, body: errorOf('RequestTimeout') }],
+    ['a path segment that came too slowly', isPart, { status: 400, body: errorOf('RequestTimeout') }],
     ['too many requests', isPart, { status: 503, body: errorOf('SlowDown') }],
     ['a connection that is cut', isPart, 'cut'],
     ['a completion that fails behind status 200', isCompletion, { status: 200, body: errorOf('InternalError') }],

@@ -82,43 +82,43 @@ describe('the member goes on', () => {
     [
       'no room for rewrites',
       'ENOSPC',
-      'segments of the log are not rewritten for now',
+      'rewriting log segments is paused',
       (op, path) => op === 'write' && path.endsWith('.seg.tmp'),
     ],
     [
       'no descriptor for rewrites',
       'EMFILE',
-      'segments of the log are not rewritten for now',
+      'rewriting log segments is paused',
       (op, path) => op === 'open' && path.endsWith('.seg.tmp'),
     ],
     [
       'rewritten files that cannot be synced',
       'EIO',
-      'segments of the log are not rewritten for now',
+      'rewriting log segments is paused',
       (op, path) => op === 'sync' && path.endsWith('.seg.tmp'),
     ],
     [
       'rewritten files that get no name',
       'ENOSPC',
-      'segments of the log are not rewritten for now',
+      'rewriting log segments is paused',
       (op, path) => op === 'rename' && path.endsWith('.seg.tmp'),
     ],
     [
       'no room for the index',
       'ENOSPC',
-      'the index is not written for now',
+      'writing index checkpoints is paused',
       (op, path) => op === 'write' && path.includes('/index'),
     ],
     [
       'an index that cannot be synced',
       'EIO',
-      'the index is not written for now',
+      'writing index checkpoints is paused',
       (op, path) => op === 'sync' && path.includes('/index'),
     ],
     [
       'no descriptor for a checkpoint',
       'EMFILE',
-      'the index is not written for now',
+      'writing index checkpoints is paused',
       (op, path) => op === 'open' && path.endsWith('index.ckpt.tmp'),
     ],
     [
@@ -127,7 +127,7 @@ describe('the member goes on', () => {
       'continuing in the last log segment: the next one cannot be created',
       (op, path, isNew) => op === 'open' && path.endsWith('-0000.seg') && isNew(),
     ],
-    ['nothing is removed', 'EIO', 'a log segment that was replaced is still there', (op) => op === 'unlink'],
+    ['nothing is removed', 'EIO', 'a replaced log segment has not been removed yet', (op) => op === 'unlink'],
   ];
   for (const [what, code, warning, hits] of cases)
     it(what, async () => {
