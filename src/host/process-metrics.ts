@@ -3,12 +3,11 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { isLinux, isWindows } from './platform/os.ts';
 
-/** Bytes per page; the same on all supported Linux systems. */
-const pageBytes = 4096;
-
-function readStatmBytes(field: number): number {
+/** Reads `status` rather than `statm`, which counts pages: on arm64, a page may have 4, 16 or 64 KiB. */
+function readStatusBytes(field: 'VmRSS' | 'VmSize'): number {
   try {
-    return Number(readFileSync('/proc/self/statm', 'latin1').split(' ')[field]) * pageBytes;
+    const [, value = ''] = readFileSync('/proc/self/status', 'latin1').split(`\n${field}:`);
+    return Number.parseInt(value, 10) * 1024;
   } catch {
     return readMemoryUsage().rss;
   }
@@ -59,8 +58,8 @@ export const processMetricReaders = {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1e6;
   },
-  residentBytes: (): number => readStatmBytes(1),
-  virtualBytes: (): number => readStatmBytes(0),
+  residentBytes: (): number => readStatusBytes('VmRSS'),
+  virtualBytes: (): number => readStatusBytes('VmSize'),
   openFds(): number {
     try {
       return readdirSync(isLinux ? '/proc/self/fd' : '/dev/fd').length;
