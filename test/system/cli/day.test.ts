@@ -142,7 +142,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect((await tsetcd(['copy', 'from/', 'to/'])).stdout).toBe('nothing to do\n');
     expect(await below('to/')).toEqual(all);
     await client.put('to/007', 'other');
-    expect((await tsetcd(['copy', 'from/', 'to/'])).stderr).toContain('to/007 is there with another value');
+    expect((await tsetcd(['copy', 'from/', 'to/'])).stderr).toContain('to/007 already exists with another value');
     expect((await tsetcd(['copy', 'from/', 'to/', '--overwrite'])).stdout).toBe('changed 1\n');
     // As after an interruption: some are moved already, and one is there twice.
     for (const name of names.slice(0, 50)) await client.put(`moved/${name}`, `value ${name}`);

@@ -447,7 +447,7 @@ describe('copy and rename', () => {
     for (const command of ['copy', 'rename']) {
       expect(await desk.fails([command, 'a/', 'b/'])).toEqual({
         code: 1,
-        error: 'b/1 is there with another value: --overwrite changes it. Nothing more was written',
+        error: 'b/1 already exists with another value: --overwrite changes it. Nothing more was written',
       });
       expect(await desk.pairs('')).toEqual({ 'a/1': 'new', 'b/1': 'old' });
     }
@@ -473,7 +473,7 @@ describe('copy and rename', () => {
     await desk.put({ 'a/1': 'x' });
     await client.put('b/1', 'x', { lease: ID });
     expect(await desk.ok(['copy', 'a/', 'b/'])).toBe('nothing to do\n');
-    const error = 'b/1 is there under another lease: --overwrite changes it. Nothing more was written';
+    const error = 'b/1 already exists under another lease: --overwrite changes it. Nothing more was written';
     expect(await desk.fails(['rename', 'a/', 'b/'])).toEqual({ code: 1, error });
     expect(await desk.ok(['rename', 'a/', 'b/', '--overwrite'])).toBe('moved 1\n');
     await client.revokeLease(ID);
