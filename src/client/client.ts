@@ -89,7 +89,7 @@ export function checkClient(client: Client, what: string): void {
   const given = client as Partial<Client> & { readonly client?: unknown };
   if (typeof given?.call === 'function' && typeof given.txn === 'function') return;
   throw new TypeError(
-    `${what} needs a client: const client = connect()${given?.client === undefined ? '' : '; to use a session's client, pass session.client'}`,
+    `${what} needs a client: const client = connect()${given?.client === undefined ? '' : '; for a session, pass session.client'}`,
   );
 }
 

@@ -142,7 +142,7 @@ function fetchRevisions(options: RestoredDataCheckOptions): Promise<ReadonlyMap<
   });
 }
 
-/** Those of the peers that list themselves as having served, or do not answer. */
+/** The peers that list themselves as having served, or do not answer. */
 async function findPossiblyServed({ transport }: RestoredDataCheckOptions, peers: MemberId[]): Promise<MemberId[]> {
   const requestMembers = transport.requestMembers?.bind(transport);
   if (requestMembers === undefined) return [];
