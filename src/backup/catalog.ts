@@ -221,7 +221,8 @@ function describeMissingFullBackup(
   file: StorageFileInfo | undefined,
   wrong?: string,
 ): string | undefined {
-  if (file === undefined) return `${name}, which is missing: copy it to this location, or delete the backups that depend on it`;
+  if (file === undefined)
+    return `${name}, which is missing: copy it to this location, or delete the backups that depend on it`;
   const what = wrong ?? (file.fault === undefined ? undefined : `${name} cannot be read: ${file.fault}`);
   return what?.replace(name, `${name}, which`);
 }

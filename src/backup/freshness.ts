@@ -33,7 +33,10 @@ export function describeBackupFreshness(
   problem?: string,
 ): { readonly isOk: boolean; readonly text: string } {
   if (state === undefined)
-    return { isOk: false, text: 'all backups are dated in the future: check the clocks of this machine and of the machine that runs the backup job' };
+    return {
+      isOk: false,
+      text: 'all backups are dated in the future: check the clocks of this machine and of the machine that runs the backup job',
+    };
   const ageMs = Math.max(0, nowMs - state.untilMs);
   const facts = `stored up to ${new Date(state.untilMs).toISOString()} (${formatDuration(Math.round(ageMs / 1000) * 1000)} ago), revision ${state.revision}`;
   if (problem !== undefined) return { isOk: false, text: `stalled: ${facts}; no later changes are stored: ${problem}` };

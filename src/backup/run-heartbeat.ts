@@ -49,7 +49,8 @@ export class BackupRunHeartbeat {
   async begin(): Promise<number> {
     await this.#writeRunFile();
     const now = (await this.#storage.stat(this.#name))?.changedMs;
-    if (now === undefined) throw new BackupError(`${this.#storage.name} does not list a file that was just written to it`);
+    if (now === undefined)
+      throw new BackupError(`${this.#storage.name} does not list a file that was just written to it`);
     this.#timer = setInterval(() => {
       // Errors are ignored here, since the next update follows soon. `check` throws if updates
       // failed for too long.

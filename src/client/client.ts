@@ -228,7 +228,9 @@ function leaseId(id: bigint): bigint {
 function checkTxnParts<T extends object>(list: readonly T[]): readonly T[] {
   const wrong: unknown = list.find((part: unknown) => typeof part !== 'object' || part === null);
   if (wrong === undefined && !list.includes(undefined as never)) return list;
-  throw new TypeError(`a transaction takes values created by compare and op, not ${wrong === null ? 'null' : typeof wrong}`);
+  throw new TypeError(
+    `a transaction takes values created by compare and op, not ${wrong === null ? 'null' : typeof wrong}`,
+  );
 }
 
 function rangeRequest(

@@ -588,7 +588,12 @@ function examineUsage(
   add: AddFinding,
 ): void {
   if (leaf.ca)
-    add('warning', 'usage', 'the certificate is itself a CA', 'use a certificate issued by this CA instead: cert issue');
+    add(
+      'warning',
+      'usage',
+      'the certificate is itself a CA',
+      'use a certificate issued by this CA instead: cert issue',
+    );
   // Without this extension, every use is allowed.
   if (usages.length === 0 || usages.includes('anyExtendedKeyUsage')) {
     add('ok', 'usage', 'any');

@@ -50,7 +50,9 @@ export function writeFailedSyncMarker(
     marked = true;
     try {
       file.write(
-        utf8Bytes(`${error.message}\nThe next start rewrites the data that may not have reached the disk, and removes this file.\n`),
+        utf8Bytes(
+          `${error.message}\nThe next start rewrites the data that may not have reached the disk, and removes this file.\n`,
+        ),
         0,
       );
     } finally {

@@ -155,7 +155,7 @@ it.skipIf(isWindows)(
       expect(readFileSync(join(snap, 'db')).equals(before)).toBe(true);
 
       await member.start();
-      expect(member.log).toContain('imported etcd\'s bbolt file');
+      expect(member.log).toContain("imported etcd's bbolt file");
       const again = connect({ endpoints: [member.endpoint] });
       const got = await again.get('k');
       expect(got.kvs.map((kv) => kv.modRevision)).toEqual([header?.revision]);

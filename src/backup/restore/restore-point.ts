@@ -92,7 +92,9 @@ export async function openRestorePoint(
     for (const line of await describeChanges(storage, { entry: manifest, state, ...found }, replayTarget))
       reporter.log(line);
     if (named !== undefined && target.revision === undefined && plan.revision > changes.revision)
-      reporter.log(`changes recorded after this backup reach revision ${plan.revision}: --revision=${plan.revision} includes them`);
+      reporter.log(
+        `changes recorded after this backup reach revision ${plan.revision}: --revision=${plan.revision} includes them`,
+      );
     // A compaction adds no revision, so it may follow the base directly. Only a backup's name alone excludes it.
     const compacted =
       named !== undefined && target.revision === undefined

@@ -42,7 +42,9 @@ export function clockSkewWarnings(
         ]),
     ...(to === undefined
       ? []
-      : [`according to the clock of another machine, revision ${to} had also been written by then; ${flags(to)} selects it`]),
+      : [
+          `according to the clock of another machine, revision ${to} had also been written by then; ${flags(to)} selects it`,
+        ]),
   ];
 }
 

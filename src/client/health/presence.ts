@@ -188,7 +188,11 @@ function classifyByPeerPort(
   // A probe without a response is inconclusive: the member may be running on the other side of a network partition.
   if (silent !== undefined)
     return as('unknown', undefined, `${silent.url}: ${silent.why}; its machine is off, or cannot be reached from here`);
-  return as('unknown', undefined, `it cannot be probed from this machine: ${doors.find((k) => k.why !== '')?.why ?? why}`);
+  return as(
+    'unknown',
+    undefined,
+    `it cannot be probed from this machine: ${doors.find((k) => k.why !== '')?.why ?? why}`,
+  );
 }
 
 /**

@@ -320,7 +320,10 @@ async function refuseLiveCluster(
   if (newest.members.some((m) => !isHere(m.id))) {
     const url = await listenForPeerConnection(newest.members.filter((m) => isHere(m.id)).flatMap((m) => m.peerUrls));
     if (url !== undefined)
-      doubts.push({ who: 'another member', why: `something is connecting to ${url}, which only other members would do` });
+      doubts.push({
+        who: 'another member',
+        why: `something is connecting to ${url}, which only other members would do`,
+      });
   }
   return doubts.map(({ who, why }) => ({
     who,

@@ -76,7 +76,9 @@ async function decodedLines(show: Show): Promise<LineDiffer> {
     const toText = (kv: KeyValue): string | undefined => (kv.value.length === 0 ? '' : show(kv.value)?.text());
     const [before, after] = [d.old && toText(d.old), d.new && toText(d.new)];
     if ((d.old !== undefined && before === undefined) || (d.new !== undefined && after === undefined)) return undefined;
-    return before === after ? ['  the values differ only in bytes that are not decoded'] : diffValueLines(before, after);
+    return before === after
+      ? ['  the values differ only in bytes that are not decoded']
+      : diffValueLines(before, after);
   };
 }
 

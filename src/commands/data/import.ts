@@ -143,7 +143,8 @@ function parseImportSettings(inv: CommandInvocation, prefix: Uint8Array | undefi
     throw badArgsError('`--overwrite` and `--skip-existing` cannot be set at the same time, choose one');
   let rename = (key: Uint8Array): Uint8Array => key;
   if (inv.flags.given('to')) {
-    if (prefix === undefined) throw badArgsError('--to needs a file that records the exported prefix, as written by `export`');
+    if (prefix === undefined)
+      throw badArgsError('--to needs a file that records the exported prefix, as written by `export`');
     const to = argumentToBytes(inv.flags.string('to'));
     rename = (key) => replaceKeyPrefix(key, { from: prefix, to });
   }

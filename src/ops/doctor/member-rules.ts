@@ -166,7 +166,8 @@ function learnerRemedy(c: RuleContext, lines: readonly MemberOverview[], member:
   if (!hasCaughtUp(lines, member)) return 'wait until it has caught up: only then can it be promoted (member promote)';
   if (c.memberHealth(BigInt(`0x${member ?? '0'}`))?.apartFrom !== undefined)
     return 'first fix its connections to the other members (see the other warning): after its promotion (member promote), the quorum would depend on the members that it can reach';
-  if (voters === 1) return 'let a third member join first (server --join): a cluster of two voters tolerates no failure';
+  if (voters === 1)
+    return 'let a third member join first (server --join): a cluster of two voters tolerates no failure';
   return c.command(`member promote ${member}`);
 }
 

@@ -51,7 +51,8 @@ export function validateMembershipConfig(config: MembershipConfig): string | und
       return `${id.toString(16)} is both a learner and a voter`;
   }
   for (const id of config.learnersNext) {
-    if (!config.votersOutgoing.has(id)) return `${id.toString(16)} is about to become a learner, but is not an outgoing voter`;
+    if (!config.votersOutgoing.has(id))
+      return `${id.toString(16)} is about to become a learner, but is not an outgoing voter`;
     if (config.voters.has(id)) return `${id.toString(16)} is about to become a learner, but is also an incoming voter`;
   }
   if (!isJointConfig(config) && config.autoLeave) return 'automatic leave without a joint configuration';

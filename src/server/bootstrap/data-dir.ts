@@ -70,7 +70,9 @@ export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock
   makeDir(disk, paths.dataDir, log);
   for (const name of disk.list(paths.dataDir)) {
     if (name === 'proxy')
-      throw new UnusableDataError(`invalid datadir: ${paths.dataDir}/proxy belongs to a v2 proxy, which is no longer supported`);
+      throw new UnusableDataError(
+        `invalid datadir: ${paths.dataDir}/proxy belongs to a v2 proxy, which is no longer supported`,
+      );
     if (!knownNames.has(name))
       log.warn('found invalid file under data directory', { filename: name, 'data-dir': paths.dataDir });
   }

@@ -238,10 +238,13 @@ export async function closeAndExportStore(options: CloseStoreOptions): Promise<v
 export async function exportStoreToBbolt({ disk, clock, log, snapDir, backend }: CloseStoreOptions): Promise<boolean> {
   const { export_ } = databasePathsIn(snapDir);
   if (backend.sizeInUseBytes > bboltExportBytesMax) {
-    log.info('the store is too large to export as a bbolt file at each shutdown; use tsetcd util migrate-to-etcd to create one', {
-      'size-in-use-bytes': backend.sizeInUseBytes,
-      'bytes-max': bboltExportBytesMax,
-    });
+    log.info(
+      'the store is too large to export as a bbolt file at each shutdown; use tsetcd util migrate-to-etcd to create one',
+      {
+        'size-in-use-bytes': backend.sizeInUseBytes,
+        'bytes-max': bboltExportBytesMax,
+      },
+    );
     return false;
   }
   const freeBytes = disk.freeBytes(snapDir);

@@ -129,7 +129,8 @@ section('Member', (flag) => {
   flag('grpc-keepalive-timeout', 'duration', '20s', 'Time a client has to answer a ping; 0 turns it off.');
   flag('socket-reuse-port', 'bool', 'false', 'SO_REUSEPORT on listeners.', {
     key: 'socket-options.reuse-port',
-    reason: 'Node supports sharing a port between processes only since 23.1, and upgrading a member does not require it',
+    reason:
+      'Node supports sharing a port between processes only since 23.1, and upgrading a member does not require it',
   });
   flag('socket-reuse-address', 'bool', 'false', 'SO_REUSEADDR on listeners (always set here).', {
     key: 'socket-options.reuse-address',

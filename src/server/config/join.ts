@@ -31,8 +31,7 @@ export function parseJoinConfig({ values, given }: Pick<RawServerOptions, 'value
   const hosts = values.get('join') as readonly string[];
   const [user, passwordFile] = [text('join-user'), text('join-password-file')];
   if (hosts.length === 0) {
-    if (user !== '' || passwordFile !== '')
-      refuse('--join-user and --join-password-file require --join');
+    if (user !== '' || passwordFile !== '') refuse('--join-user and --join-password-file require --join');
     return undefined;
   }
   if (given.has('force-new-cluster'))

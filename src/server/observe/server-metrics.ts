@@ -207,8 +207,16 @@ export class ServerMetrics {
     const commit = 'etcd_debugging_disk_backend_commit';
     this.#commit = {
       whole: r.histogram('etcd_disk_backend_commit_duration_seconds', 'Latency of backend commits.', diskBuckets),
-      write: r.histogram(`${commit}_write_duration_seconds`, 'Time that backend commits spend writing and syncing.', diskBuckets),
-      spill: r.histogram(`${commit}_spill_duration_seconds`, 'Always 0: this metric is specific to bbolt.', diskBuckets),
+      write: r.histogram(
+        `${commit}_write_duration_seconds`,
+        'Time that backend commits spend writing and syncing.',
+        diskBuckets,
+      ),
+      spill: r.histogram(
+        `${commit}_spill_duration_seconds`,
+        'Always 0: this metric is specific to bbolt.',
+        diskBuckets,
+      ),
       rebalance: r.histogram(
         `${commit}_rebalance_duration_seconds`,
         'Always 0: this metric is specific to bbolt.',

@@ -159,10 +159,13 @@ export async function lockUnlessReadOnly<T>(
     return await lock();
   } catch (error) {
     if (!(error instanceof DiskError) || !readOnlyCodes.includes(error.code)) throw error;
-    tool.storageLog.warn('reading without a lock, because the directory is read-only; make sure that no member is using it', {
-      path: dir,
-      error: error.message,
-    });
+    tool.storageLog.warn(
+      'reading without a lock, because the directory is read-only; make sure that no member is using it',
+      {
+        path: dir,
+        error: error.message,
+      },
+    );
     return undefined;
   }
 }

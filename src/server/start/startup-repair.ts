@@ -89,7 +89,9 @@ export async function repairStartupRowsFromPeers(
     while (missing.size > 0) {
       if (clock.mono() >= until || ![...missing].every((row) => repairer.fetch(row))) return false;
       if (clock.mono() >= reportAt) {
-        log.warn('records needed for startup are corrupt; waiting to fetch them from other members', { rows: missing.size });
+        log.warn('records needed for startup are corrupt; waiting to fetch them from other members', {
+          rows: missing.size,
+        });
         server.onLongStart?.();
         reportAt = clock.mono() + reportIntervalMs;
       }

@@ -344,7 +344,8 @@ class TreeCursor implements BoltCursor {
     this.#visit(readU64(run, at + 8));
     const child = this.#stack[this.#stack.length - 1] as Frame;
     const first = child.count === 0 ? undefined : firstKey(child);
-    if (first === undefined || compareBytes(first, key) < 0) this.#fail(child.id, "keys are lower than the parent page's separator key");
+    if (first === undefined || compareBytes(first, key) < 0)
+      this.#fail(child.id, "keys are lower than the parent page's separator key");
   }
 
   #visit(page: number): void {

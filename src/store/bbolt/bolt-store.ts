@@ -85,7 +85,8 @@ class BoltRows implements RowScan {
     const tombstone = keyBytes === tombstoneKeyBytes;
     if (main < this.#main || main > mainMax || sub > subMax || (main === this.#main && sub <= this.#sub))
       return this.#error(`revision ${main}.${sub} cannot follow ${this.#main}.${this.#sub}`);
-    if (!isEncodedKeyValue(value, tombstone)) return this.#error(`revision ${main}.${sub} is not a valid key-value record`);
+    if (!isEncodedKeyValue(value, tombstone))
+      return this.#error(`revision ${main}.${sub} is not a valid key-value record`);
     this.#main = main;
     this.#sub = sub;
     return { main, sub, tombstone, value };

@@ -98,7 +98,10 @@ export class RevisionTimesFile {
       }
       if (bytes.subarray(0, magic.length).equals(magic) && (bytes[magic.length] as number) > version) {
         this.#isClosed = true;
-        log.warn('the revision times were written by a newer version; no times are recorded until that version runs again', { path });
+        log.warn(
+          'the revision times were written by a newer version; no times are recorded until that version runs again',
+          { path },
+        );
         return table;
       }
       if (readAll(bytes, table)) this.#idMs = bytes.readDoubleLE(24);

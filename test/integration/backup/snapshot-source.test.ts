@@ -117,9 +117,7 @@ it('a member that is cut off comes last, and is named when nobody else can give 
   expect((await take(alone, leader)).taken).toMatchObject({ memberId: '1' });
   expect(said.err).toBe('');
   expect((await take(alone)).taken).toMatchObject({ memberId: '3' });
-  expect(said.err).toBe(
-    `${alone.endpoint}: it has no leader, so the newest writes may be missing from its snapshot\n`,
-  );
+  expect(said.err).toBe(`${alone.endpoint}: it has no leader, so the newest writes may be missing from its snapshot\n`);
 });
 
 it.each([

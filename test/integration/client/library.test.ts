@@ -227,7 +227,11 @@ describe('mistakes', () => {
       () => client.get('a', 'prefix' as never),
       'the options of get must be an object, not a string',
     ],
-    ['an unknown order', () => client.get('a', { sort: 'ASCEND' as never }), "sort must be an object such as { by: 'KEY'"],
+    [
+      'an unknown order',
+      () => client.get('a', { sort: 'ASCEND' as never }),
+      "sort must be an object such as { by: 'KEY'",
+    ],
     [
       'an unknown comparison',
       () => compare.value('a', '==' as never, 'b'),

@@ -250,7 +250,10 @@ describe.skipIf(browserPath === undefined).each(kinds)('another %s cluster', (ki
         to = second.options.clientPort;
         way.cut();
         way.delayMs = 0;
-        await page.getByRole('dialog').getByText('is now connected to a different cluster: nothing was changed').waitFor();
+        await page
+          .getByRole('dialog')
+          .getByText('is now connected to a different cluster: nothing was changed')
+          .waitFor();
         expect(await count(there)).toBe(all);
         await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
         await page.getByRole('alert').filter({ hasText: 'another cluster' }).waitFor();

@@ -31,7 +31,13 @@ it.each([
   ['one that serves goes', '+++', '++', '1 of 3 voters may fail now, 0 of 2 afterwards', true],
   ['the wrong one goes', '++-', '+-', 'nothing can be written afterwards: too few of 2 voters take part', true],
   ['a learner gets its vote', '++l', '+++', '0 of 2 voters may fail now, 1 of 3 afterwards', false],
-  ['a second voter', '+l', '++', '0 of 1 voters may fail now, 0 of 2 afterwards, and both are then needed for writes', true],
+  [
+    'a second voter',
+    '+l',
+    '++',
+    '0 of 1 voters may fail now, 0 of 2 afterwards, and both are then needed for writes',
+    true,
+  ],
   [
     'two cannot be asked, of which one must take part',
     '+??',

@@ -20,7 +20,10 @@ export function loadTrustedCaCertificates(bundle: string, env: AwsEnvironment): 
   const isNamed = Boolean(env['SSL_CERT_FILE'] || env['SSL_CERT_DIR']);
   const usual = bundle === '' ? rootCertificates : [inFile(bundle)];
   if (usual[0] === '')
-    throw new BackupError(`there are no certificates in ${bundle}`, 'the file name comes from AWS_CA_BUNDLE or ca_bundle');
+    throw new BackupError(
+      `there are no certificates in ${bundle}`,
+      'the file name comes from AWS_CA_BUNDLE or ca_bundle',
+    );
   const machine = bundle === '' || isNamed ? loadSystemCAs(env) : undefined;
   return [...usual, machine ?? '', inFile(env['NODE_EXTRA_CA_CERTS'])].join('\n');
 }

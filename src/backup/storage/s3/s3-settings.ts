@@ -39,7 +39,10 @@ export function resolveS3Settings(location: string, endpoint: string, env: AwsEn
     throw new BackupError(`${location} names no bucket`, 'use s3://BUCKET or s3://BUCKET/PREFIX');
   const path = (m?.[2] ?? '').replace(/\/+$/, '');
   if (path.split('/').some((part) => part === '.' || part === '..'))
-    throw new BackupError(`${location} has "." or ".." as a path segment`, 'a bucket has no directories: write out the prefix');
+    throw new BackupError(
+      `${location} has "." or ".." as a path segment`,
+      'a bucket has no directories: write out the prefix',
+    );
   const profile = readAwsProfile(env);
   const region = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || profile.settings.get('region') || 'us-east-1';
   const service = endpoint || configuredEndpoint('s3', env, profile);

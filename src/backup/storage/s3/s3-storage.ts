@@ -105,7 +105,9 @@ export class S3Storage implements BackupStorage {
         from === 'NextKeyMarker' ? this.#decodeListedKey(text, xmlElementText(text, from)) : xmlElementText(text, from);
       const following = Object.fromEntries(Object.entries(next).map(([name, from]) => [name, parseMarker(from)]));
       if (Object.values(following)[0] === '')
-        throw new BackupError(`the storage service of ${this.name} returned a truncated listing without a continuation token`);
+        throw new BackupError(
+          `the storage service of ${this.name} returned a truncated listing without a continuation token`,
+        );
       from = following;
     }
     throw new BackupError(`the storage service of ${this.name} returned the same page of a listing twice`);
@@ -142,7 +144,8 @@ export class S3Storage implements BackupStorage {
    */
   #parseTime(text: string): number {
     const ms = Date.parse(text);
-    if (Number.isNaN(ms)) throw new BackupError(`the storage service of ${this.name} does not report modification times`);
+    if (Number.isNaN(ms))
+      throw new BackupError(`the storage service of ${this.name} does not report modification times`);
     return ms;
   }
 

@@ -44,7 +44,10 @@ async function run(...words: string[]): Promise<Made> {
     'json',
     ...words,
   ]);
-  expect({ code, stderr: stderr.replace(/^.* contained no backup, although .*\n|^removed 2 old backups\n/, '') }).toEqual({
+  expect({
+    code,
+    stderr: stderr.replace(/^.* contained no backup, although .*\n|^removed 2 old backups\n/, ''),
+  }).toEqual({
     code: 0,
     stderr: '',
   });

@@ -275,7 +275,10 @@ describe('it is refused', () => {
         const { code, stderr } = await rescue(['/m1', '--yes']);
         expect([code, stderr.split('\n').slice(0, 2)]).toEqual([
           1,
-          ['Error: nothing was done: other members may still be running, and the cluster may still be serving.', `  m3: ${refusal.message}`],
+          [
+            'Error: nothing was done: other members may still be running, and the cluster may still be serving.',
+            `  m3: ${refusal.message}`,
+          ],
         ]);
         expect(made).toEqual([]);
       }

@@ -178,7 +178,9 @@ describe('a revision by its time', () => {
 
   it('is not told while the clocks of the members differ', async () => {
     a.pages['/revision?ago=600'] = () => '{"revision":0,"since":"2026-01-01","inDoubt":true,"isApart":true}';
-    const stderr: unknown = expect.stringContaining('the revision at that time cannot be determined, because the members\' clocks differ: correct');
+    const stderr: unknown = expect.stringContaining(
+      "the revision at that time cannot be determined, because the members' clocks differ: correct",
+    );
     expect(await get('--at=10m')).toMatchObject({ code: 1, stderr });
   });
 

@@ -169,7 +169,10 @@ describe('a socket', () => {
     sink.write('d');
     sink.write('e');
     expect([stream.lines[0], ...stream.lines.slice(2)]).toEqual(['a', 'd', 'e']);
-    expect(lossOf(stream.lines[1] ?? '')).toMatchObject({ msg: 'dropped log lines: the log output was not being read', dropped: 2 });
+    expect(lossOf(stream.lines[1] ?? '')).toMatchObject({
+      msg: 'dropped log lines: the log output was not being read',
+      dropped: 2,
+    });
     sink.flush();
     sink.close();
   });

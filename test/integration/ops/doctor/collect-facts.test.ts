@@ -230,7 +230,9 @@ it('a load balancer that leads to a member which hangs leads to the others, too,
     );
     expect(report.members).toBe(3);
     expect(report.findings.map((f) => f.what)).toContainEqual(
-      expect.stringContaining('is a load balancer for several members, and one of them accepts connections, but does not answer'),
+      expect.stringContaining(
+        'is a load balancer for several members, and one of them accepts connections, but does not answer',
+      ),
     );
   } finally {
     balancer.close();

@@ -106,7 +106,11 @@ async function join({
 describe('a cluster is left alone', () => {
   it.each<readonly [string, Known, RegExp]>([
     ['that has a member of this name', { name: 'm1' }, /^the cluster has a member called "m1" already, at http:/],
-    ['of another id than the endpoints have', { id: '8' }, /belong, as seen from this machine, to a different cluster than/],
+    [
+      'of another id than the endpoints have',
+      { id: '8' },
+      /belong, as seen from this machine, to a different cluster than/,
+    ],
     ['that is newer', { cluster: '3.9.0' }, /^the cluster is at version 3\.9\.0, and this program at 3\.7/],
     [
       'where this member has served already',

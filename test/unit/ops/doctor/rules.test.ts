@@ -103,7 +103,9 @@ it('two members that reach each other only through the third: it may not fail, a
   expect(found.findings[0]?.remedy).toContain('curl -k http://10.0.0.2:2380/version');
   // With its vote, a learner would only make the third one more important.
   const withLearner = report({ probes: visits, members: well.members?.map((m) => ({ ...m, isLearner: m.ID === 1n })) });
-  expect(withLearner.findings.find((f) => f.id === 'learner')?.remedy).toMatch(/^first fix its connections to the other members/);
+  expect(withLearner.findings.find((f) => f.id === 'learner')?.remedy).toMatch(
+    /^first fix its connections to the other members/,
+  );
 });
 
 describe('figures of a member', () => {
@@ -387,7 +389,9 @@ describe('members', () => {
       { probes: [cut], members: undefined },
     ]) {
       const [found] = findings(facts);
-      expect(found?.what).toMatch(/^no leader is known at 10\.0\.0\.3:2379\. Either .* or the other members have a leader that this endpoint cannot reach$/);
+      expect(found?.what).toMatch(
+        /^no leader is known at 10\.0\.0\.3:2379\. Either .* or the other members have a leader that this endpoint cannot reach$/,
+      );
       expect(findings(facts).filter((f) => /cluster (rescue|replace)|member remove/.test(f.remedy))).toEqual([]);
     }
     expect(findings({ probes: [cut, ...silent], peerProbes: closed })[0]?.remedy).toContain('cluster rescue');

@@ -138,7 +138,7 @@ describe('a damaged page', () => {
     [
       'begins before the key that its parent says',
       twoLeaves(['b', 4], ['m', 5]),
-      'page 4: keys are lower than the parent page\'s separator key',
+      "page 4: keys are lower than the parent page's separator key",
       ['m', 'n'],
     ],
     ['has children out of order', twoLeaves(['m', 5], ['a', 4]), 'page 3: keys out of order', ['m', 'n']],
@@ -176,7 +176,7 @@ describe('a damaged page', () => {
         patched(leaf(4, abc), (b) => b.writeUInt32LE(5000, 24)),
         leaf(5, [{ key: 'm' }]),
       ],
-      'page 4: keys are lower than the parent page\'s separator key',
+      "page 4: keys are lower than the parent page's separator key",
       ['m'],
     ],
   ])('%s', (_name, pages, what, rest) => {
@@ -310,7 +310,12 @@ describe('rows', () => {
       `revision 4.${2 ** 32 - 1} cannot follow 3.1`,
       [sound],
     ],
-    ['is not a valid key-value record', { key: encodeRevisionKey(4, 0), value: 'x' }, 'revision 4.0 is not a valid key-value record', [sound]],
+    [
+      'is not a valid key-value record',
+      { key: encodeRevisionKey(4, 0), value: 'x' },
+      'revision 4.0 is not a valid key-value record',
+      [sound],
+    ],
     [
       'is a tombstone with a value',
       { key: mark(encodeRevisionKey(4, 0)), value: kv('a') },

@@ -112,7 +112,9 @@ describe('an import', () => {
     for (const key of ['consistent_index', 'term']) {
       await meta(key, number('001fffffffffffff'));
       for (const bad of ['0020000000000000', '0100000000000000', '00000000000001', '000000000000000001'])
-        await expect(meta(key, number(bad))).rejects.toThrow(`/db: bucket meta: ${key} is not a valid raft index or term`);
+        await expect(meta(key, number(bad))).rejects.toThrow(
+          `/db: bucket meta: ${key} is not a valid raft index or term`,
+        );
     }
     await meta('other', number('01'));
   });
