@@ -29,7 +29,8 @@ import {
   tokenChangedEvent,
 } from './session.ts';
 import { clearRevisionTimes } from './revision-times.ts';
-import { Dialog, Notice, useListener, usePolling, useShortcuts } from './components.tsx';
+import { Dialog, Notice, usePolling, useShortcuts } from './components.tsx';
+import { useListener } from './listeners.ts';
 import { t } from './texts.ts';
 import { toggleTheme } from './theme.ts';
 import { RecentChangesView } from './batch/recent-view.tsx';

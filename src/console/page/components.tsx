@@ -5,6 +5,7 @@ import type { JsonBytes } from '../protocol.ts';
 import { toDisplaySegments } from './bytes.ts';
 import { isCompactedError } from './request-error.ts';
 import { Form, FormFooter } from './controls.tsx';
+import { useLatest, useListener } from './listeners.ts';
 import { t } from './texts.ts';
 
 const copyResultMs = 1_500;
@@ -221,23 +222,6 @@ export function useAction(): ActionState {
     );
   };
   return { ...state, attempt };
-}
-
-/** Lets a listener that is added only once call the function of the latest render. */
-export function useLatest<T>(value: T): { readonly current: T } {
-  const latest = useRef(value);
-  latest.current = value;
-  return latest;
-}
-
-/** Listens to an event of the window while the component is shown. */
-export function useListener<E extends Event>(type: string, listener: (event: E) => void): void {
-  const latest = useLatest(listener);
-  useEffect(() => {
-    const listen = (event: Event): void => latest.current(event as E);
-    addEventListener(type, listen);
-    return () => removeEventListener(type, listen);
-  }, []);
 }
 
 /** Asks for confirmation, runs the action, and shows its result. */

@@ -1,7 +1,7 @@
 /** A menu of actions, shown at the position where it was opened. */
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { useListener } from './components.tsx';
+import { useListener } from './listeners.ts';
 
 export interface MenuItem {
   readonly label: string;

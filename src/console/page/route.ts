@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { JsonBytes } from '../protocol.ts';
 import { encodeJsonBytes, toBase64, decodeJsonBytes } from './bytes.ts';
-import { useLatest, useListener } from './components.tsx';
+import { useLatest, useListener } from './listeners.ts';
 import { tokenUrlHashPattern } from './session.ts';
 import { t } from './texts.ts';
 

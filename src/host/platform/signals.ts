@@ -11,8 +11,8 @@ export function raiseSignal(signal: 'SIGHUP' | 'SIGINT' | 'SIGTERM'): void {
 /** Whether the parent is part of the same job and ignores SIGHUP, like a script started by `nohup`. Linux only. */
 export function parentIgnoresHangup(): boolean {
   try {
-    // Of the fields that follow the process name in /proc/PID/stat, the third is the process group and the 31st is the
-    // mask of ignored signals.
+    // After the process name in /proc/PID/stat, the third field is the process group, and the 31st is the mask of
+    // ignored signals.
     const fields = (pid: number): string[] =>
       readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)?.split(' ') ?? [];
     const parent = fields(process.ppid);

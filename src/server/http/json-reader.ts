@@ -62,7 +62,7 @@ export function formatJsonPosition(text: string, at: number): string {
 }
 
 const digits = /[0-9]*/y;
-/** The length of a `\uXXXX` escape sequence. */
+/** The length of an escape sequence such as `\u00e9`. */
 const escapeLength = 6;
 const surrogate = /^d[89a-f]/i;
 const surrogatePair = /^\\ud[89ab]..\\u(d[c-f][0-9a-f]{2})$/i;

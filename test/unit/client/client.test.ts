@@ -195,7 +195,7 @@ describe('transactions', () => {
   it.each([[undefined], [null], ['x']])('are not made of %j', (wrong) => {
     for (const build of ['if', 'then', 'else'] as const)
       expect(() => client.txn()[build](op.get('a') as never, wrong as never)).toThrow(TypeError);
-    expect(() => client.txn().if(wrong as never)).toThrow(`not of ${wrong === null ? 'null' : typeof wrong}`);
+    expect(() => client.txn().if(wrong as never)).toThrow(`not ${wrong === null ? 'null' : typeof wrong}`);
   });
 });
 

@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ConsoleParams, BatchProgressMessage, KeyBatchJobSummary, RunningBatch } from '../../protocol.ts';
 import type { ChangeFeedClient } from '../feed.ts';
-import { useLatest } from '../components.tsx';
+import { useLatest } from '../listeners.ts';
 import { useUnloadWarning } from '../route.ts';
 import { callConsoleApi, streamConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';

@@ -20,6 +20,7 @@ import {
   usePolling,
   useShortcuts,
 } from '../components.tsx';
+import {} from '../listeners.ts';
 import { t } from '../texts.ts';
 import { ValueView } from './value-view.tsx';
 

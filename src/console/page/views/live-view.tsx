@@ -12,7 +12,8 @@ import {
 } from '../change-log.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { ValuePreview } from '../value/highlight.tsx';
-import { KeyLink, useLatest } from '../components.tsx';
+import { KeyLink } from '../components.tsx';
+import { useLatest } from '../listeners.ts';
 import { Field } from '../controls.tsx';
 import { t } from '../texts.ts';
 

@@ -331,7 +331,7 @@ describe('the database file', () => {
       const again = await startOn(disk, { log });
       expect(await again.client.getText(Buffer.from('k')), name).toBe('v');
       expect(
-        lines.find((l) => l.level === 'warn' && l.message.includes('store beside it'))?.fields['set-aside'],
+        lines.find((l) => l.level === 'warn' && l.message.includes('continuing with db.store'))?.fields['set-aside'],
         name,
       ).toBe('data/member/snap/db.damaged');
       await again.stop();

@@ -129,7 +129,7 @@ describe('a member that joins', () => {
   it('stays away from a cluster whose entries it cannot read, or that cannot read its own', async () => {
     for (const cluster of ['3.4.0', '3.5.0'])
       await expect(join({ cluster })).rejects.toThrow(
-        `incompatible with current running cluster: the cluster is at version ${cluster.slice(0, 3)}, whose members cannot run in one cluster with members of 3.7 would stop`,
+        `incompatible with current running cluster: the cluster is at version ${cluster.slice(0, 3)}, whose members cannot run in one cluster with members of 3.7`,
       );
     expect(await join({ cluster: '3.6.0' })).toMatchObject({ memberId: 0xbn });
   });

@@ -236,12 +236,12 @@ describe('a start is refused', () => {
     [
       'when log and store tell of different terms',
       { store: (b) => members(b, 4, 1) },
-      'raft index 4 has term 1 in the store and 2 in the other',
+      'raft index 4 has term 1 in the store and 2 in the WAL',
     ],
     [
       'when they do so behind a snapshot',
       { snapshot: { index: 2, term: 1, confState: confStateOf(0xan) }, store: (b) => members(b, 4, 1) },
-      'raft index 4 has term 1 in the store and 2 in the other',
+      'raft index 4 has term 1 in the store and 2 in the WAL',
     ],
     [
       'when the store lags behind the snapshot',

@@ -52,7 +52,7 @@ describe('refused configuration changes', () => {
     for (const dataDir of ['data', 'moved']) {
       const { log, lines } = keptLog();
       const again = await startOn(disk, { args: [...args, `--data-dir=${dataDir}`], log });
-      expect(lines.some((l) => l.message.startsWith('taking over'))).toBe(dataDir === 'data');
+      expect(lines.some((l) => l.message.startsWith('importing etcd'))).toBe(dataDir === 'data');
       expect(votersOf(again)).toEqual(expected);
       expect((await again.client.get(key)).kvs[0]?.value).toEqual(Buffer.from('v'));
       await again.stop();

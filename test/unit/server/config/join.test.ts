@@ -37,6 +37,6 @@ it('refuses what contradicts it', () => {
   expect(() => built('--join', 'm1', '--force-new-cluster')).toThrow('leave out --join for this start');
   expect(() => built('--join', 'm1', '--initial-cluster-state', 'new')).toThrow('leave out --initial-cluster-state');
   expect(() => built('--join', 'm1', '--join-user', 'root:secret')).toThrow('--join-user takes only a name');
-  expect(() => built('--join-user', 'root')).toThrow('which is not given');
+  expect(() => built('--join-user', 'root')).toThrow('require --join');
   expect(built('--join', 'm1', '--initial-cluster-state', 'existing').join?.user).toBe('');
 });

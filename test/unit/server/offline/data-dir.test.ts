@@ -113,15 +113,15 @@ describe('a move', () => {
     };
     await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, { replaced: file });
     const move = { dataDir: '/etcd', ...plainMove, to: '/back' };
-    await expect(migrateFromEtcd(tool, move)).rejects.toThrow('a cluster older than 3.6');
+    await expect(migrateFromEtcd(tool, move)).rejects.toThrow('cluster older than 3.6');
     expect(disk.stat('/back')).toBeUndefined();
     await migrateFromEtcd(tool, { ...move, wholeCluster: true });
   });
 
   it('refuses the wrong kind, a used target, a missing raft log, and a store that does not fit its log', async () => {
     const { disk, tool } = await members();
-    await expect(migrateFromEtcd(tool, { dataDir: '/ts', ...plainMove, to: '/x' })).rejects.toThrow('tsetcd already');
-    await expect(migrateToEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow('of etcd already');
+    await expect(migrateFromEtcd(tool, { dataDir: '/ts', ...plainMove, to: '/x' })).rejects.toThrow('already a tsetcd');
+    await expect(migrateToEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow('already an etcd');
     await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/ts' })).rejects.toThrow(
       'data-dir "/ts" not empty',
     );
