@@ -391,7 +391,7 @@ export class BackupWorld {
     const revision = Math.max(1, path.base.revision, path.revision - this.#below(20));
     const moment = this.#one([{}, { atMs: path.timeMs }, { revision }, { revision }]);
     const point = await this.#open(place, { ...moment, clusterId }).catch((error: unknown) => {
-      const advice = /--backup=(\S+) --revision=(\d+)|select one with --backup; .*: (\S+) by/.exec(String(error));
+      const advice = /--backup=(\S+) --revision=(\d+)|select one with --backup; .* are (\S+) by/.exec(String(error));
       if (!(error instanceof backups.BackupError) || advice === null) throw error;
       const [, name, reached, twin] = advice;
       return this.#open(

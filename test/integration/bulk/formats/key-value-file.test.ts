@@ -339,7 +339,7 @@ describe('what is refused', () => {
     [
       'a variable in double quotes',
       'A=1\nB="http://${A}/"\n',
-      `${name}:2: env parsers do not agree on what \${A is in double quotes`,
+      `${name}:2: .env parsers do not agree on what \${A is in double quotes`,
     ],
     ['an apostrophe in an environment', "A=it's\n", 'put it in double quotes'],
     ['a YAML list of texts', '- a\n- b\n', `${name}:1: not a key-value pair`],

@@ -234,7 +234,7 @@ describe('encrypted for a public key', () => {
     const from = `--from=${at('age')}`;
     expect(await backup(['verify', from])).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining('needs the key') as string,
+      stdout: expect.stringContaining('requires the encryption key') as string,
     });
     expect(await backup(['verify', from, identity()])).toMatchObject({
       code: 0,
