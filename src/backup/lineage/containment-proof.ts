@@ -65,7 +65,7 @@ export class ContainedBackupSet {
   readonly #ids = new Set<string>();
   readonly #listed: ReadonlyMap<string, ContainmentProofFields>;
 
-  /** @param listed  all backups whose manifests may list further ones */
+  /** @param listed  the known backups; their manifests are searched for backups that they contain */
   constructor(listed: readonly ContainmentProofFields[]) {
     this.#listed = new Map(listed.map((one) => [idOf(one), one]));
   }

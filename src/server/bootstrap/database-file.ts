@@ -113,7 +113,7 @@ export function installConvertedStore(disk: Disk, snapDir: string, built: string
   replaceByPlaceholder(disk, snapDir);
 }
 
-/** Creates the store's directory and the placeholder in a new data directory. @throws DiskError */
+/** Creates the store's directory and the placeholder file `db` in a new data directory. @throws DiskError */
 export function createDatabaseLayout(disk: Disk, snapDir: string): void {
   createEmptyStoreDir(disk, snapDir);
   writePlaceholder(disk, snapDir);

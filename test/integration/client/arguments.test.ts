@@ -93,7 +93,7 @@ it('a session in place of a client is refused by name, and a client in place of 
   };
   for (const [what, use] of Object.entries(wantClient))
     await expect((async () => use())(), what).rejects.toThrow(
-      new TypeError(`${what} needs a client: const client = connect(); that of a session is session.client`),
+      new TypeError(`${what} needs a client: const client = connect(); for a session, pass session.client`),
     );
   const wantSession: Readonly<Record<string, () => unknown>> = {
     'a Mutex': () => new library.Mutex(client as never, 'm'),

@@ -179,7 +179,7 @@ it.each([
   const authorization = `Bearer ${visitor.served.invite({ ...visitor.access, client })}`;
   const { text } = await visitor.post('operate', { what: 'remove-member', member: 'abc' }, { authorization });
   expect(text).toContain(errors[name].message);
-  expect(text.includes('is not known')).toBe(isOpen);
+  expect(text.includes('is unknown')).toBe(isOpen);
 });
 
 it('a console that only reads changes nothing', async () => {

@@ -77,6 +77,8 @@ async function loseAll(s: Stage): Promise<[...Three, Uint8Array]> {
   await s.reach(a, 'old', backupRevision);
   const backup = await s.backUp(a);
   s.wipe(a, b, c);
+  // The simulated network would deliver the last messages to new processes, which TCP cannot.
+  await s.pass(2000);
   return [a, b, c, backup];
 }
 
@@ -380,10 +382,13 @@ export const accidents = {
     await s.until('a leader', () => (a.process?.server?.member.leader ?? 0n) !== 0n);
     s.kill(b);
     s.runAsEtcd(c);
-    s.mayStop.add(c);
+    // If a has received nothing but the leader's first message, it still counts as new, and stops.
+    s.mayStop.add(a).add(c);
     await s.launch(c);
     await s.pass(15_000);
-    await s.serve(b);
+    s.kill(c);
+    s.mayStop.clear();
+    await s.serve(a, b);
     await s.expectKeys([a, b], 'old');
   },
 } satisfies Record<string, (s: Stage) => Promise<void>>;

@@ -231,7 +231,7 @@ it('gives no earlier revision of a backup that was compacted since', async () =>
   expect(await read(8, { ...base, trace })).toMatchObject({ revision: 8 });
   for (const of of [{ ...base, trace }, base])
     await expect(read(7, of)).rejects.toThrow(
-      'etcd-base.db does not have revision 7 any more: it was compacted; --revision without --backup',
+      'etcd-base.db does not have revision 7 any more: it was compacted; use --revision without --backup',
     );
   files.close();
 });

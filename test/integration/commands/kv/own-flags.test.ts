@@ -145,7 +145,7 @@ describe('get', () => {
     for (const time of ['0s', '1ns'])
       expect(JSON.parse(await desk.ok(['get', 'a', `--at=${time}`, '-w', 'json']))).toHaveProperty('header');
     const since =
-      /^the time given is (1000h ago|(2001|1960)-01-01T\S+), but the members have recorded times only since \d{4}-\S+ give a revision instead$/;
+      /^the time given is (1000h ago|(2001|1960)-01-01T\S+), but the members have recorded times only since \d{4}-\S+: give a revision instead$/;
     for (const time of ['1000h', '2001-01-01', '1960-01-01T00:00:00Z'])
       expect((await desk.fails(['get', 'a', `--at=${time}`])).error).toMatch(since);
   });

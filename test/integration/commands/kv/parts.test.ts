@@ -138,7 +138,7 @@ describe('a revision by its time', () => {
     expect(await get('--at=2h')).toMatchObject({
       code: 1,
       stderr:
-        'Error: the time given is 2h ago, but the members have recorded times only since 2026-01-01 give a revision instead\n',
+        'Error: the time given is 2h ago, but the members have recorded times only since 2026-01-01: give a revision instead\n',
     });
   });
 

@@ -52,6 +52,6 @@ describe.runIf(process.platform === 'linux')('--check-health', () => {
 
   it('fails when the read does not finish in time', async () => {
     const path = serve([], () => undefined);
-    expect(await checkHealth(path, 20)).toEqual({ isHealthy: false, text: expect.stringContaining('no answer') });
+    expect(await checkHealth(path, 20)).toEqual({ isHealthy: false, text: expect.stringContaining('timed out') });
   });
 });

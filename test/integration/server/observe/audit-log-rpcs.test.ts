@@ -206,6 +206,8 @@ beforeAll(async () => {
   await member.client.call(Auth.userGrantRole, { user: 'root', role: 'root' });
   for (const key of ['a', 'b', 'c']) await member.client.put(key, 'secret');
   await enableAuth();
+  // Lines are written in the background, and a test must not take one of these for its own.
+  await until('the lines of the set-up', () => entries().some((e) => e['call'] === 'Auth/AuthEnable'));
 });
 afterAll(async () => {
   await root.close();

@@ -22,7 +22,7 @@ function open(metadata: Record<string, string> = {}, denied?: Status) {
   member = new LoneMember({ auth });
   const table = new GrpcHandlerTable();
   const audit = {
-    asked: (_m: unknown, _peer: unknown, user: unknown, message: unknown, why: unknown) =>
+    requested: (_m: unknown, _peer: unknown, user: unknown, message: unknown, why: unknown) =>
       said.push([user, message, why]),
   };
   const context = new ServiceContext(table, member, { snapshots: new ZeroSnapshot(0), audit: audit as never });
