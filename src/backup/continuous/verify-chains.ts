@@ -44,19 +44,18 @@ export function findStalledChains(
   states: ReadonlyMap<string, BackupChainState>,
   files: readonly StorageFileInfo[],
   manifests: readonly Manifest[],
+  nowMs: number,
 ): Map<string, BackupChainState> {
-  // These times are all from the storage's clock.
-  const storedMs = (name: string): number => files.find((file) => file.name === name)?.changedMs ?? 0;
   const isStalled = ([id, { clusterId, timeMs, fault }]: readonly [string, BackupChainState]): boolean => {
     if (fault === undefined || !manifests.some((e) => e.line === id)) return false;
-    const endedMs = storedMs(chainStateFileName(id)) + jobSilenceMsMax;
+    const reportedMs = files.find(({ name }) => name === chainStateFileName(id))?.changedMs ?? 0;
+    const hasEnded = nowMs > reportedMs + jobSilenceMsMax;
     const older = new Set(manifests.filter((e) => e.timeMs <= timeMs).map((e) => e.clusterId));
     return !manifests.some((e) => {
       const chain = states.get(e.line ?? '');
       if (e.line === id || Math.max(e.timeMs, chain?.timeMs ?? 0) <= timeMs) return false;
       if (e.clusterId === clusterId && e.line !== undefined) return true;
-      const lastFile = e.line === undefined ? e.name : chainStateFileName(e.line);
-      return (e.clusterId === clusterId || !older.has(e.clusterId)) && storedMs(lastFile) > endedMs;
+      return hasEnded && (e.clusterId === clusterId || !older.has(e.clusterId));
     });
   };
   return new Map([...states].filter(isStalled));
@@ -70,10 +69,11 @@ export async function* verifyBackupChains(
   storage: BackupStorage,
   files: readonly StorageFileInfo[],
   manifests: readonly Manifest[],
+  nowMs: number,
 ): AsyncGenerator<BackupChainCheck, void> {
   const graph = new RestoreGraph(manifests, files);
   const states = await readChainStates(storage, files);
-  const stalled = findStalledChains(states, files, manifests);
+  const stalled = findStalledChains(states, files, manifests, nowMs);
   for (const chain of graph.chains) {
     const { bases, segments } = chain;
     const state = states.get(chain.id);

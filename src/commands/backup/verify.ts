@@ -55,9 +55,14 @@ async function checkAge(inv: CommandInvocation, { backups, storage }: BackupCont
   const spans = await backups.findRecoveryWindows(storage, files, manifests);
   const nowMs = Date.now();
   const state = assessBackupFreshness(manifests, spans, nowMs + backups.clockSkewWarningMs);
-  const [stalled] = backups.findStalledChains(await backups.readChainStates(storage, files), files, manifests).values();
+  const states = await backups.readChainStates(storage, files);
+  const [stalled] = backups.findStalledChains(states, files, manifests, nowMs).values();
   const limit = { nowMs, ageMsMax: inv.flags.duration('max-age') };
-  const { isOk, text } = describeBackupFreshness(state, limit, stalled?.fault);
+  const { isOk, text } = describeBackupFreshness(
+    state,
+    limit,
+    stalled && `${stalled.fault} (cluster ${stalled.clusterId})`,
+  );
   writeStdout(`${text}\n`);
   return isOk;
 }
@@ -145,7 +150,7 @@ export const backupVerifyCommand: CommandSpec = {
         bad = catalogue.problems.length;
         for (const problem of catalogue.problems) writeStdout(`${problem}\n`);
         if (manifests.length === 0) throw new backups.BackupError(`no backup in ${storage.name}`);
-        for await (const { isSound, text } of backups.verifyBackupChains(storage, files, manifests)) {
+        for await (const { isSound, text } of backups.verifyBackupChains(storage, files, manifests, Date.now())) {
           writeStdout(`${text}\n`);
           if (!isSound) bad++;
         }

@@ -24,7 +24,7 @@ async function said(pieces: readonly (readonly [number, number])[], bases: reado
     place.put(formatSegmentName({ line, from, to, timeMs: to * 1000 }), encodeSegmentFile([packed], note, undefined));
   }
   const texts: string[] = [];
-  for await (const { isSound, text } of verifyBackupChains(place, await place.list(), bases))
+  for await (const { isSound, text } of verifyBackupChains(place, await place.list(), bases, 0))
     texts.push(`${isSound} ${text}`);
   return texts;
 }
@@ -67,13 +67,14 @@ it.each([
     place.put(chainStateFileName(id), Buffer.from(JSON.stringify({ ...state, ...fields })));
   };
   putState(line, { fault: 'refused' });
-  nowMs += seconds * 1000;
   const later = { name: 'later', revision: 9, timeMs: 9, clusterId, ...(isContinuous && { line: '0000000b' }) };
   place.put(later.name, Buffer.alloc(1));
   if (later.line !== undefined) putState(later.line, { clusterId, timeMs: 9 });
   const entries = [later, base(1), { name: 'other', revision: 1, timeMs: 1, clusterId: 'other' }] as Manifest[];
+  // All files have one modification time, as in a copy of the location.
+  nowMs += seconds * 1000;
   const stalls: boolean[] = [];
-  for await (const check of verifyBackupChains(place, await place.list(), entries))
+  for await (const check of verifyBackupChains(place, await place.list(), entries, nowMs))
     if (check.text.includes('refused')) stalls.push(check.isSound);
   expect(stalls).toEqual([isSound]);
 });
