@@ -142,6 +142,21 @@ export async function findChainsMissingManifest(
   );
 }
 
+/**
+ * The base backups of chains that no manifest names. A manifest that was rebuilt without the chain's state file does
+ * not name its chain, but the chain's changes cannot be restored without that backup.
+ */
+export async function findUnlinkedBases(
+  storage: BackupStorage,
+  files: readonly StorageFileInfo[],
+  manifests: readonly Manifest[],
+): Promise<string[]> {
+  const orphaned = [...groupSegmentsByChain(files).keys()].filter((id) => !manifests.some((e) => e.line === id));
+  if (orphaned.length === 0) return [];
+  const states = await readChainStates(storage, files);
+  return orphaned.flatMap((id) => states.get(id)?.bases ?? []);
+}
+
 /** The segment with the highest revision. */
 export const lastChangeSegment = (segments: readonly ParsedSegmentName[]): ParsedSegmentName | undefined =>
   segments.reduce((a, b) => (b.to > (a?.to ?? 0) ? b : a), segments[0]);

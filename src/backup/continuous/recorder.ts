@@ -499,7 +499,7 @@ class ChainRecorder {
       const { firstRevision } = this.#writer;
       if (revision + 1 < firstRevision)
         throw recorderError(
-          `${base.name} ends with revision ${revision}, but the recorded changes start at revision ${firstRevision} on`,
+          `${base.name} ends with revision ${revision}, but the recorded changes start at revision ${firstRevision}`,
         );
       if (this.#base === undefined || this.#base === joined?.base)
         this.#options.log(`following every change from revision ${revision + 1} on`);

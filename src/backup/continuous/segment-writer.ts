@@ -250,10 +250,9 @@ export class SegmentWriter {
     const state = this.#written === tail.last ? this.#state(Math.max(timeMs, this.#note?.timeMs ?? 0)) : this.#note;
     if (state === undefined) return;
     await this.checkStorage();
-    await storage.write(
-      chainStateFileName(line),
-      Buffer.from(`${JSON.stringify({ ...state, ...seal?.note, bases, sums, fault: problem })}\n`, 'utf8'),
-    );
+    // The last stored segment may be older than the newest compaction.
+    const fields = { ...state, ...seal?.note, compaction: this.facts.compaction, bases, sums, fault: problem };
+    await storage.write(chainStateFileName(line), Buffer.from(`${JSON.stringify(fields)}\n`, 'utf8'));
     this.#newest ??= chainStateFileName(line);
     this.#options.stored?.({ revision: state.revision, untilMs: state.timeMs, bytes: 0 });
   }

@@ -42,7 +42,8 @@ export async function findExpiredFiles(
     rules,
     await backups.findChainsMissingManifest(storage, files, entries),
   );
-  const mayGo = (e: Manifest): boolean => e.name !== made?.name && !bases.has(e.name);
+  const kept = new Set([made?.name, ...bases, ...(await backups.findUnlinkedBases(storage, files, entries))]);
+  const mayGo = (e: Manifest): boolean => !kept.has(e.name);
   const doubtful = backups.expiredButUncoveredBackups(candidates, rules).filter(mayGo);
   const [first] = doubtful;
   if (first !== undefined) {

@@ -34,6 +34,7 @@ const hourMs = 3_600_000;
 const silenceMs = 600_000;
 /** Without accidents, a recorder needs only a few retries. */
 const unattendedRecoverySecondsMax = 300;
+const heartbeatSeconds = 30;
 const stateShape = /state (\d+) after (\d+)\n$/;
 const wholeBytes = 2000;
 const noKeys = await backups.DecryptionKeyRing.of({
@@ -94,6 +95,8 @@ class Cluster {
   store = new ModelStore();
   /** The state of a member that lags behind. */
   behind: State = this.state();
+  /** Compactions that were lost with a member that was ahead. A chain that has recorded one keeps it. */
+  readonly lostCompactions = new Set<number>();
 
   constructor(id: string) {
     this.id = id;
@@ -212,6 +215,7 @@ export class BackupWorld {
       cluster.store = from.store.restored();
       this.log.push(`${cluster.id} is restored from revision ${from.store.revision}`);
     } else {
+      cluster.lostCompactions.add(cluster.store.compacted);
       cluster.branch = { from: cluster.behind };
       cluster.store = cluster.behind.store.copy();
       cluster.store.force();
@@ -316,8 +320,11 @@ export class BackupWorld {
       await recorder.pass(1 + this.#below(5));
     }
     if (place.full || this.#below(3) === 0) return recorder.kill();
+    const isRestored = this.#below(4) === 0;
+    // After a failed write, a compaction may be recorded only with the next heartbeat.
+    if (isRestored && (await recorder.recover())) await recorder.pass(heartbeatSeconds);
     await this.#finish(recorder, place, cluster);
-    if (this.#below(4) === 0) await this.#restoreNewest(recorder, place, cluster);
+    if (isRestored) await this.#restoreNewest(recorder, place, cluster);
   }
 
   /** Runs one recorder, without a restart, through new credentials each week. Then restores what it has stored. */
@@ -368,7 +375,11 @@ export class BackupWorld {
   }
 
   /** Restores the end of a recorder's chain, which must be the cluster as it is, with its last compaction. */
-  async #restoreNewest({ chain }: ModelRecorder, place: MemoryPlace, { id: clusterId, store }: Cluster): Promise<void> {
+  async #restoreNewest(
+    { chain }: ModelRecorder,
+    place: MemoryPlace,
+    { id: clusterId, store, lostCompactions }: Cluster,
+  ): Promise<void> {
     if (this.#faults.skipsRestores === true) return;
     const bases = (await backups.readBackupCatalog(place)).entries.filter((e) => e.line === chain);
     const [base] = bases.sort((a, b) => b.revision - a.revision);
@@ -376,7 +387,7 @@ export class BackupWorld {
     const point = await this.#open(place, { clusterId, revision: store.revision }, base.name);
     const compacted = Math.max(1, point.compacted, base.trace?.compacted ?? 0);
     await this.#startAndCompare(place, point, store);
-    if (compacted !== Math.max(1, store.compacted))
+    if (compacted !== Math.max(1, store.compacted) && !(compacted > store.compacted && lostCompactions.has(compacted)))
       throw new Lost(`the compaction to ${store.compacted} was restored as one to ${compacted}`);
   }
 

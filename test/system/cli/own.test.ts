@@ -102,7 +102,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     const wrong: readonly (readonly [string, string])[] = [
       [whole.slice(0, whole.lastIndexOf('{"end"')), 'truncated'],
       [whole.slice(0, -30), 'JSON'],
-      ['{"export":9}\n{"end":true}\n', 'another version'],
+      ['{"export":9}\n{"end":true}\n', 'unsupported export format'],
       ['{"key":7.5,"value":""}\n{"key":""}\n', 'no key'],
       ['{"key_base64":"?"}\n', 'not valid base64'],
       ['{"key":"k","lease":"xyz"}\n', 'lease'],

@@ -21,7 +21,7 @@ import {
 import type { StorageFileInfo } from '../../../../src/backup/storage/storage.ts';
 import { MemoryPlace } from '../../../support/backup/backup-place.ts';
 import { random } from '../../../support/random.ts';
-import { pruneBackups } from '../../../../src/backup/retention/prune.ts';
+import { findExpiredFiles, pruneBackups } from '../../../../src/backup/retention/prune.ts';
 
 const day = 86_400_000;
 const now = Date.UTC(2026, 5, 1);
@@ -179,6 +179,29 @@ it('keeps the changes behind a backup whose entry was not copied', async () => {
   expect(await needs()).toBe(1);
   place.put(lone, Buffer.from('x'));
   expect(await needs()).toBe(0);
+});
+
+it('keeps the base of a chain although its manifest was rebuilt without the chain', async () => {
+  const place = new MemoryPlace('place', () => 0);
+  const [first] = [now, now + 10 * day].map((timeMs, i) => {
+    const id = newBackupId(timeMs);
+    const name = backupDataFileName(id);
+    const fields = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: String(i), bytes: 1 };
+    place.put(name, Buffer.from('x'));
+    const manifest = { ...fields, format: 1, name, time: new Date(timeMs).toISOString(), timeMs, revision: 5 + i };
+    place.put(manifestFileName(id), encodeManifest(manifest as Manifest));
+    return name;
+  });
+  const findExpired = async (): Promise<string[]> => {
+    const options = { clusterId: '', report: () => undefined };
+    const { entries } = await findExpiredFiles(backups, place, [{ unit: 'd', count: 1 }], options);
+    return entries.map(({ name }) => name);
+  };
+  expect(await findExpired()).toEqual([first]);
+  const state = buildChainState(new ChainTailChecksums(20), false, { clusterId: 'c', timeMs: now, idle: 0 });
+  place.put(chainStateFileName(line), Buffer.from(JSON.stringify({ ...state, bases: [first] })));
+  place.put(file(6, 20, now).name, Buffer.from('x'));
+  expect(await findExpired()).toEqual([]);
 });
 
 it('tells that old changes made room when every whole backup stays', async () => {
