@@ -29,7 +29,7 @@ async function check(
       tool.progress?.({ what: 'verify', bytes, totalBytes: manifest.bytes }),
     );
     if (sha256 !== manifest.sha256) throw new backups.BackupError('checksum mismatch: it is corrupt or was altered');
-    if (hidden) return 'its checksum is correct; verifying its contents requires the encryption key';
+    if (hidden) return 'its checksum is right; what is in it needs the key';
     const tracer = new backups.Fingerprinter();
     backup = await backups.attachFullBackup(storage, await keys.open(file, manifest), keys, last);
     const { revision } = await last.check({ offline, tool }, backup, tracer);

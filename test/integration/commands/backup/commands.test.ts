@@ -163,7 +163,7 @@ describe('encrypted', () => {
     expect(readFileSync(join(at('sealed'), name)).includes('do not tell')).toBe(false);
     const from = `--from=${at('sealed')}`;
     expect((await backup(['verify', from])).stdout).toBe(
-      `${name}: its checksum is correct; verifying its contents requires the encryption key\n`,
+      `${name}: its checksum is right; what is in it needs the key\n`,
     );
     expect((await backup(['verify', from, right])).stdout).toBe(`${name}: sound\n`);
     expect(await backup(['fetch', at('out.db'), from])).toMatchObject({
@@ -234,7 +234,7 @@ describe('encrypted for a public key', () => {
     const from = `--from=${at('age')}`;
     expect(await backup(['verify', from])).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining('requires the encryption key') as string,
+      stdout: expect.stringContaining('needs the key') as string,
     });
     expect(await backup(['verify', from, identity()])).toMatchObject({
       code: 0,

@@ -93,7 +93,7 @@ describe('a member that serves', () => {
   it('goes last', async () => {
     expect(await replace()).toMatchObject({
       code: 0,
-      stdout: 'm4 has replaced m2\n',
+      stdout: 'm4 is in the place of m2\n',
       stderr: `${may(0)}added m4 as a learner\nremoved m2 (2)\n`,
     });
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
@@ -165,7 +165,7 @@ describe('a member that serves', () => {
       return { members };
     });
     const ran = await replace();
-    expect(ran).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
+    expect(ran).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
     expect(ran.stderr).toMatch(/removed m2 \(2\)\nadded m4 as a learner\n$/);
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
   });
@@ -201,7 +201,7 @@ describe('a dead member', () => {
     expect(ids()).toHaveLength(3);
     expect(await replace()).toMatchObject({
       code: 0,
-      stdout: 'm4 has replaced m2\n',
+      stdout: 'm4 is in the place of m2\n',
       stderr: `${may(0)}removed m2 (2)\nadded m4 as a learner\n`,
     });
     expect(one.asked.filter((name) => /^Member(?!List)/.test(name))).toEqual([
@@ -244,7 +244,7 @@ it.each(['serves', 'is gone'])('a mistyped URL can be corrected when the old mem
   await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
   [startsAs, runs] = ['m4', true];
   const ran = await replace();
-  expect(ran).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
+  expect(ran).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
   expect(ran.stderr).toContain(
     `removed 4 at ${wrong}, which was added before and never started\nadded m4 as a learner\n`,
   );
@@ -283,7 +283,7 @@ describe('the new member', () => {
     members = members.map((m) => (m.ID === 4n ? { ...m, name: 'm4' } : m));
     expect(await replace()).toMatchObject({
       code: 0,
-      stdout: 'm4 has replaced m2\n',
+      stdout: 'm4 is in the place of m2\n',
       stderr: `${may(0)}removed m2 (2)\n`,
     });
   });
@@ -375,7 +375,7 @@ it('a new disk in the same machine: the successor has the name and the URLs of t
   const env = { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir };
   refusals = [errors.memberBadURLs];
   expect((await commandLine(again, { env })).code).toBe(1);
-  expect(await commandLine(again, { env })).toMatchObject({ code: 0, stdout: 'm2 has replaced m2\n' });
+  expect(await commandLine(again, { env })).toMatchObject({ code: 0, stdout: 'm2 is in the place of m2\n' });
   expect(ids()).toEqual(['1 m1', '3 m3', '4 m2']);
 });
 
@@ -391,7 +391,7 @@ describe('an earlier replacement that ended without the command', () => {
     members = members.map((m) => (m.ID === 4n ? { ...m, name: 'm2', isLearner: false } : m));
     one.asked.length = 0;
     [startsAs, runs] = ['m2', true];
-    expect(await commandLine(words, { env: env() })).toMatchObject({ code: 0, stdout: 'm2 has replaced m2\n' });
+    expect(await commandLine(words, { env: env() })).toMatchObject({ code: 0, stdout: 'm2 is in the place of m2\n' });
     const steps = one.asked.filter((name) => /^Member(?!List)/.test(name));
     expect([steps, notes()]).toEqual([['MemberRemove', 'MemberAdd', 'MemberPromote'], []]);
   });
@@ -402,7 +402,7 @@ describe('an earlier replacement that ended without the command', () => {
     // m4 got its vote and was replaced by a new m2 in its turn.
     members = [named(1n, 'm1', [one.url]), named(3n, 'm3', []), { ...named(2n, 'm2', [old.url]), ID: 5n }];
     [startsAs, runs] = ['m4', true];
-    expect(await replace()).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
+    expect(await replace()).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
   });
 });
@@ -438,7 +438,7 @@ describe('the only member', () => {
 
   it('is not taken for removed when the cluster has refused that', async () => {
     refusals = [errors.unhealthy, errors.unhealthy];
-    expect(await typed(old.endpoint)).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
+    expect(await typed(old.endpoint)).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
     expect(ids()).toEqual(['4 m4']);
   });
 
@@ -449,7 +449,7 @@ describe('the only member', () => {
     expect((await typed(endpoint)).code).toBe(0);
     expect(ids()).toEqual(['4 m4']);
     await old.close();
-    expect(await typed(endpoint)).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
+    expect(await typed(endpoint)).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
     one.asked.length = 0;
     expect((await typed(`127.0.0.1:${first}`)).code).toBe(1);
     expect(one.asked).toEqual([]);
