@@ -290,8 +290,11 @@ export class BackupWorld {
       areKeysTemporary: this.#below(2) === 0,
       readsOnce: this.#faults.readsOnce,
       makeBase: (chain) => this.#run(place, cluster, chain),
-      delivered: (revision) =>
-        delivered.set(revision, { branch: cluster.branch, store: Object.assign(cluster.store.copy(), { revision }) }),
+      delivered: (revision) => {
+        // After a reconnection, the recorder only compares the revisions that its chain already has.
+        if (delivered.has(revision)) return;
+        delivered.set(revision, { branch: cluster.branch, store: Object.assign(cluster.store.copy(), { revision }) });
+      },
       written: (name) => {
         const state = delivered.get(parseSegmentName(name)?.to ?? 0);
         if (state === undefined) return;
@@ -300,7 +303,10 @@ export class BackupWorld {
         this.#endOf.set(name, state);
         if (this.#endsIn(place).includes(state)) this.#mustHave(place, state);
       },
-      log: (line) => this.log.push(`  recorder: ${line}`),
+      log: (line) => {
+        if (line.includes('starting over')) delivered.clear();
+        this.log.push(`  recorder: ${line}`);
+      },
     });
   }
 
