@@ -1,4 +1,5 @@
 /** Runs a local cluster until a signal arrives, and removes it. */
+import { shellHints } from '../../host/platform/commands.ts';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { get } from 'node:http';
 import { constants, tmpdir } from 'node:os';
@@ -166,6 +167,7 @@ class DevCluster {
   #instructions(): string {
     const { members, dir } = this.#options;
     const program = programNameForHints();
+    const shell = shellHints();
     const services = [...this.#members, ...(this.#proxy === undefined ? [] : [this.#proxy])];
     const verb = services.length === 1 ? 'serves' : 'serve';
     return [
@@ -176,14 +178,14 @@ class DevCluster {
       '',
       'In another terminal:',
       '',
-      `  export ETCDCTL_ENDPOINTS=${this.#endpoints}`,
+      `  ${shell.setVariable('ETCDCTL_ENDPOINTS', this.#endpoints)}`,
       `  ${program} put greeting hello`,
       `  ${program} get --prefix`,
       `  ${program} endpoint status -w table`,
       '',
       ...(members < 3
         ? []
-        : [`Kill a member and see the others continue: kill -9 ${this.#members[0]?.child.process.pid}`]),
+        : [`Kill a member and see the others continue: ${shell.kill(this.#members[0]?.child.process.pid)}`]),
       `Ctrl-C stops all of them and ${dir === undefined ? 'deletes' : 'keeps'} the data.`,
       '',
     ].join('\n');

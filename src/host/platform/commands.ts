@@ -103,3 +103,19 @@ function isFile(path: string): boolean {
     return false;
   }
 }
+
+/** Command lines to show to the user, for a POSIX shell or, on Windows, for PowerShell. */
+export function shellHints(onWindows = isWindows): {
+  setVariable(name: string, value: string): string;
+  kill(pid: number | undefined): string;
+  /** Windows does not run a script by its first line. */
+  run(path: string): string;
+} {
+  return onWindows
+    ? {
+        setVariable: (name, value) => `$env:${name} = '${value}'`,
+        kill: (pid) => `taskkill /F /PID ${pid}`,
+        run: (path) => (/\.exe$/i.test(path) ? path : `node ${path}`),
+      }
+    : { setVariable: (name, value) => `export ${name}=${value}`, kill: (pid) => `kill -9 ${pid}`, run: (path) => path };
+}

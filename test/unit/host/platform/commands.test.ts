@@ -1,6 +1,6 @@
 // How programs are found and started on Windows. `test/system/platforms` starts them under Wine.
 import { expect, it } from 'vitest';
-import { type SpawnArguments, windowsProgramCommand } from '../../../../src/host/platform/commands.ts';
+import { shellHints, type SpawnArguments, windowsProgramCommand } from '../../../../src/host/platform/commands.ts';
 
 const files = ['C:\\a\\both.exe', 'C:\\a\\both.cmd', 'C:\\a\\npm', 'C:\\b c\\npm.cmd', 'C:\\a\\v1.2.exe', 'here.exe'];
 const env = { PATH: '.;;C:\\a;"C:\\b c"' };
@@ -43,4 +43,14 @@ it('variables are not expanded in an argument', () => {
 
 it('a line break, which would end the command, is refused', () => {
   expect(() => lineFor('a\nb')).toThrow(expect.objectContaining({ code: 'EINVAL' }));
+});
+
+it('shows Windows users commands that PowerShell runs', () => {
+  const shell = shellHints(true);
+  expect([
+    shell.setVariable('A', 'h:1,h:2'),
+    shell.kill(7),
+    shell.run('.\\bin\\tsetcd'),
+    shell.run('.\\a\\t.exe'),
+  ]).toEqual(["$env:A = 'h:1,h:2'", 'taskkill /F /PID 7', 'node .\\bin\\tsetcd', '.\\a\\t.exe']);
 });
