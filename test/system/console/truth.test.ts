@@ -144,6 +144,9 @@ describe.skipIf(browserPath === undefined)('a cluster that was set up anew', () 
     try {
       const { page } = await openPage(browser, ui.url);
       await row(page, '0').waitFor();
+      // The page identifies its store by the change feed, so that must be open before the member stops.
+      await client.put('old/0-live', '');
+      await row(page, '0-live').waitFor();
       await member.stop();
       rmSync(member.options.dataDir, { recursive: true });
       await member.start();
