@@ -257,6 +257,9 @@ describe('a signal (F-14)', () => {
         () => 'locked',
         (error: unknown) => (error as EtcdError).code,
       );
+      await until('the second lock to wait', async () =>
+        /^etcd_debugging_mvcc_watcher_total 2$/m.test(await (await fetch(`http://${member.endpoint}/metrics`)).text()),
+      );
       const start = performance.now();
       member.child?.kill(signal);
       expect(await member.exit).toEqual({ code: null, signal });
