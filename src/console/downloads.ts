@@ -32,8 +32,8 @@ export class DownloadTickets {
   }
 
   /**
-   * Returns the path to request. Foreseeable failures are reported here, since a browser does not
-   * show why a download failed.
+   * Prepares a download, and returns the URL path from which the browser fetches it. Foreseeable failures are reported
+   * here, since a browser does not show why a download failed.
    * @throws BadRequest, RpcError
    */
   async add(access: ClusterAccess, download: DownloadRequest, signal: AbortSignal): Promise<string> {
@@ -74,7 +74,8 @@ const parseRanges = (ranges: unknown): readonly WireRange[] =>
   mergeOverlappingRanges(requireArrayField(ranges, 'ranges', rangesMax).map(parseWireRange));
 
 /**
- * An export includes the TTL of each lease, which members can report only while there is a leader.
+ * Refuses to export keys that have a lease; called while the cluster has no leader. An export includes the TTL of each
+ * lease, which members can report only while there is a leader.
  * @throws BadRequest if a key has a lease
  */
 async function refuseLeased(access: ClusterAccess, ranges: readonly WireRange[], signal: AbortSignal): Promise<void> {

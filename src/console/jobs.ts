@@ -16,7 +16,7 @@ import type { JobState, KeyBatchJobSummary } from './protocol.ts';
 /** Maximum number of jobs kept: in total, and per user. */
 const jobsMax = 1_000;
 const userJobsMax = 200;
-/** Memory for the requests of all jobs, which may contain files, bytes. */
+/** Memory limit for the requests that all jobs keep, in bytes. An import request contains a whole file. */
 const requestBytesMax = 32 * 1024 * 1024;
 /**
  * Memory limit for the recorded changes of all jobs, bytes. A job that does not fit can be undone only until its
@@ -28,7 +28,7 @@ const changeOverheadBytes = 500;
 
 export interface JobSpec extends Pick<KeyBatchJobSummary, 'id' | 'batch' | 'revision'> {
   readonly user: string;
-  /** Identifies the plan. */
+  /** Identifies the planned change: a string that `planId` builds from the operation and its revision. */
   readonly plan: string;
   /** Identifies the cluster that the page showed: its ID, or a hash of its history (see `cluster-identity.ts`). */
   readonly cluster: string;
@@ -42,7 +42,9 @@ export class Job {
   readonly spec: JobSpec;
   readonly requestBytes: number;
   state: JobState = 'planned';
-  /** Number of planned changes sent so far. An undo does not touch the keys of later changes. */
+  /**
+   * How many of the job's planned key changes have been sent to the cluster. An undo leaves the remaining keys alone.
+   */
   cursor = 0;
   done = 0;
   /** The job wrote nothing after this revision. Infinity until all its writes have been acknowledged. */
@@ -71,7 +73,7 @@ export class Job {
     return [...this.undoRevisions].at(-1) ?? 0;
   }
 
-  /** Stops offering the job, and frees its memory. */
+  /** Stops offering the user to finish or undo the job, and frees its recorded changes. */
   dismiss(): void {
     this.isOffered = false;
     this.recorded = undefined;
@@ -79,7 +81,10 @@ export class Job {
   }
 }
 
-/** The state of a job after a run that wrote all of its changes, possibly some, or definitely none. */
+/**
+ * Returns a job's state after an attempt to apply or undo it. `written` says whether the attempt wrote all of its
+ * changes, possibly some, or definitely none.
+ */
 export function stateAfterRun(before: JobState, isUndo: boolean, written: 'all' | 'some' | 'none'): JobState {
   if (written === 'none') return before;
   if (isUndo) return written === 'all' ? 'undone' : 'undo-interrupted';
@@ -98,7 +103,10 @@ export class JobStore {
     return this.of(user).find(({ spec }) => spec.plan === plan);
   }
 
-  /** Adds a job. Above a limit, evicts the oldest jobs, starting with those that are not offered to the user. */
+  /**
+   * Adds a job. If a count or memory limit is exceeded, evicts the oldest idle jobs. Jobs that the user is still being
+   * asked to finish or undo are evicted last.
+   */
   add(spec: JobSpec): Job {
     this.remove(this.find(spec.user, spec.plan));
     const job = new Job(spec);
@@ -128,7 +136,10 @@ export class JobStore {
     return this.all.some(({ undoRevisions }) => undoRevisions.has(revision));
   }
 
-  /** Forgets undos later than `revision`, the store's current revision: they were written to a different store. */
+  /**
+   * Forgets the revisions of undos that are later than `revision`, the cluster's current revision. Such undos were
+   * written before the cluster's data was replaced.
+   */
   forgetUndosAfter(revision: number): void {
     for (const job of this.all) if (job.undoneAt > revision) job.undoRevisions.clear();
   }

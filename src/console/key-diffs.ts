@@ -1,4 +1,6 @@
-/** Collects the differences of many keys for a page: it counts all, and keeps the first ones. */
+/**
+ * Collects the diffs of many keys for display in the browser. Counts all differing keys, but lists only the first ones.
+ */
 import { emptyBytes } from '../base/bytes.ts';
 import { requestOpKey } from '../bulk/guarded-writer.ts';
 import type { ReversibleChange } from '../bulk/planned-change.ts';
@@ -6,7 +8,7 @@ import { toJsonBytes } from './bytes.ts';
 import type { KeyDiff, KeyDiffList } from './protocol.ts';
 
 const keysMax = 500;
-/** Bytes of values in one response. */
+/** Maximum total size of the values in one response, in bytes. */
 const valueBytesMax = 4 * 1024 * 1024;
 
 export class KeyDiffCollector {

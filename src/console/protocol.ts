@@ -45,13 +45,13 @@ export interface KeyMetadata {
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
-  /** Hexadecimal, empty without a lease. */
+  /** The lease ID in hexadecimal; empty if the key has no lease. */
   readonly lease: string;
 }
 
 export interface JsonKeyValue extends KeyMetadata {
   readonly value: JsonBytes;
-  /** Bytes. */
+  /** The size of the value in bytes. */
   readonly size: number;
 }
 
@@ -79,7 +79,7 @@ export interface CurrentUserInfo {
   readonly context?: ConsoleContext | undefined;
 }
 
-/** The CLI context that names the cluster. */
+/** The CLI context (a saved, named set of connection settings) through which the console reaches the cluster. */
 export interface ConsoleContext {
   readonly name: string;
   readonly protected: boolean;
@@ -148,8 +148,8 @@ export interface FeedMessage extends FeedChangeBatch {
   /** Set with `opened`: the feed sends every change after this revision. */
   readonly from?: number | undefined;
   /**
-   * Changes of the keys in focus. If the focus is a single key, the first line contains its last
-   * change.
+   * Changes to the keys that the user is viewing (see `FeedFocus`). If that is a single key, the feed's first message
+   * contains the key's last change.
    */
   readonly focused?: FeedChangeBatch | undefined;
   /** Why the cluster does not serve normally; absent while it does. */
@@ -283,7 +283,7 @@ export type AdminOperation =
   | { readonly what: 'add-member'; readonly peerUrls: readonly string[]; readonly learner: boolean }
   | { readonly what: 'promote-member'; readonly member: string }
   | { readonly what: 'remove-member'; readonly member: string }
-  /** Rejected if the keys attached to the lease are no longer exactly these. */
+  /** Revokes a lease. Rejected if the keys attached to it no longer match `keys` and `keyCount`. */
   | {
       readonly what: 'revoke-lease';
       readonly lease: string;
@@ -326,13 +326,19 @@ export interface ImportBatch {
   readonly name: string;
   /** The file content. In a job summary, it is replaced by its digest. */
   readonly content: JsonBytes | { readonly sha256: string };
-  /** Replaces the prefix of an export, and is prepended to the keys of other files. Empty keeps all names. */
+  /**
+   * The target key prefix. When importing an export file, it replaces the exported prefix; for other files, it is
+   * prepended to each key. If empty, keys keep their names.
+   */
   readonly prefix: string;
   /** If false, existing keys are skipped. */
   readonly overwrite: boolean;
 }
 
-/** A change that is planned at a revision. `put` is the write that `save` made at the next revision. */
+/**
+ * An operation on keys that is first planned (previewed) at a revision, and then applied. `put` only records a
+ * single-key write by the `save` method, as if it had been planned at the revision before the write.
+ */
 export type KeyBatchOperation =
   | DeleteBatch
   | CopyMoveBatch
@@ -340,7 +346,9 @@ export type KeyBatchOperation =
   | ImportBatch
   | { readonly what: 'put'; readonly key: JsonBytes };
 
-/** Remarks on keys in a plan: the notes of a rollback, and the reasons why an import skips a key. */
+/**
+ * Remarks on individual keys in the preview of a batch: caveats of a rollback, or reasons why an import skips a key.
+ */
 export type PlanNote = 'ended' | 'foreign' | 'lock' | 'keepsLease' | 'leased' | 'exists' | 'hasLease';
 
 export interface KeyDiff {
@@ -361,9 +369,9 @@ export interface BatchPlan {
   readonly revision: number;
   /** The number of keys that will be written or deleted. */
   readonly total: number;
-  /** The first of these keys; for a move, their new names. */
+  /** The first few keys that will be written or deleted; for a move, their new names. */
   readonly keys: readonly JsonBytes[];
-  /** The number of keys that exist with other values. While there are any, nothing is written. */
+  /** The number of target keys that already exist with a different value. While there are any, nothing is written. */
   readonly conflicts: number;
   readonly inTheWay: readonly JsonBytes[];
   /** The number of keys for each note. */
@@ -376,7 +384,7 @@ export interface BatchProgressMessage {
   readonly done: number;
   /** The number of keys that were skipped, since somebody else changed them after the plan was made. */
   readonly lost: number;
-  /** The skipped keys that no earlier line has listed, up to a limit. */
+  /** The skipped keys that no earlier progress message has listed, up to a limit. */
   readonly lostKeys: readonly JsonBytes[];
   /** Set on the first line if another batch on the same keys has to finish first. */
   readonly waits?: boolean | undefined;
@@ -388,7 +396,7 @@ export interface RunningBatch {
   readonly id: string;
   /** The kind of batch; `back` means an undo. */
   readonly what: KeyBatchOperation['what'] | 'back';
-  /** The first key or prefix, and the total number of ranges. */
+  /** `key` is the batch's first key or prefix; `ranges` is its total number of key ranges. */
   readonly key: JsonBytes;
   readonly ranges: number;
   readonly done: number;
@@ -401,10 +409,10 @@ export type JobState = 'planned' | 'running' | 'interrupted' | 'done' | 'undoing
 export interface KeyBatchJobSummary {
   readonly id: string;
   readonly batch: KeyBatchOperation;
-  /** The revision of its plan. */
+  /** The revision at which the change was planned. */
   readonly revision: number;
   readonly state: JobState;
-  /** The number of changed keys. If it was interrupted, a few more may be changed. */
+  /** The number of keys changed so far. If the job was interrupted, the real number may be slightly higher. */
   readonly done: number;
 }
 
@@ -499,8 +507,8 @@ export interface ConsoleMethods {
       /** The revision that was edited; 0 if the key must not exist. */
       readonly expected: number;
       /**
-       * The key is deleted after this many seconds, or with this lease; lease 0 means never. If neither is set, an
-       * existing key keeps its lease.
+       * When the key expires: after `ttl` seconds, or together with the existing `lease`. Lease 0 means never. If
+       * neither is set, an existing key keeps its lease.
        */
       readonly ttl?: number | undefined;
       readonly lease?: string | undefined;
@@ -509,7 +517,10 @@ export interface ConsoleMethods {
   };
   /** The remaining seconds of a lease; -1 if it has expired. */
   left: { params: { readonly lease: string }; answer: { readonly ttl: number } };
-  /** Lists the changes that would be made. With `asOf`, reads the keys at the revision of an earlier plan. */
+  /**
+   * Previews an operation: lists the key changes that it would make. With `asOf`, reads the keys at the revision of an
+   * earlier preview.
+   */
   plan: {
     params: KeyBatchOperation & { readonly asOf?: number | undefined; readonly withDiff?: boolean };
     answer: BatchPlan;

@@ -12,8 +12,8 @@ import { type WireRange } from './bytes.ts';
 import { hasAlternativeEndpoints, isClusterLeaderless, useEndpointsWithLeader } from './methods/cluster-health.ts';
 
 /**
- * After a read has failed for lack of a quorum, the user's reads check for a leader first and do not wait for a quorum,
- * for this long, ms.
+ * How long a user's reads may skip the linearizable attempt after one has failed for lack of a quorum, ms. During this
+ * time, each read first checks for a leader, and is serializable if there is none.
  */
 const leaderlessMs = 5_000;
 /**
@@ -44,8 +44,8 @@ export async function readRangeWithStaleFallback(
 ): Promise<RangeResponse> {
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
   const serializable = { ...request, serializable: true };
-  // Read serializably only while there is still no leader. Once there is one, a member may be behind what the page has
-  // shown.
+  // Use a serializable read only while there is still no leader. With a leader, such a read could return older data
+  // than the page has already shown.
   if ((leaderlessUntil.get(access) ?? 0) > performance.now() && (await isClusterLeaderless(access, options)))
     return access.client.call(KV.range, serializable, options);
   try {

@@ -13,7 +13,9 @@ const idleMs = 8 * 3_600_000;
 
 export interface ConsoleSession {
   readonly access: ClusterAccess;
-  /** The session belongs to the URL that the program printed, and lasts as long as the console runs. */
+  /**
+   * Whether the session never expires. True for the session whose token is in the URL that tsetcd printed at startup.
+   */
   readonly lasting: boolean;
   usedMs: number;
 }
@@ -60,8 +62,8 @@ export class ConsoleSessionStore {
   #end(key: string): void {
     const session = this.#byToken.get(key);
     this.#byToken.delete(key);
-    // Close only a logged-in user's client. Lasting sessions share the program's client, which the program closes
-    // itself.
+    // Close the cluster client only if the session came from a login. Sessions that never expire (`lasting`) share the
+    // console's own client, which is closed by its owner.
     if (session?.lasting === false) session.access.close();
   }
 

@@ -5,7 +5,7 @@ import { decodeKubernetes, isKubernetesProtobuf } from '../decode/kubernetes.ts'
 import { BadRequest, toJsonBytes } from './bytes.ts';
 import type { JsonBytes, ServerDecodedFormat, ValueKind } from './protocol.ts';
 
-/** Bytes of a value that fill a table cell or a line of the live view. */
+/** Maximum size of a value's preview, in bytes: enough to fill a table cell or a line in the list of live changes. */
 const previewBytes = 160;
 
 /** Returns the beginning of a value. A truncated text ends with `…`, by which `maskSecrets` recognises a partial URL. */

@@ -68,8 +68,8 @@ export function jsonTokenEnd(text: string, at: number): number {
 }
 
 /**
- * The result of `indentedJson` in pieces of whole lines, each at least `length` long, so that the
- * first can be shown before the last exists.
+ * Yields the result of `indentedJson` in chunks of whole lines, each at least `length` characters long. The first chunk
+ * can then be shown before the rest is formatted.
  */
 export function* indentedJsonChunks(text: string, length: number): Generator<string, void> {
   let out = '';
@@ -101,7 +101,9 @@ function punctuationAt(text: string, at: number): number {
   return isPunctuation(c) ? c : quote;
 }
 
-/** The most common whitespace between each two kinds of tokens in a text. */
+/**
+ * Records which whitespace a JSON text most often has between each pair of token kinds, such as a colon and a value.
+ */
 class WhitespaceStyle {
   readonly #counts = new Map<number, Map<string, number>>();
 
@@ -132,7 +134,8 @@ class WhitespaceStyle {
       isJsonOpenBracket(before)
     )
       return exact ?? '';
-    // If the original has only one item, it has no comma to take the whitespace from, so use that after its colons.
+    // Fall back to the usual whitespace after the preceding token. An original with only one item has no comma, so a
+    // new comma gets the whitespace that follows the original's colons.
     return this.#most(before * 128) ?? this.#most((before === comma ? colon : comma) * 128) ?? '';
   }
 
@@ -159,7 +162,7 @@ export function restoreJsonWhitespace(original: string, laidOut: string, changed
   )
     tail++;
 
-  // Both texts have the same tokens, so step through them together.
+  // `original` and `laidOut` differ only in whitespace, so step through their tokens together.
   let [at, there] = [skipJsonWhitespace(original, 0), skipJsonWhitespace(laidOut, 0)];
   let [end, thereEnd, before] = [at, there, 0];
   const pass = (): void => {

@@ -47,7 +47,8 @@ const inexact = /\d{16}|"(?:\d+|__proto__)"\s*:|\\u/;
 /** @throws ProtoDecodeError */
 export function parseJsonTree(text: string): JsonTree {
   const content = validateJson(text);
-  // Use the result of `JSON.parse` if it is exact. It is many times faster, and that holds for nearly all texts.
+  // Use the result of `JSON.parse` if it loses nothing, as for nearly all texts. It is many times faster than
+  // `JsonReader`.
   if (!inexact.test(text)) return toJsonTree(content, 0);
   return new JsonReader(text, exactTreeBuilder).all()[0]?.tree ?? null;
 }

@@ -9,10 +9,13 @@ import { formatDuration } from '../base/duration.ts';
 import schemaData from './kubernetes-schema.json' with { type: 'json' };
 
 /**
- * A field: its number, its name, its type (a letter for scalars, a word for types that JSON writes
- * in a special way, or the index of a message), and flags: `r` repeated, `m` map, `l` its fields
- * belong to the surrounding object, `e` omitted when empty, `v` its value stands for the whole
- * message, unless a later field has one.
+ * A protobuf field in the schema. `kind` is its type: a letter for a scalar, a word for a type with a special JSON
+ * form, or the index of a message. `flags` may contain:
+ * - `r`: repeated
+ * - `m`: a map
+ * - `l`: inlined, so that its fields belong to the surrounding object
+ * - `e`: omitted when empty
+ * - `v`: the message is a union, and is shown as the value of its last field that is set
  */
 type Field = readonly [number: number, name: string, kind: string | number, flags?: string];
 
@@ -201,7 +204,7 @@ function formatTimestamp(seconds: number, nanos: number | undefined): string {
   return nanos === undefined ? `${whole}Z` : `${whole}.${String(Math.floor(nanos / 1000)).padStart(6, '0')}Z`;
 }
 
-/** Parses JSON inside the object; other text stays text. */
+/** Parses JSON that is embedded in a Kubernetes object. Returns the text unchanged if it is not valid JSON. */
 function rawJson(text: string): unknown {
   try {
     return JSON.parse(text);

@@ -35,7 +35,7 @@ export interface DecodedValue {
   readonly form: Exclude<ValueFormat, 'auto'> | 'encrypted';
   /** One line of JSON, with all digits of its numbers and its fields in order. */
   json(): string;
-  /** The value for people to read: text unchanged, decoded bytes without a final line end. */
+  /** The value in human-readable form. A text value is unchanged; a decoded binary value has no final newline. */
   text(): string;
 }
 
@@ -95,8 +95,8 @@ function structure(form: DecodedValue['form'], content: unknown): DecodedValue {
 }
 
 /**
- * Also accepts a value with a line end after it, which some programs print, and keeps that line
- * end.
+ * Wraps a decoder so that it also accepts a value followed by a newline, which some programs append. The whole value is
+ * tried first, since a final newline byte may be part of the data.
  */
 function allowFinalNewline(decode: ValueDecoder): ValueDecoder {
   return (value) => {

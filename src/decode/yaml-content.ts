@@ -6,7 +6,7 @@ import { ProtoDecodeError } from '../api/proto-io.ts';
 const depthMax = 500;
 /** Characters that aliases may add to a text, since a short one could expand without limit. */
 const aliasCharsMax = 16 * 1024 * 1024;
-/** The overhead that each value counts towards that limit, in addition to its content. */
+/** Number of characters that each value counts towards `aliasCharsMax`, in addition to its content. */
 const valueChars = 8;
 
 export class YamlConverter {

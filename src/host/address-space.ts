@@ -6,8 +6,8 @@ import { disableWebAssembly } from '../base/web-assembly.ts';
 import { processMetricReaders } from './process-metrics.ts';
 
 /**
- * Enough address space for everything that a member reserves. Each `WasmRowCopier` reserves 10 GiB, and there can be
- * about seven of them.
+ * An address space limit that is high enough for everything that a member reserves, in bytes. The WebAssembly memory of
+ * each `WasmRowCopier` in the store reserves 10 GiB, and there can be about seven of them.
  */
 const sufficientAddressBytes = 128 * 1024 ** 3;
 

@@ -5,16 +5,16 @@ import { runInNewContext } from 'node:vm';
 import type { Clock, Timer } from '../base/clock.ts';
 
 /**
- * How much the heap may grow after a full collection before the next one, in percent of the
- * surviving objects. By default, V8 lets a small heap at least double, which takes 10 MB more at
- * 35,000 puts/s. With 30 percent, collections would add 2 µs to each put, and save only 1 MB.
+ * How much the heap may grow between two full garbage collections, in percent of the surviving objects. V8's default
+ * lets a small heap at least double, which costs 10 MB more at 35,000 puts/s. A lower value of 30 percent would add 2
+ * µs of collection time to each put, and save only 1 MB.
  */
 const heapGrowthPercent = 60;
 
 /**
- * Once the young generation has reached this size it stops doubling, so it stays at 8 MB. V8 would allow up to 50 MB,
- * but most calls on a busy member finish before 8 MB is allocated, and a young generation that fits in the CPU cache is
- * faster.
+ * The size at which V8's young generation is kept from doubling again, in bytes. It doubles from 4 to 8 MB, and then
+ * stays there. V8 would allow up to 50 MB, but most calls on a busy member finish before 8 MB is allocated, and a young
+ * generation that fits in the CPU cache is faster.
  */
 const youngGenerationBytesMax = 6 * 2 ** 20;
 
@@ -67,9 +67,9 @@ export interface HeapControl {
 }
 
 /**
- * After each busy period, once the member is idle, empties caches and returns the free memory of V8
- * and the C library to the system. V8 would do its part with a full collection, but an idle member
- * allocates too little to ever trigger one. This takes about 20 ms.
+ * Returns unused memory to the system when the member becomes idle after a busy period: empties caches, runs a full
+ * garbage collection, and trims the C library's free memory. This takes about 20 ms. The collection is forced because
+ * an idle member allocates too little to ever trigger one.
  */
 export function collectGarbageWhenIdle(clock: Clock, heap: HeapControl): Timer {
   let before = heap.cpuMs();

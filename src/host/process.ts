@@ -38,7 +38,8 @@ export function flushLogAndExit(log: HostLog | undefined, code: number): never {
 /**
  * On SIGTERM or SIGINT, shuts the member down gracefully, then re-raises the signal, as etcd does, so that the parent
  * sees 143 or 130. As PID 1, where signals have no default action, exits with status 0. A second signal exits
- * immediately. Closing the terminal has the same effect; without a terminal (`nohup`, a service), SIGHUP is ignored.
+ * immediately. SIGHUP (the terminal was closed) also starts a graceful shutdown; without a terminal (`nohup`, a
+ * service), it is ignored.
  */
 export function onStopSignal(log: HostLog, stop: () => Promise<void>): void {
   const names = { SIGTERM: 'terminated', SIGINT: 'interrupt', SIGHUP: 'hangup' } as const;
@@ -94,7 +95,7 @@ export function disableDebuggerSignal(log: HostLog): void {
   });
 }
 
-/** Exits after an uncaught error (rule F-13), with the status from `toExitCode`. */
+/** Logs an uncaught error and exits with the status from `toExitCode` (rule F-13 in `docs/internals/rules.md`). */
 export function exitOnUncaughtError(log: HostLog, toExitCode: (error: unknown) => number): void {
   const die = (error: unknown): void => {
     const fields =

@@ -69,8 +69,8 @@ export function startRuntimeMetrics(): JsRuntimeMetrics {
       return utilization;
     },
     allocated() {
-      // Keep the total from decreasing: a collection is reported only shortly after it has emptied the young
-      // generation.
+      // Keep the total of allocated bytes from decreasing. The sum can dip briefly, since a garbage collection empties
+      // the young generation shortly before it is reported and added to `collected`.
       allocated = Math.max(allocated, collected + young().used);
       return allocated;
     },

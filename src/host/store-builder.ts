@@ -1,4 +1,4 @@
-/** Runs long store-building jobs in a separate thread, which exits when the job is done. */
+/** Imports a bbolt file into a store, or rebuilds a store's index, in a separate thread that exits when it is done. */
 import type { Worker } from 'node:worker_threads';
 import type { Log, LogFields } from '../base/log.ts';
 import { type HelperThreadChannel, notifyHelperExited } from './helper-thread.ts';

@@ -298,7 +298,7 @@ export interface CertificateCheckOptions {
   readonly keyFile: string | undefined;
   readonly caFile: string | undefined;
   readonly purpose: CertificatePurpose;
-  /** The names and addresses at which it will be reached. */
+  /** The host names and IP addresses for which the certificate must be valid. */
   readonly hosts: readonly string[];
   /** The expected common name (`--peer-cert-allowed-cn`, or the user). */
   readonly commonName: string | undefined;
@@ -318,8 +318,8 @@ const weakSignatures: readonly (readonly [string, string])[] = [
 ];
 
 /**
- * Checks everything, and returns the findings in the order of a handshake. Never throws because of
- * a file's content.
+ * Checks a certificate with its key and CA, and returns the findings in the order in which a TLS handshake would run
+ * into them. Never throws because of a file's content.
  */
 export function inspectCertificate(o: CertificateCheckOptions): CertificateReport {
   const findings: CertificateFinding[] = [];

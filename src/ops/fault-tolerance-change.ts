@@ -46,8 +46,8 @@ export const probeMemberPresence = async (
 ): Promise<readonly MemberHealth[]> => (await probeClusterHealth(...of)).members;
 
 /**
- * The members whose missing connection to `next` would reduce fault tolerance when `next` replaces `old`. Empty if
- * there is no reduction, as when `old` is not connected to them either.
+ * Returns the members that are not connected to the new member `next`, if that would reduce fault tolerance once `next`
+ * replaces `old`. Empty if there is no reduction, as when `old` is not connected to those members either.
  */
 export function peersMissingFromSuccessor(
   next: MemberHealth,
@@ -66,9 +66,11 @@ const votersOf = (members: readonly QuorumParticipant[]): readonly QuorumPartici
   members.filter((m) => !m.learner);
 
 /**
- * @param members  the members of a cluster that has just responded, so a quorum is running even if fewer are reachable
- * from here
- * @param then  the members after the change
+ * Compares the fault tolerance before and after a membership change.
+ * @param members  the current members. The cluster has just responded, so a quorum is running even if fewer are
+ * reachable from here
+ * @param changed  the members after the change
+ * @param then  the words for "after the change" in the resulting text
  */
 export function computeFaultToleranceChange(
   members: readonly QuorumParticipant[],
@@ -79,7 +81,8 @@ export function computeFaultToleranceChange(
   const unknown = (list: readonly QuorumParticipant[]): number =>
     votersOf(list).filter((m) => m.takesPart === undefined).length;
   const unseen = Math.min(Math.max(0, -seen), unknown(members));
-  // A removed member whose state is unknown counts as running.
+  // `unseen` voters are in an unknown state, but must be running for the cluster to have a quorum. If the change
+  // removes a voter in an unknown state, assume that it was one of them.
   const left = Math.max(0, unseen - Math.max(0, unknown(members) - unknown(changed)));
   const [now, after] = [Math.max(0, seen), faultTolerance(changed) + left];
   const [voters, votersThen] = [votersOf(members).length, votersOf(changed).length];

@@ -19,7 +19,7 @@ export async function listenForPeerConnection(
   forMs: number = listenMs,
 ): Promise<string | undefined> {
   const servers: Server[] = [];
-  // Members on unix sockets are all on this machine, and their sockets have been tried.
+  // Skip unix socket URLs. Members that use them are all on this machine, where their sockets were already probed.
   const calls = urls
     .filter((url) => /^https?:/i.test(url))
     .map(

@@ -8,7 +8,7 @@ import type { ClusterAccess } from './cluster-access.ts';
 import type { Reporter } from './reporter.ts';
 
 /**
- * Size of the checksum at the end, and the page size, of which the rest of the file is a multiple.
+ * A snapshot ends with a checksum of `hashBytes` bytes. The size of the data before it is a multiple of `sectorBytes`.
  */
 const hashBytes = 32;
 const sectorBytes = 512;

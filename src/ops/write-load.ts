@@ -1,6 +1,6 @@
 /**
- * Creates a write load for the checks: a number of callers, each with one put at a time, and a
- * limit for the puts per second.
+ * Generates the write load for the `check` commands: concurrent callers that each send one put at a time, with a limit
+ * on the puts per second.
  */
 import { KV } from '../api/gen/methods.ts';
 import { Client } from '../client/client.ts';

@@ -111,9 +111,11 @@ export interface Ready {
   readonly messagesAfterAppend: readonly Message[];
   readonly readStates: readonly ReadState[];
   /**
-   * Whether the WAL write must be synced: it contains entries, a term, a vote, a snapshot, or the commit index of a
-   * configuration change. If a member lost that commit index in a crash, it would ask removed members for votes, and
-   * the remaining member of a two-voter cluster would wait forever. Any other change of the commit index needs no sync.
+   * Whether the WAL write must be synced. True if it contains entries, a term, a vote or a snapshot, or if its commit
+   * index newly covers a configuration change. Any other change of the commit index needs no sync.
+   *
+   * A member that forgot in a crash that a configuration change is committed would ask removed members for votes. The
+   * remaining member of a two-voter cluster would then wait forever.
    */
   readonly mustSync: boolean;
 }

@@ -93,9 +93,10 @@ export class Raft {
   /** No configuration change is accepted until the state machine has reached this index. */
   pendingConfIndex = 0;
   /**
-   * The index of a committed configuration change whose commit index is not yet durable on this member; 0 if none.
-   * Until it is durable, the change is neither applied nor announced as committed. Otherwise the removed member could
-   * shut down, and a crash here could then bring back the old configuration, which needs that member's vote.
+   * The index of a committed configuration change that is held back until this member has synced that commit index to
+   * disk; 0 if none. A held change is neither applied nor announced as committed. Otherwise a member that the change
+   * removes could shut down, and a crash of this member could then restore the old configuration, which needs the
+   * removed member's vote.
    */
   heldChange = 0;
   readonly reads = new ReadIndexQueue();
@@ -422,8 +423,8 @@ export class Raft {
   }
 
   /**
-   * Called when the log is durable up to `log.stable`. `electionTerm` is the term of this member's
-   * vote that became durable with it, or 0.
+   * Called when a WAL write is durable, so that the log is on disk up to `log.stable`. If the write contained this
+   * member's vote for itself, `electionTerm` is the term of that vote; otherwise 0.
    */
   appendDone(electionTerm: number): void {
     if (electionTerm !== 0 && electionTerm === this.term && this.state === StateType.Candidate)

@@ -2,7 +2,8 @@
  * The raft state machine's interface to the rest of the server. Builds each Ready from the state of `Raft`.
  *
  * Each output is returned in exactly one Ready, and counts as persisted only after `appendDone`. Until then, the leader
- * does not count its own entries (D-2), the entries are not applied (D-3), and this member's vote does not count.
+ * does not count its own entries (rule D-2), the entries are not applied (rule D-3), and this member's vote does not
+ * count. The rules are in `docs/internals/rules.md`.
  */
 import { invariant } from '../base/invariant.ts';
 import { encodeConfChange, encodeConfChangeV2 } from './confchange/codec.ts';

@@ -27,7 +27,7 @@ export function broadcastAppend(r: Raft): void {
   }
 }
 
-/** Sends the new commit index to the members that do not know it yet and can use it. */
+/** Sends the new commit index to each member whose own commit index it would raise. */
 export function broadcastCommit(r: Raft): void {
   const members = r.tracker.members;
   if (members.length === 1) return;
@@ -62,10 +62,12 @@ export function sendAppendTo(r: Raft, to: Progress, evenEmpty: boolean): boolean
 }
 
 /**
- * With two voters: whether the other voter could end up with a longer log than this leader if the leader crashed now.
- * That must be avoided while an unapplied entry in the leader's log might remove the other voter. Once removed, the
- * other voter could not win an election, and it would not vote for this member's shorter log, so no leader could be
- * elected. After an entry of the current term is applied, no such entry remains.
+ * Whether the leader must sync entries to its own WAL before it sends them. This applies with two voters, while an
+ * unapplied entry in the leader's log might remove the other voter. After an entry of the current term is applied, no
+ * such entry remains.
+ *
+ * If the leader sent first and then crashed, the other voter could have the longer log. Once removed, that voter could
+ * not win an election, and would not vote for this member's shorter log, so no leader could be elected.
  */
 function otherVoterMayGetAhead(r: Raft): boolean {
   return r.tracker.hasTwoVoters && r.log.termAt(r.log.applied) !== r.term;

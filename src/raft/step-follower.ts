@@ -46,8 +46,8 @@ function recordLeaderContact(r: Raft, m: Message): void {
 
 /**
  * Forwards a request to the leader, with this member as the sender. A proposal may return to its original sender if
- * that member has become the leader meanwhile. It never loops: a member that knows the leader of a term is in that
- * term, and a leader learns of another leader only in a later term.
+ * that member has become the leader meanwhile. It cannot circulate forever, since each further hop leads to the leader
+ * of a later term: a former leader learns of another leader only in a later term.
  */
 function forwardToLeader(r: Raft, m: Message): StepResult {
   if (r.lead === noMemberId) return 'dropped';

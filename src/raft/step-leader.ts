@@ -61,8 +61,8 @@ function mayPropose(r: Raft): boolean {
 }
 
 /**
- * Replaces a change that is not allowed now by an empty entry, so that the indexes of later entries
- * stay the same.
+ * Appends a proposed configuration change to the log. If the change is not allowed now, appends an empty entry instead,
+ * so that the indexes of later entries stay the same.
  */
 function pushConfChange(r: Raft, entry: Entry): void {
   const change = decodeConfChangeEntry(entry);
@@ -79,7 +79,8 @@ function pushConfChange(r: Raft, entry: Entry): void {
 function confChangeRefusal(r: Raft, change: ConfChangeV2): string | undefined {
   if (r.pendingConfIndex > r.log.applied)
     return `the change at index ${r.pendingConfIndex} may still be pending; the applied index is ${r.log.applied}`;
-  // No other change is pending, so this will still be the configuration when the change is applied.
+  // Validate the change against the current configuration. No other change is pending, so the configuration will be the
+  // same when this change is applied.
   return applyChangeToConfig(r.tracker.config, change).refused;
 }
 
@@ -149,8 +150,9 @@ export function handleReadIndex(r: Raft, request: ReadIndexRequest): StepResult 
     r.earlyReads.push(request);
     return 'ok';
   }
-  // The requester drops a response from an older term than its own, so it confirms this leader as its answer to a
-  // heartbeat would. If these two are a quorum, the request and its response are the whole round.
+  // If this leader and the requester together are a quorum, respond without a heartbeat round. The requester drops a
+  // response from an older term than its own. So by accepting the response, it confirms this leadership just as a
+  // heartbeat response would.
   if (r.tracker.isQuorum(r.id, request.from)) {
     respondToReadIndex(r, { from: request.from, context: request.context, index: r.log.committed });
     return 'ok';

@@ -62,7 +62,10 @@ export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<
   return { ...plan, notes, diff: diffs?.list };
 }
 
-/** Returns the new name of a moved key, so that users notice a missing `/` in their input. */
+/**
+ * Returns the name that a key will have after a move; for other operations, the key itself. The preview shows the new
+ * names, so that users notice a missing `/` in their input.
+ */
 function movedKeyName(batch: KeyBatchOperation, key: Uint8Array): Uint8Array {
   if (batch.what !== 'move') return key;
   const rest = key.subarray(parseJsonBytes(batch.from, 'the first name').length);
@@ -103,6 +106,7 @@ export async function handleApplyBatch(received: ConsoleRequest<'carryOut'>): Pr
 }
 
 /**
+ * Returns the job that tracks this planned change, and creates it if necessary.
  * @throws ClusterMismatchError
  * @throws BadRequest if an undo has restored some keys since planning: the plan would skip exactly those keys
  */
@@ -116,7 +120,8 @@ async function findOrAddJob({ access, params, runs, signal }: ConsoleRequest<'ca
       'outdated',
     );
   const known = runs.jobs.find(spec.user, spec.plan);
-  // An undo that had nothing to restore leaves the plan valid.
+  // Apply an undone plan again as a new job. The check above passed, so the undo restored no keys and the plan is still
+  // valid.
   if (known?.state === 'undone' && !isUndo) return runs.jobs.add(spec);
   if (known !== undefined && !(await isConnectedToOtherCluster(access, known.spec.cluster, signal))) return known;
   if (known !== undefined && isUndo) throw new ClusterMismatchError();

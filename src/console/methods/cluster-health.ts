@@ -187,7 +187,8 @@ async function noteAddresses(
   }
   if ((known?.at ?? -Infinity) + addressesMs > now) return;
   const members = await fetchMemberList(access, options).catch(() => []);
-  // A single-member cluster has nothing to fail over to. With default flags, all such clusters have the same ID.
+  // Keep no failover URLs for a single-member cluster: it has no other member. Its URL could also lead to a different
+  // cluster unnoticed, since all single-member clusters with default flags have the same ID.
   const urls = members.length === 1 ? [] : members.flatMap((m) => reachableMemberUrls(access, m));
   if (members.length > 0) addresses.set(access, { at: now, clusterId, urls });
 }

@@ -20,7 +20,10 @@ export const memberCallConcurrency = 16;
 const diagnosisCacheMs = 10_000;
 /** How long a response waits for the first diagnosis when a member is not serving, ms. */
 const diagnosisWaitMs = 1_000;
-/** With at least this many voters, all can be serving even though two of them cannot reach each other. */
+/**
+ * Minimum number of voters at which a partial partition can go unnoticed: all members keep serving, although two of
+ * them cannot reach each other.
+ */
 const partialPartitionVotersMin = 3;
 
 /** The URLs at which a member is reached from here; empty for a member that has not started yet. */

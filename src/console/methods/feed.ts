@@ -15,8 +15,8 @@ import { requireArrayField, requireUintField, type ConsoleRequest, requireString
 import { detectClusterProblem } from './cluster-health.ts';
 
 /**
- * Changes are batched for this long, ms. One line then contains up to `changesMax` of them, and up to `focusedMax` of
- * those that the user is viewing.
+ * How long key changes are collected before they are sent as one message, ms. A message contains up to `changesMax`
+ * changes, plus up to `focusedMax` changes to the keys that the user is viewing.
  */
 const batchWindowMs = 200;
 const changesMax = 100;
@@ -53,7 +53,9 @@ export async function handleChangeFeed(question: ConsoleRequest<'feed'>): Promis
 
 const idsOf = (runs: readonly RunningBatch[]): string => runs.map(({ id }) => id).join();
 
-/** The state of one feed: what has arrived, and what was sent. */
+/**
+ * The state of one change feed: the watch events received from the cluster, and what was already sent to the browser.
+ */
 class FeedSession {
   ended = false;
   failure: Error | undefined;
@@ -70,12 +72,14 @@ class FeedSession {
   #from = 0;
   #problem: ClusterProblem | undefined;
   #sentProblem: ClusterProblem | undefined;
-  /** A watch was opened, possibly on a different store than the page has seen. */
+  /**
+   * Set whenever a watch is opened, until it is checked that the cluster was not restored or replaced in the meantime.
+   */
   #isDoubtful = false;
   /** A member opened a watch at an older revision than one that was seen before. */
   #isBehind = false;
   #isReplaced = false;
-  /** Identifies the store; empty while unknown. */
+  /** A hash that identifies the cluster and its history (see `cluster-identity.ts`); empty while unknown. */
   #proof: string;
   #provenAt = -Infinity;
   #sentProof: string;
@@ -126,7 +130,7 @@ class FeedSession {
       this.#isBehind ||= (response.header?.revision ?? Infinity) < this.#seen;
       this.#isDoubtful = true;
       void this.#checkStore();
-      // Changes after this revision will still arrive.
+      // The watch delivers every change after revision `from`.
       const from = this.#question.params.since ?? response.header?.revision ?? 0;
       this.#revision = Math.max(this.#revision, from);
       if (isNew) {
@@ -172,7 +176,7 @@ class FeedSession {
     return this.ended || this.#isReplaced || this.hasChanges || opens || moved || runs || isTroubled;
   }
 
-  /** Resolves when there is something to send, or after this time. */
+  /** Resolves when there is something to send to the browser, or after `ms` milliseconds. */
   news(ms: number): Promise<void> {
     return new Promise((resolve) => {
       const finish = (): void => {
@@ -209,8 +213,9 @@ class FeedSession {
   }
 
   /**
-   * Checks whether the store differs from the one that the page has seen. A lagging member may also open a watch at an
-   * old revision, but a linearizable read never returns a revision older than one already seen.
+   * Checks whether the cluster was restored or replaced since the page read its data. A watch that opens at an old
+   * revision does not prove that, since the member may only be lagging. So this uses a linearizable read, which never
+   * returns a revision older than one already seen.
    */
   async #checkStore(): Promise<void> {
     const { access, params, clock, signal } = this.#question;

@@ -86,7 +86,10 @@ export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<Co
   }
 }
 
-/** Adds a write to the recent changes, as a job that was planned at the revision before it. */
+/**
+ * Adds the save of a single key to the user's list of recent changes. It is stored as a completed job whose plan has
+ * the revision just before the write.
+ */
 function recordSave({ access, params, clock, cluster, runs }: ConsoleRequest<'save'>, written: number): void {
   const [batch, revision] = [{ what: 'put', key: params.key } as const, written - 1];
   const spec = { id: randomUUID(), user: effectiveUserName(access), plan: planId(batch, revision), batch, revision };

@@ -28,7 +28,9 @@ function fetchTimeToLive(access: ClusterAccess, id: bigint, signal: AbortSignal)
   return access.client.leaseTimeToLive(id, { keys: true, timeoutMs: clusterCallTimeoutMs, signal });
 }
 
-/** Returns the first keys of a lease. Servers list them in any order. */
+/**
+ * Returns the first `keysMax` keys of a lease in key order. They are sorted here, since servers list them in any order.
+ */
 const firstLeaseKeys = (keys: readonly Uint8Array[]): readonly Uint8Array[] =>
   [...keys].sort(compareBytes).slice(0, keysMax);
 

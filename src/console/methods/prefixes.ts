@@ -51,7 +51,8 @@ export async function handleListPrefix({
       { key, rangeEnd: within.rangeEnd, limit: size, keysOnly: true },
       signal,
     );
-    // Use the revision of the first read: later reads miss writes to keys before their start key.
+    // Report the revision of the first read for the whole listing. Later reads start at later keys, so they miss newer
+    // writes to the keys that are already listed.
     if (revision === 0) revision = header?.revision ?? 0;
     let open: Uint8Array | undefined;
     for (const kv of kvs) {

@@ -11,7 +11,7 @@ export interface ConsoleRequest<M extends ConsoleMethodName = ConsoleMethodName>
   readonly clock: Clock;
   /** Aborted when the client has disconnected. */
   readonly signal: AbortSignal;
-  /** The running batches. */
+  /** Schedules and tracks the running batches (changes of many keys). */
   readonly runs: BatchRunScheduler;
   /**
    * Identifies the cluster that the page shows: its ID, or a hash of its history (see `cluster-identity.ts`). Empty if

@@ -40,8 +40,8 @@ async function fetchRolePermissions(
 export async function handleListUsers({ access, signal }: ConsoleRequest<'users'>): Promise<ConsoleResponse<'users'>> {
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
   const lists = Promise.all([
-    // Servers before etcd 3.5 lack this method. With authentication enabled, the other two calls succeed only for a
-    // logged-in user.
+    // Servers before etcd 3.5 lack AuthStatus; for them, assume that authentication is enabled if a user is logged in.
+    // If it is enabled and nobody is logged in, the two list calls below fail anyway.
     access.client.call(Auth.authStatus, {}, options).catch(ifUnimplemented({ enabled: access.user !== '' })),
     access.client.call(Auth.userList, {}, options),
     access.client.call(Auth.roleList, {}, options),

@@ -26,9 +26,9 @@ import {
 import { ConsoleRequestError } from './request-error.ts';
 
 /**
- * Reads the token from the URL that the program printed, and removes it from the address bar, so that it ends up in no
- * history entry or link. If the program opened the browser, the URL contains an invitation instead, which is exchanged
- * for a token.
+ * Reads the session token from the URL that tsetcd printed at startup. Removes it from the address bar, so that it ends
+ * up in no browser history entry or link. If tsetcd opened the browser itself, the URL contains a single-use code
+ * instead, which is exchanged for a token.
  */
 export async function consumeTokenFromUrl(): Promise<void> {
   const [, kind, secret = ''] = tokenUrlHashPattern.exec(location.hash) ?? [];
@@ -96,7 +96,10 @@ async function withToken<T>(
   }
 }
 
-/** @throws ConsoleRequestError if the page showed another user */
+/**
+ * Checks that the logged-in user is still `before`, the user who made the request.
+ * @throws ConsoleRequestError if the user has changed
+ */
 async function checkSameUser(before: string | undefined): Promise<void> {
   const { user } = await callConsoleApi('me', {});
   // An empty `before` means that nobody was logged in, so any user is accepted.
@@ -176,7 +179,7 @@ interface PrefetchedRequest {
 }
 
 declare global {
-  /** The page consists of two scripts. The second uses the responses that the first has prefetched. */
+  /** Globals through which the page's first script passes its prefetched API responses to the second, main script. */
   var earlyQuestions: Map<string, PrefetchedRequest> | undefined;
   var firstAnswers: Promise<unknown> | undefined;
 }
@@ -195,7 +198,10 @@ export async function prefetchRequest<M extends ConsoleMethodName>(
   request.answer = await promise.catch(() => undefined);
 }
 
-/** Returns a prefetched response if it has arrived. A view that has it immediately renders only once. */
+/**
+ * Returns a prefetched response synchronously, or undefined if it has not arrived. This lets a view render its data at
+ * once, without a second render.
+ */
 export function prefetchedResponse<M extends ConsoleMethodName>(
   method: M,
   question: ConsoleParams<M>,
@@ -314,7 +320,7 @@ function sharesConnection(): boolean {
 
 interface SocketEnd {
   readonly opened: boolean;
-  /** Why a feed failed after its first line. */
+  /** The error that ended the change feed after its first message; undefined if there was none. */
   readonly failure: ConsoleRequestError | undefined;
 }
 

@@ -156,8 +156,8 @@ export function toDisplaySegments(value: JsonBytes, lines = false): readonly Dis
 }
 
 /**
- * Returns the original substring of a multi-line text between two offsets in its displayed form, in which an escape
- * takes several characters.
+ * Returns the part of a multi-line text that is displayed between the offsets `from` and `to`. The offsets refer to the
+ * displayed form, in which an invisible character is an escape sequence of several characters.
  */
 export function sliceByDisplayOffsets(text: string, from: number, to: number): string {
   let at = 0;

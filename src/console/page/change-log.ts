@@ -22,7 +22,7 @@ export interface ChangeGroup {
   readonly id: number;
   /** Sorted from newest to oldest. */
   readonly changes: readonly ReceivedChange[];
-  /** An upper bound on the number of changes that the page missed at this point. */
+  /** An upper bound on the number of changes that the page did not receive while it collected this group. */
   readonly missed: number;
 }
 
@@ -35,15 +35,17 @@ export interface ChangeFilter {
 }
 
 /**
- * Converts the filter to a `FeedFocus`, which the server applies. Filtering there is complete, since the server sees
- * every change but sends only some to the page.
+ * Converts the filter to a `FeedFocus`, so that the server can apply it. Filtering in the page could miss matches,
+ * since the server sees every change but sends only some of them.
  */
 export function filterToFeedFocus({ prefix, part }: ChangeFilter): FeedFocus | undefined {
   if (prefix === '' && part === '') return undefined;
   return { range: prefix === '' ? { start: '' } : jsonPrefixRange(prefix), text: part };
 }
 
-/** Applies the filter in the page, for changes that the server selected with a different filter. */
+/**
+ * Whether a change matches the filter. Used in the page for changes that the server did not select with this filter.
+ */
 function matches({ key, preview }: FeedKeyChange, { prefix, part }: ChangeFilter): boolean {
   const name = toDisplayString(key);
   return name.startsWith(prefix) && (part === '' || name.includes(part) || toDisplayString(preview).includes(part));

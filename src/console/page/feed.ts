@@ -34,19 +34,20 @@ export class ChangeFeedClient {
   #opened = false;
   /** Ends the current stream. */
   #stop = new AbortController();
-  /** The revision that the previous stream had reached when a focus change ended it. The next stream resumes there. */
+  /** The revision at which the next stream resumes. Set when a stream is aborted, as when the user views other keys. */
   #since: number | undefined;
   /** The highest revision received. */
   #seen = 0;
-  /** The feed follows a different store than the page shows, until the page is reloaded. */
+  /** Set when the cluster was restored or replaced, so that the page shows stale data. Stays set until a reload. */
   #isReplaced = false;
   #focusTimer: ReturnType<typeof setTimeout> | undefined;
   #idleTimer: ReturnType<typeof setTimeout> | undefined;
   /**
-   * Called for each line, with the reason why the cluster or the console is unavailable; undefined if both are healthy.
+   * Called for each feed message, with the reason why the cluster or the console's server is unavailable, or with
+   * undefined if both are healthy.
    */
   onProblem: ((problem: ChangeFeedProblem | undefined) => void) | undefined;
-  /** Called for each line that contains a cluster ID. */
+  /** Called for each feed message that contains a cluster ID. */
   onCluster: ((id: string) => void) | undefined;
   /** Called when the cluster's store was replaced, so that the page shows stale data. */
   onReplaced: (() => void) | undefined;
@@ -86,7 +87,8 @@ export class ChangeFeedClient {
   }
 
   /**
-   * Restarts the idle timer. It does not reopen the feed while a login is pending, since no message can arrive then.
+   * Restarts the idle timer, which reopens the feed if no message arrives in time. While a login is pending, the timer
+   * only restarts, since no message can arrive then.
    */
   #expectLine(): void {
     clearTimeout(this.#idleTimer);
@@ -125,8 +127,8 @@ export class ChangeFeedClient {
           }
           this.onProblem?.(line.trouble);
           if (line.clusterId !== undefined) this.onCluster?.(line.clusterId);
-          // After the store was replaced, keep its old identity proof, so that the server rejects writes intended for
-          // the old store.
+          // If the cluster was restored or replaced, keep the old `proof` (the hash that identifies its history). The
+          // server then rejects writes that are based on the stale data in the page.
           if (line.proof !== undefined && !this.#isReplaced) setCurrentStoreProof(line.proof);
           for (const listener of this.#listeners) listener(line, focus);
         });

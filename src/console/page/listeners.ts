@@ -1,7 +1,10 @@
 /** Hooks for event listeners. */
 import { useEffect, useRef } from 'preact/hooks';
 
-/** Lets a listener that is added only once call the function of the latest render. */
+/**
+ * Returns a ref that always holds the `value` of the latest render. An event listener that is added only once can use
+ * it to call the current callback.
+ */
 export function useLatest<T>(value: T): { readonly current: T } {
   const latest = useRef(value);
   latest.current = value;

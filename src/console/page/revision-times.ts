@@ -3,20 +3,22 @@
 interface RevisionTimestamp {
   readonly revision: number;
   /**
-   * Milliseconds since the epoch; undefined if the feed was disconnected just before, so that the revision may be as
-   * old as the previous one.
+   * When the page first saw the revision, in ms since the epoch. Undefined if the change feed was disconnected just
+   * before, since the revision may then have been written at any time during the gap.
    */
   readonly at: number | undefined;
 }
 
 /** Maximum number of timestamps kept. Above this, every second one is dropped. */
 const timestampsMax = 20_000;
-/** Longest gap between the lines of a connected feed, ms. The server sends one every 15 s. */
+/**
+ * Longest gap between two messages for which the change feed counts as connected, ms. The server sends one every 15 s.
+ */
 const pauseMs = 20_000;
 let timestamps: RevisionTimestamp[] = [];
 let lastMessageAt = -Infinity;
 
-/** Notes that the store has reached this revision. Called with each line of the feed. */
+/** Records the time at which the cluster was seen at this revision. Called for each message of the change feed. */
 export function recordRevisionTime(revision: number, at = Date.now()): void {
   const isUnbroken = at - lastMessageAt <= pauseMs;
   lastMessageAt = at;

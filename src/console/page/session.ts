@@ -8,7 +8,7 @@ import type { ConsoleRequestError } from './request-error.ts';
 
 /** The path of the page, with a final slash. A proxy may serve several consoles under one name. */
 export const pageBasePath = location.pathname.replace(/\/?$/, '/');
-/** Matches a URL hash that contains a token or an invitation. */
+/** Matches a URL hash that contains a session token, or a single-use code (`once`) that is exchanged for one. */
 export const tokenUrlHashPattern = /^#(token|once)=([\w-]+)$/;
 const tokenStorageKey = `console-token${pageBasePath.slice(1)}`;
 /** Storage key for the token that the tab had before the login. */
@@ -27,7 +27,7 @@ const otherTabsLongWaitMs = 5_000;
 
 /** Tokens that the server has rejected. They are remembered because another tab may still offer them. */
 const refusedTokens = new Set<string>();
-/** After a logout, the user does not want to be logged in by another tab. */
+/** Set after an explicit logout, so that this tab does not log in again with another tab's existing token. */
 let loggedOut = false;
 
 /** The user that the page shows; empty without a login, undefined while it is unknown. */
@@ -61,7 +61,7 @@ export function setCurrentClusterId(id: string): boolean {
   return isOther;
 }
 
-/** Stores the latest proof of the store that the page shows. */
+/** Stores the latest hash that identifies the cluster's history, unless it belongs to a cluster with another ID. */
 export function setCurrentStoreProof(fresh: string): void {
   if (cluster === '' || fresh.startsWith(`${cluster}/`)) proof = fresh;
 }
@@ -85,8 +85,8 @@ export function saveSessionToken(token: string, earlier?: string | null): void {
 }
 
 /**
- * Saves the token of a login, and keeps the previous one. That may be the token from the URL that the program printed,
- * which is the only valid one if authentication is disabled again.
+ * Saves the token from a login, and keeps the previous token as a fallback. The previous token may come from the URL
+ * that tsetcd printed at startup, and only that token is valid if authentication is disabled again.
  */
 export function saveLoginToken(token: string): void {
   saveSessionToken(token, earlierToken() ?? currentToken());

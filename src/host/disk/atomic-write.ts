@@ -1,4 +1,4 @@
-/** `replaceFile` for files outside a data directory, where other processes may write the same file. */
+/** Replaces files atomically outside a data directory, where other processes may write the same file. */
 import { closeSync, fchmodSync, fsyncSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { replaceFile, type ReplaceFileDisk } from '../../base/replace-file.ts';
 import { renamePath, syncDirectory } from '../platform/file-system.ts';

@@ -5,12 +5,12 @@ import { invariant } from '../../base/invariant.ts';
 
 type JobDone = (error: DiskError | undefined, syncMs: number) => void;
 
-/** The parts of a file that a thread uses. */
+/** An open file, with the additional members that a disk thread needs to do I/O on it. */
 export interface DiskThreadFile extends DiskFile {
   readonly fd: number;
   /** A descriptor that bypasses the page cache, if the system supports that. */
   uncachedFd(): number | undefined;
-  /** Keeps the descriptor open until `releaseFd` was called as many times. */
+  /** Keeps the descriptor open until a matching `releaseFd` call. Calls are reference-counted. */
   retainFd(): void;
   releaseFd(): void;
 }
@@ -37,7 +37,7 @@ export interface DiskJobQueue {
   release(): void;
 }
 
-/** One of the handles that share a thread. */
+/** A handle through which one caller submits jobs to a disk thread. Several handles may share one thread. */
 export class DiskThreadHandle implements DiskThread {
   readonly #thread: DiskJobQueue;
   #closed = false;
@@ -65,7 +65,7 @@ export function errnoName(errno: number): string {
   return /^E[A-Z0-9]+$/.test(name) ? name : 'EIO';
 }
 
-/** The operation and path for an error. */
+/** Returns the operation name and the file path to report when a disk operation fails. */
 export function diskOpErrorContext(op: DiskOp): { op: string; path: string } {
   if ('file' in op) return { op: op.kind, path: op.file.path };
   return { op: op.kind, path: op.kind === 'rename' ? op.from : op.path };

@@ -28,9 +28,9 @@ const stagingBuffersMax = 16;
 const partBytesMax = 1 << 20;
 
 /**
- * Brief jobs run on the calling thread while the average sync takes no longer than this, ms. Waking
- * up the thread and then the event loop takes about 30 µs each, which on a fast device is as much
- * as the sync itself. A device counts as fast until a sync is slow.
+ * Default limit on the average sync time, ms, up to which brief jobs (a small write and a sync) run inline on the
+ * calling thread. Waking the disk thread and then the event loop takes about 30 µs each, which on a fast device is as
+ * much as the sync itself. A device counts as fast until a sync is slow.
  */
 export const inlineSyncMsDefault = 0.5;
 /** The number of recent jobs over which the sync time is averaged. */
@@ -44,7 +44,9 @@ const quickSyncsGrowth = 8;
 
 interface StagingBuffer {
   readonly bytes: Uint8Array;
-  /** The number of parts in the ring whose bytes are in this buffer. */
+  /**
+   * The number of job parts in the ring buffer whose bytes are in this staging buffer. A long job has several parts.
+   */
   parts: number;
 }
 
@@ -52,7 +54,7 @@ interface StagingBuffer {
 interface JobPart {
   readonly job: DiskJob;
   readonly slots: number;
-  /** The staging memory that holds its bytes. */
+  /** The shared staging buffers that hold the bytes to be written by this part of the job. */
   readonly staged: readonly StagingBuffer[];
   readonly last: boolean;
 }
@@ -157,7 +159,8 @@ export class SharedDiskThread {
   submit(job: DiskJob, brief: boolean): void {
     for (const op of job.ops) if ('file' in op) (op.file as DiskThreadFile).retainFd();
     if (!brief) this.#ensureWorker();
-    // While the worker is starting, somewhat larger jobs also run inline.
+    // Brief jobs (a few kilobytes and a sync) may run on the calling thread. Until the worker has started, so may jobs
+    // that write up to one staging buffer.
     const isForHere = brief || (!this.#isUp && isSmall(job));
     if (isForHere && this.#isQuick && this.#pending === 0 && this.#broken === undefined) {
       this.#runInline(job);
@@ -477,7 +480,7 @@ function failureCode(cause: unknown): string {
   return /\bE[MN]FILE\b/.exec(cause instanceof Error ? cause.message : '')?.[0] ?? 'EIO';
 }
 
-/** Whether a job only writes and syncs up to some hundred kilobytes. */
+/** Whether a job consists only of writes and syncs, and writes at most `stagingBytes` in total. */
 function isSmall({ ops }: DiskJob): boolean {
   let bytes = 0;
   for (const op of ops) {

@@ -131,7 +131,8 @@ export class DiskWorker {
     for (;;) {
       const message = this.#nextMessage();
       if ('paths' in message) return message.paths;
-      // The message belonged to a write that was skipped.
+      // This message announces a buffer for a write that was skipped. Register the buffer, and keep looking for the
+      // paths.
       this.#handleMessage(message);
     }
   }

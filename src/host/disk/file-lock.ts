@@ -41,7 +41,7 @@ export interface RangeLocks {
   unlock(fd: number, offset: number, length: number): void;
 }
 
-/** Far beyond the end of any file. */
+/** The offset of the byte that is locked on Windows, far beyond the end of any file. */
 const windowsLockOffset = 2 ** 52;
 
 /**
@@ -142,7 +142,10 @@ const setLock = 37;
 const flockBytes = 32;
 const write = 1;
 const free = 2;
-/** Number of attempts, since another holder may release the lock between two calls. */
+/**
+ * Number of attempts to take a lock. Another holder may release it between the failed attempt and the query for the
+ * holder.
+ */
 const attempts = 3;
 
 /** The parts of Node's foreign function interface that are used here. */

@@ -29,7 +29,10 @@ export interface RealDiskOptions {
    * data.
    */
   readonly unsafeNoFsync?: boolean;
-  /** Longest average sync for which brief jobs run on the calling thread, ms; 0 = never. */
+  /**
+   * Small write-and-sync jobs run on the calling thread while the average sync takes at most this long, ms. 0 means
+   * that they never do.
+   */
   readonly quickSyncMs?: number;
   /** The owner of new files and directories; default: the user of this process. */
   readonly owner?: FileOwner | undefined;

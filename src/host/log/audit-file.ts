@@ -4,8 +4,8 @@ import { openLogSink } from './log.ts';
 import type { LogSink } from './log-sink.ts';
 
 /**
- * Maximum number of bytes queued while the disk is blocked: several hundred thousand calls. Further lines are dropped
- * and counted, and the count is later written to the file.
+ * Maximum number of bytes queued while the disk is blocked, enough for the audit lines of several hundred thousand
+ * requests. Further lines are dropped and counted, and the count is later written to the file.
  */
 const backlogBytesMax = 64 * 1024 * 1024;
 

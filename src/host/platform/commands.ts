@@ -108,7 +108,9 @@ function isFile(path: string): boolean {
 export function shellHints(onWindows = isWindows): {
   setVariable(name: string, value: string): string;
   kill(pid: number | undefined): string;
-  /** Windows does not run a script by its first line. */
+  /**
+   * The command line that runs the program at `path`. Windows ignores shebang lines, so a script needs `node` there.
+   */
   run(path: string): string;
 } {
   return onWindows

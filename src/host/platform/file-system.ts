@@ -48,10 +48,13 @@ export function syncDirectoryAsync(path: string, done: Done): void {
   });
 }
 
-/** On Windows, virus scanners and indexers open new files for a moment. They cannot be renamed or deleted meanwhile. */
+/**
+ * How often a rename or delete is attempted on Windows, and the delay between attempts. Virus scanners and indexers
+ * briefly open new files, which cannot be renamed or deleted during that time.
+ */
 const attemptsMax = 20;
 const retryDelayMs = 25;
-/** The errors that such a program causes. */
+/** The error codes on Windows when another program, such as a virus scanner, has the file open. */
 const inUseCodes = { rename: ['EPERM', 'EACCES', 'EBUSY'], remove: ['EBUSY', 'ENOTEMPTY'] };
 type Change = keyof typeof inUseCodes;
 

@@ -5,14 +5,20 @@
 import { readFileSync } from 'node:fs';
 import { bytesToArgument } from '../../base/text/quote.ts';
 
-/** The arguments. Any with a replacement character is read again from the kernel, if possible. */
+/**
+ * Returns the command-line arguments with their original bytes. If Node has replaced invalid UTF-8 with U+FFFD, they
+ * are read again from `/proc`, where that is possible.
+ */
 export function readRawArguments(argv: readonly string[]): readonly string[] {
   if (!argv.some((a) => a.includes('\ufffd'))) return argv;
   const own = readProcStrings('cmdline').slice(-argv.length);
   return own.length === argv.length ? own : argv;
 }
 
-/** The environment variables. Any with a replacement character is read again from the kernel. */
+/**
+ * Returns the environment with its original bytes. Variables in which Node has replaced invalid UTF-8 with U+FFFD are
+ * read again from `/proc`.
+ */
 export function readRawEnv(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const lossy = Object.keys(env).filter((name) => env[name]?.includes('\ufffd') === true);
   if (lossy.length === 0) return env;

@@ -71,8 +71,8 @@ interface LoadedTlsFiles {
   readonly dial: SecureContextOptions;
   readonly fingerprint: string;
   /**
-   * Created lazily from `dial` and cached: that takes milliseconds, and a peer that is down is dialled many times per
-   * second.
+   * The TLS context for outgoing connections, created from `dial` on first use. It is cached because creating it takes
+   * milliseconds, and a peer that is down is dialled many times per second.
    */
   dialContext?: SecureContext;
 }

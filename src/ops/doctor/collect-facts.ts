@@ -176,7 +176,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
 }
 
 interface FirstProbes {
-  /** The endpoints of the command line, and the others that members advertise. */
+  /** `given`: probes of the endpoints on the command line. `more`: probes of other endpoints that members advertise. */
   readonly given: EndpointProbe[];
   readonly more: EndpointProbe[];
   readonly first: ClusterMemberList | undefined;
@@ -192,7 +192,8 @@ async function completeProbes(
   }: { fetchMembers(endpoints: readonly string[]): Promise<ClusterMemberList | undefined>; isUnanswered(): boolean },
 ): Promise<Pick<DoctorFacts, 'members' | 'probes'> & { readonly sinceMs: number }> {
   const others = await retryHungEndpoints([...given, ...more], first?.members ?? [], probeOptions);
-  // Retry several times. Behind a load balancer, the first request may have gone to a hung member, and so may the next.
+  // If the member list request got no response, retry it several times at each responding endpoint. Behind a load
+  // balancer, the request may have gone to a hung member, and so may the next one.
   const answering =
     first === undefined && isUnanswered() ? [...given, ...others].filter((v) => v.status !== undefined) : [];
   const retryEndpoints = answering.flatMap(({ endpoint }) => Array<string>(probeRetriesMax).fill(endpoint));
@@ -312,7 +313,10 @@ const isAdvertisedByOneMember = ({ address }: EndpointProbe, members: readonly M
   members.filter((m) => m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address))
     .length === 1;
 
-/** The probes of these members and of the given endpoints. Probes those that were not probed yet. */
+/**
+ * Returns a probe result for each endpoint on the command line and each client URL of `members`. Reuses the results in
+ * `seen`, and probes the remaining URLs.
+ */
 async function probeRemainingEndpoints(
   members: readonly Member[],
   seen: readonly EndpointProbe[],
@@ -374,7 +378,10 @@ function ownCertificate({ client }: CollectFactsOptions): DoctorFacts['ownCertif
   return client.tls?.cert === undefined ? undefined : certValidityPeriod(new X509Certificate(client.tls.cert));
 }
 
-/** The hashes of all responding members at the same revision, and whether any found a corrupt row. */
+/**
+ * Fetches the data hash of each responding member at the same revision. `isCorrupt` says whether hashing ran into a
+ * corrupt record on disk.
+ */
 async function fetchDataHashes(
   probes: readonly EndpointProbe[],
   options: ProbeOptions & { readonly deep: boolean },

@@ -112,7 +112,10 @@ function* checkLogins({ facts }: RuleContext): Generator<DoctorFinding, void> {
 const runsElsewhereHint =
   'it is running: use an endpoint that is reachable from this machine; if it was just started, wait until it serves clients, as shown in its log; if clients do not reach it either, start it with the right --advertise-client-urls=URL';
 
-/** A member that exited by itself, for example on a full disk, would exit again. Only its log gives the reason. */
+/**
+ * Advice to read a stopped member's log. A member that exited by itself, for example on a full disk, would exit again
+ * after a restart, and only its log gives the reason.
+ */
 const checkLogHint = 'the last warning or error in its log says why, such as a full disk';
 const startMemberRemedy = `start it; if it exits again, ${checkLogHint}`;
 
@@ -120,9 +123,9 @@ const startMemberRemedy = `start it; if it exits again, ${checkLogHint}`;
  * The finding for a load balancer that answered one connection but not another, which suggests a hung member behind it.
  */
 function hungBackendFinding(c: RuleContext, { endpoint: at }: EndpointProbe): DoctorFinding {
-  // A member that no probe reached may still be serving, since the load balancer may have routed to others. So first
-  // suspect the members that their peers report as missing. This includes stopped members, since many load balancers
-  // accept connections on their behalf.
+  // Guess which member hangs. One that no probe reached may still be serving, since the load balancer may have routed
+  // every probe to others. So prefer the members that their peers report as missing. A stopped member can look hung
+  // too, since many load balancers accept connections on its behalf.
   const unseen = c.health.members.filter((m) => !c.isPresent(m.id));
   const missed = unseen.filter((m) => m.takesPart === false);
   const [silent, another] = missed.length > 0 ? missed : unseen;

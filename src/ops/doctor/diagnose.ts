@@ -26,9 +26,10 @@ export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorRepo
   const { members, leader, faultTolerance } = c.health;
   return {
     verdict: findings[0]?.severity ?? (c.met.length === 0 || facts.members === undefined ? 'unknown' : 'healthy'),
-    // Learners and proxies do not report the cluster's membership.
+    // The member list is unknown if only learners or proxies responded, since they do not report it.
     members: facts.members === undefined ? 0 : members.length,
-    // A leader proves that there is a quorum, even if not all members could be reached.
+    // Without a leader, report a fault tolerance of 0. With one, report at least 0: a leader proves that there is a
+    // quorum, even if too few members could be reached from here.
     spare: leader === 0n && faultTolerance > 0 ? 0 : Math.max(0, faultTolerance),
     findings,
     unseen: facts.unseen,

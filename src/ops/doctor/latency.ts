@@ -29,7 +29,9 @@ const readsTimed = 3;
 export interface MemberLatencySample {
   readonly member: bigint;
   readonly metrics?: ScrapedMetrics | undefined;
-  /** The first reading; undefined if the member was restarted since. */
+  /**
+   * The first sample of the member's metrics, the baseline for `metrics`; undefined if the member has restarted since.
+   */
   readonly before?: ScrapedMetrics | undefined;
   /** How much longer a linearizable read takes than a serializable one, ms. */
   readonly majorityMs?: number | undefined;
@@ -49,7 +51,10 @@ export interface SlowDiskEvidence {
   readonly seconds: number;
 }
 
-/** Whether more than one operation in a hundred was slow; `isSure` is false for very few. */
+/**
+ * Reports a slow disk if more than 1% of its operations exceeded a latency threshold; otherwise returns undefined.
+ * `isSure` is false if there were too few slow operations to be conclusive.
+ */
 export function detectSlowDisk(
   { metrics, before }: MemberLatencySample,
   limits: DiskLatencyLimits,

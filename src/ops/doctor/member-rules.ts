@@ -26,8 +26,8 @@ const corruptingReleases = { from: '3.5.0', before: '3.5.3' };
 const noLeaderRemedy =
   'start the members that are down; if all are running, check their logs to see why they cannot reach each other. Never remove one now; when half of them or more are permanently lost: cluster rescue';
 /**
- * The remedy when the members that were not probed may have a leader. It suggests neither removing a member nor forcing
- * a new cluster, which would lose their writes.
+ * The remedy when no probed member has a leader, but the other members may have one. It advises against removing a
+ * member or forcing a new cluster, which would lose the writes of those other members.
  */
 const leaderElsewhereRemedy =
   'check the other members too, by passing their own addresses to --endpoints, and start those that are down. Never remove one now, and do not force a new cluster: the others may be serving. When they are permanently lost: docs/runbooks/quorum-loss.md';
@@ -201,8 +201,8 @@ function* checkAlarms(c: RuleContext): Generator<DoctorFinding, void> {
 }
 
 /**
- * Whether the voters in an unknown state could form a quorum and have a leader. This is possible if no endpoint lists
- * the members, since a proxy may have routed to a partitioned one.
+ * Whether the voters that are not known to be down could form a quorum and have a leader. Also true if no endpoint
+ * listed the members, since a proxy may have routed the probes to a partitioned member.
  */
 function mayLeadElsewhere({ facts, health }: RuleContext): boolean {
   const voters = health.members.filter((m) => !m.learner);
@@ -275,7 +275,8 @@ function* checkQuotas(c: RuleContext): Generator<DoctorFinding, void> {
 }
 
 function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
-  // An etcd raises the alarm as soon as a write would exceed its quota, so it may never reach it.
+  // A member with an alarm counts as full somewhat below its quota. etcd raises the alarm as soon as a write would
+  // exceed the quota, so the database may never reach that size.
   const hasAlarm = (m: MemberOverview): boolean =>
     c.facts.alarms.some((a) => a.alarm === AlarmType.NOSPACE && a.memberID.toString(16) === m.id);
   const isFull = (m: MemberOverview): boolean =>
@@ -303,7 +304,7 @@ const corruptRowText =
 const corruptRowRemedy =
   "check the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md saves everything else to another disk";
 
-/** Reports a corrupt row that has no alarm, since disarming the alarm does not repair the row. */
+/** Reports a corrupt record on disk even if no CORRUPT alarm is raised, since disarming the alarm repairs nothing. */
 function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, void> {
   if (facts.isCorrupt === true && !facts.alarms.some(({ alarm }) => alarm !== AlarmType.NOSPACE))
     yield { id: 'damaged-row', severity: 'warning', what: corruptRowText, remedy: corruptRowRemedy };

@@ -32,8 +32,9 @@ export const diskLatencyThresholds: readonly (DiskLatencyLimits &
 const roundTripMs = { warning: 150, critical: 1000 };
 
 /**
- * Numbers of leader changes and of late leader heartbeats that indicate a problem: in total and per hour since the
- * member started, or while `doctor` is watching.
+ * Thresholds for reporting leader changes and late leader heartbeats. `least` is the minimum count and `perHour` the
+ * minimum rate since the member started. `now` is the minimum increase while `doctor` runs, and applies instead to a
+ * member that has been up for more than `recentHours`.
  */
 const leaderChanges = { least: 5, perHour: 1, now: 2 };
 const lateHeartbeats = { least: 20, perHour: 60, now: 2 };

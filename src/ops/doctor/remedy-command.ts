@@ -17,7 +17,10 @@ export interface DoctorConnectionArgs {
   readonly context?: string | undefined;
 }
 
-/** @param endpoints  where the command must connect; undefined: as `doctor` did */
+/**
+ * Formats the command line for a remedy, with the connection flags that `doctor` was called with.
+ * @param endpoints  the endpoints that the command must use; undefined for those that `doctor` used
+ */
 export function formatRemedyCommand(
   program: string,
   words: string,

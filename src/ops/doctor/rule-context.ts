@@ -76,7 +76,10 @@ export class RuleContext {
     return this.met.some((m) => m.id === id && m.status.isLearner);
   }
 
-  /** The members that advertise a probed endpoint. There are several if it is a load balancer or etcd's default. */
+  /**
+   * The members that advertise a probed endpoint. There may be several if the endpoint is a load balancer, or etcd's
+   * default `localhost:2379`.
+   */
   membersAdvertising({ address }: EndpointProbe): readonly Member[] {
     return (this.facts.members ?? []).filter((m) =>
       m.clientURLs.some((url) => canonicalEndpointAddress(parseEndpoint(url, false)) === address),
@@ -131,9 +134,9 @@ export class RuleContext {
   }
 
   /**
-   * The command that frees the space of old revisions. If there are none, the compaction is rejected, which is
-   * harmless. Without `--physical`, the rows would still exist when the database is defragmented. A learner refuses to
-   * defragment.
+   * Returns the commands that free the space of old revisions: a compaction, then a defragmentation. If there are no
+   * old revisions, the compaction is rejected, which is harmless. `--physical` makes sure that the old revisions are
+   * deleted before the defragmentation. A learner gets only the compaction, since it refuses to defragment.
    */
   freeSpaceCommand(at?: bigint): string {
     const compact = this.command(`compaction ${this.revision} --physical`);

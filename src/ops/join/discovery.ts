@@ -101,7 +101,7 @@ async function discoverBySrv(
     } catch (error) {
       failure = (error as Error).message;
     }
-    // As in etcd, a failure counts only when no record was found at all.
+    // As in etcd, report a failed DNS lookup only if no SRV record was found at all.
     const error =
       here.length === 0 && failure !== undefined
         ? `error querying DNS SRV records for _${service} ${failure}`

@@ -39,7 +39,8 @@ const retryMs = 500;
 const callMs = 7000;
 const peerMs = 3000;
 /**
- * Time limit for a member that already has its data, and only needs the addresses of others, ms.
+ * Timeout for fetching the member list, ms. It applies to a member that already has its data, and only needs the
+ * addresses of the others.
  */
 const memberListTimeoutMs = 2000;
 
@@ -198,9 +199,9 @@ class ClusterJoiner {
   }
 
   /**
-   * Lists the members of the cluster. If a single-member cluster has added this member as its second voter, there is no
-   * leader until this member starts. Only in that case is the first member's local list used, since it cannot have
-   * changed.
+   * Lists the members of the cluster with a linearizable request. There is one exception: if a single-member cluster
+   * has added this member as its second voter, it has no leader until this member starts. The first member's local list
+   * is then used, since it cannot have changed without a leader.
    */
   async #members(): Promise<MemberListResponse> {
     try {
@@ -220,7 +221,10 @@ class ClusterJoiner {
     }
   }
 
-  /** Skipped if the cluster does not report its status to this client. @throws JoinError if its data exceeds this member's quota */
+  /**
+   * Compares this member's quota with the cluster's. Skipped if the cluster does not report its status to this client.
+   * @throws JoinError if the cluster's data exceeds this member's quota
+   */
   async #checkQuota(): Promise<void> {
     if (this.#isQuotaChecked) return;
     const status = await this.#client.call(Maintenance.status, {}, { timeoutMs: callMs }).catch(() => undefined);
@@ -402,7 +406,7 @@ const secondVoterUptimeMs = 30_000;
 const connectMs = 3000;
 
 export interface SelfPromotionOptions {
-  /** How long to wait before it becomes the second voter, ms. */
+  /** How long this member waits before it requests a promotion that would make it the second voter, ms. */
   readonly waitMs?: number;
   /** Reports which members are participating in the cluster. */
   readonly present?: () => Promise<readonly MemberParticipation[] | undefined>;

@@ -1,8 +1,11 @@
 /**
- * Records that `replace` has removed the old member, in case the command is interrupted. The cluster does not remember
- * removed members, and the given endpoints may all have belonged to the old one. The record is stored for this user
- * until the replacement is complete. If all given endpoints belonged to the old member, a record of the new endpoints
- * remains even then, so that a repeated command still finds the cluster.
+ * Records in a local file that `cluster replace` has removed the old member, so that an interrupted command can resume.
+ * The cluster does not remember removed members, and the endpoints on the command line may all have belonged to the old
+ * member.
+ *
+ * The record is stored per user, and is deleted when the replacement is complete. If all endpoints on the command line
+ * belonged to the old member, a record of the new endpoints is kept, so that a repeated command still finds the
+ * cluster.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -17,7 +20,7 @@ export interface MemberRemovalKey {
 }
 
 export interface MemberRemovalRecord {
-  /** Peer URLs of the new member, as they were given then. */
+  /** Peer URLs of the new member, as given to the command that wrote this record. */
   readonly urls: readonly string[];
   /** The id of the removed member, in hexadecimal; empty in records from earlier versions. */
   readonly id: string;
@@ -89,7 +92,7 @@ export function saveMemberRemovalRecord(
   write(recordPath(removal, env), removal, noted);
 }
 
-/** The record of this old member, even if the new member had other URLs at that time. */
+/** Reads the record of the old member's removal, even if it was written with other URLs for the new member. */
 export function readMemberRemovalRecord(
   removal: Omit<MemberRemovalKey, 'urls'>,
   env: NodeJS.ProcessEnv,
@@ -99,9 +102,9 @@ export function readMemberRemovalRecord(
 }
 
 /**
- * The endpoints recorded by the same replacement, for when the given ones belonged to the old member. Members of
- * different clusters often have the same name, so the new member's URLs and the given endpoints must match too;
- * otherwise the wrong cluster could be changed.
+ * Returns the endpoints that an earlier run of the same `cluster replace` command recorded. They are needed if the
+ * `given` endpoints belonged to the removed member. Members of different clusters often have the same name, so the new
+ * member's URLs and the given endpoints must match the record too; otherwise the wrong cluster could be changed.
  */
 export function readRemovalRecordEndpoints(
   { old, urls }: Omit<MemberRemovalKey, 'cluster'>,

@@ -97,15 +97,15 @@ export class ReplacementPlanner {
     const isNoted = last?.urls.join() === this.urls.join();
     const isAnother =
       last !== undefined && last.id !== '' && named !== undefined && last.id !== formatUnpaddedHexId(named.ID);
-    // A member with the same name and the new URLs but another id is already the new member, unless it has also gone
-    // down since its promotion.
+    // The member with the requested name may already be the replacement from an earlier run: it has the new URLs, and
+    // not the id of the removed member. If it has gone down since its promotion, it is replaced again instead.
     const isNext =
       isNoted &&
       isAnother &&
       this.findSuccessor([named]) !== undefined &&
       !isMemberDown((await this.#probeHealth({ members, clusterId }, named)).members, named);
     const old = isNext ? undefined : named;
-    // The record of an earlier member with that name does not apply to this one.
+    // Ignore the saved removal record if it concerns an earlier member that had the same name.
     const noted = isNoted && (isNext || !isAnother) ? last : undefined;
     const next = this.findSuccessor(members.filter((m) => m !== old));
     const stray = isNoted
@@ -165,7 +165,10 @@ export class ReplacementPlanner {
     return { members, clusterId: header?.clusterId ?? 0n };
   }
 
-  /** If the given endpoints no longer respond, uses those that the same replacement recorded. */
+  /**
+   * Fetches the member list. If the endpoints on the command line no longer respond, falls back to those that an
+   * earlier run of the same command recorded.
+   */
   async #fetchInitialMembership(): Promise<MembershipView> {
     const client = await this.#cluster.client();
     if (this.given.length === 0) this.given = [...client.endpoints];

@@ -38,12 +38,14 @@ export interface ReplacementOptions extends ReplacementRequest {
   readonly cluster: ClusterAccess;
   readonly clock: OperationClock;
   readonly reporter: Reporter;
-  /** How long to wait for the new member; 0 not to wait for its start. */
+  /** How long to wait for the new member, ms. With 0, the command does not wait for it to start. */
   readonly waitMs: number;
   readonly isDryRun: boolean;
   /** Whether to go ahead. Calls `preview` only if it shows the steps to the user. */
   confirm(preview: () => Promise<ActionPreview>): Promise<boolean>;
-  /** The credentials used for the cluster, for the command that starts the new member. */
+  /**
+   * Returns how this command authenticated to the cluster. The printed start command of the new member needs the same.
+   */
   login(): { readonly user: string; readonly certificate: boolean };
   /** Prints a result, as opposed to progress. */
   print(text: string): void;
@@ -102,8 +104,8 @@ export class Replacement {
     const { given } = this.#planner;
     const takeNote = (): void =>
       saveMemberRemovalRecord(note, { id: plan.oldId, endpoints: others, given, clientUrls: plan.oldClientUrls }, env);
-    // Do not overwrite the removal record while a stray member from an earlier attempt exists, since the old record
-    // identifies it.
+    // Keep the saved removal record while a `stray` member exists: one that an earlier attempt added at other URLs, and
+    // that never started. Only the saved record identifies that member.
     if (old !== undefined && stray === undefined) takeNote();
     if (old !== undefined && mustRemoveOldMemberFirst(was)) {
       await this.#remove(

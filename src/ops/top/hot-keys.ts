@@ -1,7 +1,7 @@
 /** Finds the most frequently changed recent keys and prefixes, using bounded memory. */
 import { bytesToLatin1 } from '../../base/bytes.ts';
 
-/** Maximum number of names that are counted in one interval; above this, rare ones are dropped. */
+/** Maximum number of distinct keys or prefixes that are counted in one interval; above this, rare ones are dropped. */
 const namesMax = 10_000;
 /** Names are truncated to this many bytes, since a key may be a megabyte long. */
 const nameBytesMax = 256;
@@ -67,7 +67,10 @@ export class HotKeyTracker {
     return hottest(this.#sum('keys'), most);
   }
 
-  /** Prefixes under which several keys change; each is the longest prefix that contains them. */
+  /**
+   * Returns up to `most` prefixes with the most changes. Omits a prefix if most of its changes belong to a single key
+   * or longer prefix under it.
+   */
   folders(most: number): HotKeyCount[] {
     const sums = this.#sum('folders');
     const largest = new Map<string, number>();

@@ -1,4 +1,4 @@
-/** The result of applying a configuration change: the new configuration, or the reason why the change was rejected. */
+/** Applies configuration changes. Each returns the new configuration, or the reason why the change was rejected. */
 import {
   ConfChangeTransition,
   ConfChangeType,

@@ -67,7 +67,8 @@ export interface ApplierDeps {
   readonly cluster: ClusterMembership;
   readonly quota: BackendQuota;
   /**
-   * Whether the CORRUPT alarm only concerns individual corrupt rows of this member, which still serves all other rows.
+   * Whether the CORRUPT alarm only concerns individual corrupt records on this member's disk. The member then keeps
+   * serving all other data.
    */
   readonly servesCorruptRows?: (() => boolean) | undefined;
 }
@@ -198,7 +199,7 @@ export class Applier implements TxnCheckContext {
     }
   }
 
-  // The state against which a transaction is checked.
+  // The following members implement `TxnCheckContext`: the state against which a transaction is validated.
   get rev(): number {
     return this.#kv.currentRev;
   }

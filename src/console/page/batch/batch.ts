@@ -9,8 +9,8 @@ import { t } from '../texts.ts';
 import { ConsoleRequestError } from '../request-error.ts';
 
 /**
- * If a batch that this page started is still running this long after the page stopped tracking it, it is shown like a
- * batch from another tab, ms.
+ * How long a batch (a change of many keys) still counts as this page's own after its request has ended, ms. If it is
+ * still running after that, it is shown like a batch from another tab.
  */
 const lostMs = 3_000;
 /**
@@ -54,7 +54,9 @@ const batchHiddenEvent = 'console-change-left';
 /** Pause before the server is asked again after a failure, ms. */
 const retryMs = 5_000;
 
-/** Records that a batch's dialog has closed. An interrupted batch is then shown in a bar. */
+/**
+ * Records that a batch's dialog has closed. If the batch was interrupted, the page then shows it in a notification bar.
+ */
 export function markBatchDialogClosed(id: string): void {
   if (shownBatches.delete(id)) dispatchEvent(new Event(batchHiddenEvent));
 }
@@ -130,8 +132,8 @@ export function useBatchRunner(): BatchRunner {
     // Stop explicitly: if the connection dropped silently, the server does not notice that it was closed.
     callConsoleApi('stop', { id }).catch(() => undefined);
   };
-  // Stop when the dialog closes: nobody would see the progress, and an undo would run at the same
-  // time.
+  // Stop the batch when its dialog closes. Otherwise it would continue with no visible progress, and could run at the
+  // same time as its own undo.
   useEffect(() => stop, []);
   useUnloadWarning(() => busy);
   const run = async (change: ConsoleParams<'carryOut'>): Promise<BatchProgressMessage | undefined> => {

@@ -7,7 +7,7 @@ import type { TreeSelection } from './selection.ts';
 import type { KeyTreeRow } from './tree-model.ts';
 import { isWholeKeyspace } from './tree-node.ts';
 
-/** A row, and the index that it had. */
+/** A remembered row of the key tree, with its last known index in the list. */
 interface RowAnchor {
   readonly index: number;
   readonly row: KeyTreeRow | undefined;

@@ -12,7 +12,7 @@ export interface TreeSelection {
 
 const nothing: ReadonlyMap<string, KeyTreeNode> = new Map();
 
-/** Returns the selection. A new tree has an empty one. */
+/** Keeps the set of selected tree nodes. The selection is cleared when `model` changes. */
 export function useTreeSelection(model: KeyTreeModel): TreeSelection {
   const [selected, setSelected] = useState(nothing);
   const clear = (): void => setSelected(nothing);

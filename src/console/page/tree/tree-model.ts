@@ -162,7 +162,7 @@ export class KeyTreeModel {
     this.changed();
   }
 
-  /** Returns the index of the row to scroll to, once; otherwise -1. */
+  /** Returns the index of the row to scroll to, and clears that scroll request. Returns -1 if there is no such row. */
   takeScrollTarget(): number {
     const wanted = this.#scrollTarget;
     const index =
@@ -193,7 +193,10 @@ export class KeyTreeModel {
     }
   }
 
-  /** Whether an entry may be read again. If it is too early, schedules a redraw for when it is due. */
+  /**
+   * Whether data that was last read at `readAt` may be read again. If it is too early, schedules a redraw for the time
+   * when it may.
+   */
   #isDue(readAt: number): boolean {
     const left = readAt + rereadMs - this.#source.now();
     if (left > 0 && left < Infinity)
@@ -204,7 +207,7 @@ export class KeyTreeModel {
     return left <= 0;
   }
 
-  /** Reads a new or known page, and replaces its entries. */
+  /** Reads one page of a folder's entries from the server, replacing any entries already loaded for that page. */
   async #read(folder: KeyTreeNode, page: TreeNodePage, limit: number): Promise<void> {
     const { pages } = folder;
     const entries: PrefixListEntry[] = [];
@@ -285,7 +288,7 @@ export class KeyTreeModel {
     this.#checkEmpty(n);
   }
 
-  /** Applies a line of the feed. */
+  /** Updates the tree with one message from the change feed. */
   applyFeedMessage({ revision, opened, skipped, changes, trouble }: FeedMessage): void {
     if (opened === true || (this.#hadProblem && trouble === undefined)) this.roots.forEach(forgetErrors);
     this.#hadProblem = trouble !== undefined;

@@ -14,7 +14,8 @@ export function useVisibleRows(
   useLayoutEffect(() => {
     const element = box.current;
     if (element === null) return;
-    // The first render has enough rows to fill the window, so a smaller scroll container needs no second render.
+    // Keep the state if only the height is smaller than assumed: enough rows are already rendered. This avoids a second
+    // render at the start, since the first render assumes the height of the whole window.
     const measure = (): void =>
       setView((before) => {
         const [top, height] = [element.scrollTop, element.clientHeight];

@@ -2,7 +2,7 @@
 import { indentedJson, restoreJsonWhitespace } from '../../../decode/json-layout.ts';
 import { isJsonPrettyPrinted, findJsonSyntaxError, type TextLanguage } from './value-layout.ts';
 
-/** The kind of line ends in a text. An editor converts them all to `\n`; `stored` restores them. */
+/** Detects the line endings of a text. The editor converts them all to `\n`; `EditableText.stored` restores them. */
 export function detectLineEndings(text: string): 'lf' | 'crlf' | 'mixed' {
   if (!text.includes('\r')) return 'lf';
   return /(^|[^\r])\n|\r(?!\n)/.test(text) ? 'mixed' : 'crlf';

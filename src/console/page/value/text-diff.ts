@@ -9,7 +9,7 @@ const context = 3;
 const wordsMax = 20_000;
 /** Characters of a long line that are shown before and after a changed word. */
 const contextChars = 60;
-/** Longest span that is shown in full, characters. */
+/** Maximum number of characters shown of a diff row that is a single span (wholly changed or wholly unchanged). */
 const spanCharsMax = 2_000;
 
 export interface DiffSpan {
@@ -58,8 +58,8 @@ export function diffTexts(before: string, after: string): readonly DiffRow[] {
 }
 
 /**
- * Counts the characters of the whole lines that both texts begin and end with. In a long text, that
- * is most of it, and need not be compared by lines.
+ * Returns the length, in characters, of the identical whole lines at the start (`head`) and end (`tail`) of both texts.
+ * The line diff can skip these lines, which are usually most of a long text.
  */
 function commonEnds(a: string, b: string): { readonly head: number; readonly tail: number } {
   const shorter = Math.min(a.length, b.length);
@@ -156,7 +156,10 @@ function diffByWords(before: string, after: string): readonly Word[] {
   ];
 }
 
-/** Shortens a long text to the part next to a change, or to its beginning if it stands alone. */
+/**
+ * Shortens a long span of a diff row, keeping the ends that adjoin other spans. If it is the row's only span, keeps its
+ * beginning.
+ */
 function shortened(text: string, isFirst: boolean, isLast: boolean): string {
   if (text.length <= (isFirst && isLast ? spanCharsMax : 4 * contextChars)) return text;
   if (isFirst && isLast) return `${text.slice(0, spanCharsMax)}…`;
