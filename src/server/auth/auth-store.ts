@@ -11,8 +11,8 @@ export interface AuthStore {
   readonly enabled: boolean;
   readonly revision: number;
   /**
-   * The identity of the member itself, for its own requests such as expiring leases: root at the
-   * newest revision; undefined when auth is off.
+   * The identity for the member's internal requests, such as revoking expired leases: the user root at the current auth
+   * revision. Undefined when auth is off.
    */
   rootInfo(): AuthInfo | undefined;
   /**
@@ -44,9 +44,8 @@ export interface AuthStore {
    * Performs the non-deterministic steps, which cannot run at apply time: hashes passwords, checks the password of an
    * `authenticate` request, and generates its token. `done` receives the request to propose, without the password.
    *
-   * For `authenticate`, the password was valid at auth revision `revision` when `done` was called. If the auth revision
-   * has changed by the time the request is applied, retry: the user may have changed, and the token belongs to an old
-   * revision.
+   * For `authenticate`, the password check holds only for the auth revision that is current when `done` is called. The
+   * caller must retry if that revision has changed by apply time: the user may have changed, and the token is outdated.
    * @param from  the caller's address, for logging failed logins
    */
   prepare(

@@ -629,9 +629,9 @@ function extractToken(metadata: CallMetadata): string | undefined {
 }
 
 /**
- * The hash to store. Members before 3.6 proposed plain-text passwords; for these there is no hash,
- * so nobody can log in until the password is set again. Hashing here would give a different result
- * on each member, and block the event loop.
+ * Decodes the password hash in a request, for storing. Members before 3.6 proposed plain-text passwords without a hash;
+ * such a user cannot log in until the password is set again. The password cannot be hashed at apply time: that would
+ * give a different result on each member, and block the event loop.
  */
 function storedHash(hashedPassword: string): Uint8Array {
   return hashedPassword === '' ? emptyBytes : Buffer.from(hashedPassword, 'base64');

@@ -82,11 +82,11 @@ export class LoginBackoff {
   readonly #clock: Pick<Clock, 'mono' | 'after'>;
   readonly #failures = new LoginFailureTracker();
   readonly #known: RecentPasswordHints;
-  /** The queue, oldest attempt first. */
+  /** The queued login attempts, grouped by user and password. The oldest group comes first. */
   readonly #guesses = new Map<string, PasswordGroup>();
   readonly #senders = new Map<string, LoginSource>();
   #waiting = 0;
-  /** Whether the next slot goes to the attempt that has waited longest. */
+  /** Whether the hasher next gets the attempt that has waited longest, rather than the one with the fewest failures. */
   #longestNext = false;
   /** For each password group (same user and password), the number of attempts that the hasher is checking. */
   readonly #comparing = new Map<string, number>();
@@ -118,8 +118,8 @@ export class LoginBackoff {
     guess.callers.push({ ...attempt, sinceMs: now, sender });
     this.#guesses.set(group, guess);
     Object.assign(sender, this.#failures.standing(sender.keys, now));
-    // While the queue is waiting out a backoff, rescan it only if the new attempt could start earlier, since it may be
-    // long.
+    // The queue may be long, so scanning it is costly. If it is waiting for a backoff to end, scan it again only if the
+    // new attempt could start before then.
     if (known || sender.nextMs < this.#wakeMs) this.#next();
     return true;
   }
@@ -181,8 +181,9 @@ export class LoginBackoff {
   }
 
   /**
-   * Makes space for `newcomer` by evicting the newest attempt of the busiest connection and user at the busiest
-   * address. Returns false if the newcomer's own source is about as busy, unless its password was recently correct.
+   * Makes space in the full queue for `newcomer`. Finds the address with the most queued attempts, then its connection
+   * and user with the most, and evicts their newest attempt. Returns false instead if the newcomer's own source has
+   * about as many attempts queued, unless the newcomer's password was recently correct.
    */
   #evictFor(newcomer: LoginAttempt, known: boolean): boolean {
     const hosts = new Map<string, number>();

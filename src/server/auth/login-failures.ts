@@ -58,7 +58,10 @@ export class LoginFailureTracker {
     this.#failures.delete(loginConnectionKey(caller));
   }
 
-  /** The rank of an attempt (lower ones go first) and the earliest time for it. */
+  /**
+   * Computes from a caller's recent failures its rank in the login queue (lower ranks go first), and the earliest time
+   * for its next attempt.
+   */
   standing(keys: LoginFailureKeys, now: number): { readonly rank: number; readonly nextMs: number } {
     let [rank, nextMs] = [0, 0];
     for (const [key, free] of keys) {

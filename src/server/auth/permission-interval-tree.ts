@@ -20,7 +20,7 @@ interface Node {
 
 type Side = 'left' | 'right';
 
-/** The result of a search so far. */
+/** The key range covered by the grants that a search has visited so far, and whether there was a gap between them. */
 interface CoveredSpan {
   start: string | undefined;
   end: string;
@@ -85,7 +85,10 @@ function updateMaxEnd(node: Node): void {
   if (node.right !== undefined && node.right.max > node.max) node.max = node.right.max;
 }
 
-/** Visits the nodes that overlap the range, sorted by start; returns false once there was a gap. */
+/**
+ * Visits the grants that overlap `range` in order of start key, and adds them to `met`. Returns false as soon as there
+ * is a gap between two of them.
+ */
 function visit(
   node: Node | undefined,
   range: { readonly start: string; readonly end: string },

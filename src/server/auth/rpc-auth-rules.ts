@@ -84,8 +84,8 @@ function own<Req>(
 const readRange = keys<RangeRequest>((auth, info, range) => auth.check(info, { range }));
 
 /**
- * A denied create request gets a response message, which the handler sends. Cancel and progress requests need no
- * permission.
+ * The rule for Watch: creating a watcher needs read permission on its keys. If that is denied, the handler reports it
+ * in a response message. Cancel and progress requests need no permission.
  */
 const watch: RpcAuthRule = {
   need: 'keys',

@@ -1,7 +1,6 @@
 /**
- * Simple tokens: 16 random letters, a dot, and the raft index before the entry that assigned the
- * token. Every member keeps them in memory until it restarts; each token expires some time after
- * its last use.
+ * Simple tokens: 16 random letters, a dot, and the raft index that precedes the login's entry. Every member keeps the
+ * tokens in memory until it restarts. A token expires some time after its last use.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Random } from '../../base/random.ts';

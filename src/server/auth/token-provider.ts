@@ -6,8 +6,9 @@ export interface TokenProvider {
   /** Generates the part of a token that is chosen before the login is proposed to raft. May be empty. */
   prefix(): string;
   /**
-   * Assigns a token when its entry is applied.
-   * @param of.index  the raft index before that of the entry, so that all members store the same token
+   * Assigns a token to a user when the login's raft entry is applied.
+   * @param of.index  the raft index that precedes the login's entry. It is the same on all members, so they store the
+   * same token
    * @returns a function that creates the token string, which only the responding member needs
    */
   assign(of: {

@@ -26,7 +26,7 @@ export interface BootstrapOptions {
   readonly walObserver: WalObserver;
   /** The size of a WAL segment. Default: 64 MB, as in etcd. */
   readonly walSegmentBytes?: number | undefined;
-  /** See `SnapshotterOptions.encoding`. */
+  /** A metrics hook that times the encoding of a raft snapshot. See `SnapshotterOptions.encoding`. */
   readonly snapshotEncoding?: (() => () => void) | undefined;
   /** Called when a write or sync of the WAL has failed. */
   readonly onDiskError: (error: DiskError) => void;

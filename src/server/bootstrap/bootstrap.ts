@@ -40,7 +40,8 @@ export async function bootstrap(options: BootstrapOptions): Promise<BootstrapRes
     ...(options.walSegmentBytes === undefined ? {} : { segmentBytes: options.walSegmentBytes }),
   };
   if (!isDataDirInitialized(disk, paths)) return freshStart(options, walOptions, snapshotter);
-  // Warn instead of refusing to start: a member that was killed during its first start leaves the same state.
+  // The store is empty, but `--wal-dir` contains a log. Only warn, since a member that was killed during its first
+  // start leaves the same state.
   if (options.config.walDir !== '' && options.backend.consistentIndex === 0)
     log.warn(
       'the data directory is empty, but --wal-dir contains a log: continuing as the member that wrote it. To start as a new member, empty both directories',

@@ -35,14 +35,18 @@ export const bboltExportBytesMax = 256 * 1024 * 1024;
 const metaPagesBytes = 8192;
 
 /**
- * Where the member's current data is: in the store; nowhere yet; in an export that another program
- * has changed; or in a bbolt file of etcd, in a directory that this program has never used.
+ * Where the member's current data is:
+ * - `store`: in tsetcd's store
+ * - `none`: nowhere yet
+ * - `changed`: in a bbolt export of the store that another program has changed
+ * - `foreign`: in etcd's bbolt file, in a directory that tsetcd has never used
  */
 export type DatabaseFileKind = 'store' | 'none' | 'changed' | 'foreign';
 
 /**
- * Prepares the directory for a start. For `store` and `none`, the store's directory exists
- * afterwards and `db` is the placeholder. For the other results, the caller converts the file.
+ * Prepares the directory for a start, and returns where the current data is. If the result is `store` or `none`, the
+ * store's directory now exists and `db` is the placeholder file. Otherwise, the caller must convert the bbolt file `db`
+ * into a store.
  * @throws DiskError, NewerFormatError
  */
 export function reconcileDatabaseFile(disk: Disk, snapDir: string): DatabaseFileKind {
@@ -120,9 +124,9 @@ export function createDatabaseLayout(disk: Disk, snapDir: string): void {
 }
 
 /**
- * The bbolt transaction ID for an export of the store. An export is recognized by its meta pages. Without a unique ID,
- * these would be identical in all files of the same size, and the export of another restore or member would be mistaken
- * for this one.
+ * Generates a unique bbolt transaction ID for an export of the store. Startup recognizes the last export by its bbolt
+ * meta pages, which contain this ID. Without it, all exports of the same size would have the same meta pages, and one
+ * from another restore or member would be mistaken for this member's.
  */
 export function exportTransactionId(clock: Pick<Clock, 'wall'>, consistentIndex: number): number {
   return Math.max(0, Math.floor(clock.wall())) + consistentIndex;
@@ -172,9 +176,9 @@ function createEmptyStoreDir(disk: Disk, snapDir: string): void {
 }
 
 /**
- * Replaces the bbolt export by the placeholder file. A member must be able to start on a full disk, so that space can
- * be freed. In that case the export is removed first; if even that frees nothing, the member runs without a
- * placeholder.
+ * Replaces the bbolt export by the placeholder file. If the disk is full, the export is removed first to make space. If
+ * the write still fails, the member runs without a placeholder: it must be able to start on a full disk, so that space
+ * can be freed.
  */
 function replaceByPlaceholder(disk: Disk, snapDir: string): void {
   const tryWrite = (): boolean => {

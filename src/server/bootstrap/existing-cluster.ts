@@ -67,9 +67,11 @@ function refuseNewClusterIfAdded(
 }
 
 /**
- * Returns the other members if their cluster is already bootstrapped. This member then gets its log from them like a
- * joining member, and must not write the initial entries of a new cluster: members restored from a backup start with a
- * snapshot at the index of those entries, so raft would assume that this member has the snapshot, and never send it.
+ * Returns the other members if they have already bootstrapped the cluster. This member must then get its log from them,
+ * like a joining member, instead of writing the initial entries of a new cluster.
+ *
+ * The reason is that members restored from a backup start with a snapshot at the index of those entries. If this member
+ * wrote the entries, raft would assume that it has the snapshot's data, and never send the snapshot.
  */
 export async function findBootstrappedPeers(
   options: BootstrapOptions,
@@ -81,8 +83,8 @@ export async function findBootstrappedPeers(
       const cluster = await remote?.members([url], secondStartMs, true);
       if (remote?.hasBegun === undefined || cluster?.clusterId !== first.clusterId) return [];
       if (!cluster.members.some((m) => m.id === first.memberId)) return [];
-      // Repeat the check for a member that has lost its data: this peer may not have answered the first time, and raft
-      // itself cannot detect such a member.
+      // Check again that this member has not lost its data, which raft cannot detect. This peer may not have answered
+      // the first check.
       refuseStartIf(await checkEmptyStart(options, cluster, first.memberId));
       return (await remote.hasBegun(url, remoteVersionMs)) ? cluster.members : [];
     }),
@@ -98,9 +100,9 @@ export function otherInitialPeerUrls(config: ServerConfig): string[] {
 }
 
 /**
- * The peers that a joining member connects to while its own store has no members. Normally it waits for a leader to
- * connect to it. But if it has been removed meanwhile, no leader will, and it can learn of the removal only by
- * connecting to a peer itself. If no peer is known or responds, it waits.
+ * Fetches the peers that a joining member connects to while its own store lists no members. If the member has been
+ * removed meanwhile, no leader will connect to it, so it can learn of the removal only by connecting to a peer itself.
+ * Returns an empty list if no peer is known or responds; the member then waits for a leader to connect.
  */
 export async function fetchRemotePeers(
   { config, remote }: BootstrapOptions,
@@ -215,8 +217,8 @@ async function checkVersions(
     const cluster = (await remote.version(member.peerUrls, remoteVersionMs))?.cluster ?? 'not_decided';
     if (cluster !== 'not_decided') found.push({ member, cluster });
   }
-  // Answering the downgrade query needs a quorum, which a single-member cluster loses when it adds this member. So wait
-  // long only if a downgrade is likely.
+  // Ask the peers whether a downgrade is enabled. They need a quorum to answer, and a single-member cluster has lost
+  // its quorum by adding this member. So use the long timeout only if a downgrade is likely.
   const waitLimitMs = found.some(({ cluster }) => compareMinorVersions(cluster, serverVersion) > 0)
     ? remoteVersionMs
     : remoteDowngradeMs;

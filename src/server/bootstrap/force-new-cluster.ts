@@ -55,7 +55,8 @@ export function planForceNewCluster(of: ForceNewClusterOptions): {
     };
     add(ConfChangeType.ConfChangeAddNode, memberId, encodeMemberContext({ member, isPromote }));
   }
-  // Raft does not use the context field of a member removal, so store the removed member's URLs there for later starts.
+  // Store each removed member's URLs in the context field of its removal entry, which raft does not use. Later starts
+  // need the URLs to check whether those members are running.
   for (const member of members)
     if (member.id !== memberId)
       add(ConfChangeType.ConfChangeRemoveNode, member.id, encodeMemberContext({ member, isPromote: false }));
@@ -69,8 +70,8 @@ export function isOnlyVoter(of: Pick<ForceNewClusterOptions, 'config' | 'memberI
 }
 
 /**
- * Computes the members after all entries are applied. Some changes are refused, by the same rules
- * as when they are applied.
+ * Computes the member list that results from applying all entries. Invalid configuration changes are skipped, by the
+ * same rules as at apply time.
  */
 function membersAfter({
   config,

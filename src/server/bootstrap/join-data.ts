@@ -5,7 +5,8 @@ import type { MemberIdentity } from '../membership/remote-cluster.ts';
 import { BootstrapError, type BootstrapOptions } from './bootstrap-options.ts';
 
 /**
- * Refuses leftover data that should have been removed before joining, if the member would run alone with it.
+ * Refuses a start with `--join` if the data directory is left over from another, single-member cluster. The member
+ * would continue in that cluster instead of joining.
  * @throws BootstrapError
  */
 export function checkJoinData({ config, backend, paths, log }: BootstrapOptions, own: MemberIdentity): void {

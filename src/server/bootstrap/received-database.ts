@@ -47,8 +47,8 @@ export interface ReceivedDatabaseOptions {
 }
 
 /**
- * Replaces the store. Calls `swapped` synchronously with the replacement. Resolves when the new store is durable; never
- * resolves if the current store is closed first.
+ * Replaces the store by the received database, and calls `swapped` with the new store at the moment of the swap.
+ * Resolves when the new store is durable; never resolves if the current store is closed first.
  * @throws BoltFormatError, DiskError
  */
 export async function installReceivedDatabase(

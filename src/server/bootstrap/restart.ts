@@ -183,9 +183,9 @@ async function resumeFromLog(
   const ids = { 'cluster-id': clusterId, 'local-member-id': memberId };
   if (config.forceNewCluster) {
     const committed = recovered.entries.slice(0, commit - snapshotIndex);
-    // `--force-new-cluster` is often left in the configuration, so a sole voter keeps its whole log. It acknowledges an
-    // entry as soon as the entry is in its log, so after a crash, acknowledged writes may be beyond the saved commit
-    // index.
+    // Keep the uncommitted entries if this member is already the only voter, as when `--force-new-cluster` was left in
+    // the configuration. A sole voter acknowledges a write as soon as it is in its log, so after a crash, acknowledged
+    // writes may be beyond the saved commit index.
     const entries = isOnlyVoter({ config, memberId, backend, entries: committed }) ? recovered.entries : committed;
     const { hardState, added } = planForceNewCluster({
       config,
@@ -203,7 +203,7 @@ async function resumeFromLog(
   }
   checkMaxLearners(config, readStoredMembers(backend));
   log.info('restarting local member', { ...ids, 'commit-index': commit });
-  // A member that bootstrapped its cluster already has the other members in its log.
+  // Only a member that is still joining has to fetch its peers. One that bootstrapped its cluster has them in its log.
   const joins = consistentIndex === 0 && (config.initialClusterState === 'existing' || recovered.lastIndex === 0);
   const remotes = joins ? await fetchRemotePeers(options, memberId, clusterId) : [];
   return withRaft({ ...recovered.hardState, commit }, recovered.entries, remotes);

@@ -18,7 +18,7 @@ export type HostResolver = (host: string) => Promise<string | undefined>;
 const resolveMsMax = 30_000;
 const retryMs = 1000;
 
-/** The compared lists, and the host without an address if that prevented the comparison. */
+/** The result of comparing two URL lists. `unknownHost` is set if a host name could not be resolved. */
 export interface UrlComparisonResult {
   readonly same: boolean;
   readonly left: readonly string[];

@@ -85,7 +85,7 @@ export function buildServerConfig(
   refuseUnavailable(options);
   verify(flags, remarks);
   const join = parseJoinConfig(options);
-  // This check applies only to the command line and the environment, not to a config file.
+  // Require `--advertise-client-urls` with `--listen-client-urls`, unless the member uses `--join` or a config file.
   if (
     join === undefined &&
     options.configFile === undefined &&
@@ -743,7 +743,10 @@ export function parseInitialCluster(text: string): ReadonlyMap<string, readonly 
   return cluster;
 }
 
-/** Applies `AllAlpha` and `AllBeta` to the gates that are not set themselves. */
+/**
+ * Returns the value of every feature gate: its explicit setting, else that of `AllAlpha` or `AllBeta`, else its
+ * default.
+ */
 function resolveGates(given: ReadonlyMap<string, boolean>): ReadonlyMap<string, boolean> {
   const all = new Map<string, boolean>();
   for (const gate of featureGates) {

@@ -2,8 +2,12 @@
 export class ConfigError extends Error {
   readonly code = 'config';
   /**
-   * `usage`: bad command line (exit 2, with usage text); `panic`: the same without usage text;
-   * `verify`: invalid values (exit 1); `setup`: found while the member is assembled (exit 1).
+   * How the error is reported:
+   * - `usage`: a bad command line; prints the usage text, exit code 2
+   * - `panic`: like `usage`, but without the usage text
+   * - `verify`: an invalid value; exit code 1
+   * - `setup`: found while the member is being set up; exit code 1
+   * - `fatal`: logged at level fatal, with `fields`; exit code 1
    */
   readonly kind: 'usage' | 'panic' | 'verify' | 'setup' | 'fatal';
   readonly fields: Readonly<Record<string, unknown>>;

@@ -19,7 +19,7 @@ export interface ConfigFileSource {
 export interface ConfigFileValues {
   /** The values by flag name; only those that the file sets. */
   readonly values: Map<string, ServerFlagValue>;
-  /** Unknown keys, dotted and as written. */
+  /** The file's unknown keys, in their original spelling. Nested keys are joined with dots. */
   readonly unknown: readonly string[];
 }
 

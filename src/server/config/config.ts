@@ -57,7 +57,7 @@ export interface ServerConfig {
   readonly backendBatchIntervalMs: number;
   readonly backendBatchLimit: number;
   readonly backendCacheBytes: number;
-  /** See `MemoryBudget.bufferBytes`. */
+  /** Size of each of the member's large buffers. See `MemoryBudget.bufferBytes`. */
   readonly bufferBytes: number;
   readonly snapshotSendBytesPerSecond: number;
   readonly autoCompactionMode: '' | 'periodic' | 'revision';

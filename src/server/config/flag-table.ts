@@ -26,7 +26,7 @@ export interface ServerFlagDef {
   /** The default as text, as it would be given. */
   readonly value: string;
   readonly help: string;
-  /** The key in the config file, dotted; undefined when the flag has no key there. */
+  /** The flag's key in the config file, with nested keys joined by dots; undefined if it has none. */
   readonly key: string | undefined;
   readonly choices: readonly string[] | undefined;
   /**

@@ -40,7 +40,8 @@ export function parseFlagValue(flag: ServerFlagDef, text: string): ServerFlagVal
       if (flag.name.includes('advertise')) text.split(',').forEach(checkEscapes);
       return flag.name === 'cors' ? parseOrigins(text) : parseUrlListFlag(text);
     case 'strings':
-      // `log-outputs` must keep the empty name, so that opening it fails with a message.
+      // An empty value means an empty list, except for `log-outputs`: there it is an empty file name, so that opening
+      // the log fails with an error message.
       return text === '' && flag.name !== 'log-outputs' ? [] : text.split(',');
     case 'gates':
       return parseGates(text);

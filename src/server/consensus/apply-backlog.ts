@@ -10,7 +10,8 @@ import type { Entry } from '../../raft/types.ts';
 
 export class ApplyBacklog {
   /**
-   * Batches whose last entry is not committed yet: its index, and the total bytes logged up to it.
+   * The batches written to the WAL that are not fully committed yet. Each has the index of its last entry, and the
+   * running total of bytes logged up to that entry.
    */
   readonly #logged = new Queue<{ readonly index: number; readonly bytes: number }>();
   #loggedBytes = 0;

@@ -47,7 +47,7 @@ export class MemberBackgroundTasks {
   #scanBusy = false;
   #stopped = false;
   #settingVersion = false;
-  /** The latest attempt to publish this member; undefined once one has succeeded. */
+  /** The latest attempt to publish this member's name and client URLs; undefined once an attempt has succeeded. */
   #publication: { readonly done: () => void } | undefined;
   expiredLeases = 0;
   /** Called when this member, as the leader, has revoked an expired lease. */

@@ -108,8 +108,9 @@ export class EntryApplier {
       this.#applied(entry, paused.request, result);
       return true;
     }
-    // During shutdown, `untilMs` is Infinity and no other work gets to run, so waiting would never end. In that case
-    // the watch hub finishes delivering the previous change first.
+    // Postpone the entry while watchers are too far behind (backpressure). The exception is shutdown, when `untilMs` is
+    // Infinity: no other work runs then, so the wait would never end. The watch hub instead delivers its backlog
+    // synchronously.
     if (untilMs !== Infinity && this.#options.applier.mustWait) return false;
     const proposal = this.#options.proposals.claimLed(entry.Data);
     let request: InternalRaftRequest;
@@ -163,8 +164,9 @@ export class EntryApplier {
   }
 
   /**
-   * Returns a locally proposed request, without decoding its entry again if the service has already decoded it. All
-   * requests of one kind reuse one wrapper object (the frame), since applying keeps no reference to it.
+   * Returns the InternalRaftRequest for a local proposal. If the gRPC service has already decoded the request, that
+   * message is used instead of decoding the entry. All requests of one kind share one InternalRaftRequest object, which
+   * is safe because applying keeps no reference to it.
    */
   #proposedRequest({ field, message, time }: PendingProposal, data: Uint8Array): InternalRaftRequest {
     this.#frameHeader.time = time;

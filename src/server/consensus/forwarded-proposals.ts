@@ -15,8 +15,8 @@ const waitingMax = 4096;
 /** Maximum number of bytes in the entries of waiting messages. */
 const waitingBytesMax = 32 << 20;
 /**
- * Maximum time that a proposal stays queued, in addition to two election timeouts. The sum is etcd's request timeout,
- * after which the proposal's client has already timed out.
+ * A proposal stays queued for at most this many ms plus two election timeouts. That is etcd's request timeout, after
+ * which the proposal's client has already timed out.
  */
 const waitingMsMax = 5000;
 

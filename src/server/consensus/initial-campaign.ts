@@ -86,9 +86,9 @@ export class InitialCampaign {
   }
 
   /**
-   * Campaigns now if this member is the only voter. Otherwise waits until the configuration makes it the only voter: on
-   * a fresh start, that entry is not applied yet. A member that joined a cluster, and stopped before it applied
-   * anything, also knows no other voters; it waits until they send it the log.
+   * Campaigns now if this member is the only voter; otherwise, as soon as a configuration change makes it the only
+   * voter. On a fresh start, the entry that adds this member is not applied yet. A member that joined a cluster but has
+   * applied nothing also knows no other voters, and must wait until they send it the log.
    */
   #campaign(): void {
     this.#waits = !this.#options.soleVoter();

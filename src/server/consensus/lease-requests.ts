@@ -103,7 +103,8 @@ export class LeaseRequestRouter {
       this.#renewNow(id, answer);
       return;
     }
-    // Reset the checkpointed remaining TTL, which this renewal makes stale: the next leader would start from it.
+    // Before renewing, reset the lease's checkpointed remaining TTL through raft. Otherwise the next leader would use
+    // that outdated value, and expire the lease too early.
     this.#options.proposals.propose(
       { leaseCheckpoint: { checkpoints: [{ ID: id, remainingTTL: 0 }] } },
       undefined,

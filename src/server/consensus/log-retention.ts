@@ -1,9 +1,10 @@
 /**
  * Tracks which log entries the leader retains for members that are catching up.
  *
- * Each member has one claim: the entries after an index. Sending the member a database snapshot replaces its claim by a
- * newer one, and a failed transfer releases the claim. So a member that rejects every snapshot pins only the entries
- * written since the last attempt, and a slow member no more than the limit given to `neededAfter`.
+ * For each such member, the leader records a claim: an index after which all entries are retained. Sending the member a
+ * database snapshot advances its claim to the snapshot's index, and a failed transfer releases the claim. So a member
+ * that rejects every snapshot pins only the entries written since the last attempt. A slow member pins no more than the
+ * limit given to `neededAfter`.
  */
 import type { MemberId } from '../../raft/types.ts';
 
@@ -20,7 +21,7 @@ interface RetentionClaim {
   fromBytes: number;
   /** Whether `after` is the index of a database snapshot that was sent to the member. */
   isStore: boolean;
-  /** Transfers whose outcome is not known yet. After a new election, there may be two. */
+  /** Number of snapshot or WAL transfers to the member that are in progress. After a new election, there may be two. */
   transfers: number;
   /** When retention for this member ends if no transfer is in progress, monotonic ms. */
   untilMs: number;
@@ -30,8 +31,9 @@ export class CatchUpLogRetention {
   readonly #claims = new Map<MemberId, RetentionClaim>();
 
   /**
-   * Registers a transfer to a member whose log ends at `after`. Sending WAL entries does not renew the member's
-   * retention claim, so that a member that never catches up eventually hits the retention limit.
+   * Records the start of a snapshot or WAL transfer to a member whose log ends at `after`. If entries are already
+   * retained for that member, their starting point stays the same, so that a member that never catches up eventually
+   * hits the retention limit.
    */
   begin(to: MemberId, { after, appliedBytes, nowMs }: { after: number; appliedBytes: number; nowMs: number }): void {
     this.#expire(nowMs);
@@ -67,7 +69,8 @@ export class CatchUpLogRetention {
   /**
    * The index after which entries must be retained; Infinity if no member needs any.
    *
-   * @param sinceBytes  ignore claims that were made before the total of applied bytes reached this value
+   * @param sinceBytes  limits the retention: ignore members for which it began before the running total of applied
+   * bytes reached this value
    */
   neededAfter(nowMs: number, sinceBytes = 0): number {
     this.#expire(nowMs);

@@ -59,8 +59,8 @@ export class MembershipChanger {
 
   add(peerUrls: readonly string[], isLearner: boolean, done: MemberChangeCallback): void {
     const { cluster, corruptRows } = this.#options;
-    // The second member of a cluster copies its data from the first. If the first has a corrupt row, the new voter
-    // could never join, nor be removed again.
+    // Before adding a second member, scan the store for corrupt rows. The new member copies its data from this one, so
+    // a corrupt row would keep it from ever joining. As a voter, it could then not be removed either.
     if (corruptRows !== undefined && cluster.members().length === 1)
       corruptRows.inspect(() => this.#add(peerUrls, isLearner, done));
     else this.#add(peerUrls, isLearner, done);
@@ -289,8 +289,9 @@ export class MembershipChanger {
   }
 
   /**
-   * Applies a change to raft's configuration only, since the store already contains its effect. The member list in the
-   * store shows whether the change was rejected. After the last such entry, raft's configuration matches the store.
+   * Applies a configuration change to raft only, for an entry whose effect the store already contains. Whether the
+   * change was accepted or rejected is inferred from the store's member list. After the last such entry, raft's
+   * configuration matches the store.
    */
   applyToRaft(entry: Entry): void {
     const { cluster, raft } = this.#options;

@@ -53,9 +53,9 @@ const removedStopMs = 1000;
 /** After contact with the leader is restored, the leader sends any missing entries within this time, ms. */
 const resentMs = 10_000;
 /**
- * A removed leader, or one of two voters, may be the only member that knows of the removal. If the remaining voter
- * restarts at that moment, it needs the removed member's vote. So the removed member keeps running until a peer
- * confirms the removal, but at most for this long.
+ * Maximum time for which a removed member keeps running until a peer confirms the removal. This applies to a removed
+ * leader, and to one of two voters. Such a member may be the only one that knows of the removal, and the remaining
+ * voter needs its vote if it restarts at that moment.
  */
 const removedVoterStopMs = 5 * 60 * 1000;
 
@@ -86,7 +86,7 @@ export interface MemberOptions {
    * `RequestIdGenerator`.
    */
   readonly newestIdMs?: number | undefined;
-  /** See `ProposalTrackerOptions.time`. If absent, requests get no timestamp. */
+  /** Returns the timestamp for a proposed request, in Unix seconds. If absent, requests get no timestamp. */
   readonly time?: (() => number) | undefined;
   readonly backend: Backend;
   readonly kv: MvccStore;
@@ -557,7 +557,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     const wallMs = this.clock.wall();
     const downMs = Math.max(now - this.#leaderHeardMs, wallMs - this.#leaderHeardWallMs);
     if (downMs > electionMs) [this.#wasPartitioned, this.#reconnectedMs] = [true, monoMs];
-    // No MsgApp followed the reconnect, so there were no entries to catch up on.
+    // If no MsgApp has arrived within `resentMs` of the reconnect, this member had missed no entries.
     else if (monoMs - this.#reconnectedMs > resentMs) this.#wasPartitioned = false;
     this.#leaderHeardMs = now;
     this.#leaderHeardWallMs = wallMs;
@@ -572,8 +572,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     const isOld = message.entries.length > 0 && message.commit > message.index;
     if (isOld || this.#wasPartitioned || monoMs < this.#catchesUpUntilMs)
       this.#lateUpTo = Math.max(this.#lateUpTo, message.commit);
-    // Entries that arrived on time may still be delayed locally, waiting for the disk or for earlier entries to be
-    // applied.
+    // Entries that arrived on time can still be applied late, if they wait for the disk or for earlier entries. So
+    // sample the commit index every half election timeout, and treat entries up to the previous sample as late.
     if (monoMs - this.#committed.atMs < electionMs / 2) return;
     this.#lateUpTo = Math.max(this.#lateUpTo, this.#committed.index);
     this.#committed = { index: this.#raft.commit, atMs: monoMs };
@@ -585,10 +585,11 @@ export class Member implements MemberFacade, ReadyLoopHooks {
    */
   get isLate(): boolean {
     const { applied } = this.loop;
-    // A new leader may have replaced the end of the log by fewer entries.
+    // Check this before `#lateUpTo`, which may be beyond the end of the log if a new leader has shortened the log.
     if (applied >= this.#raft.lastIndex) return false;
     if (applied < this.#lateUpTo) return true;
-    // After the process was suspended, entries may be applied before the leader or a quorum is heard again.
+    // A process that was suspended may apply old entries before it hears from the leader or a quorum again, so treat
+    // entries as late while that contact is overdue.
     if (this.isLeader) return this.#mayBeDeposed();
     return this.clock.wall() - this.#leaderHeardWallMs > this.config.electionMs;
   }
@@ -678,8 +679,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
 
   entryApplied(_entry: Entry): void {
     if (!this.#entries.answer() && this.#confChangeResponder !== undefined) {
-      // Commit at once instead of with the next batch. If one of two voters was removed, and the
-      // other restarted before this commit, it would wait for the vote of a member that no longer
+      // Commit the configuration change to the store now, instead of with the next batch. If one of two voters was
+      // removed, and the other restarted before this commit, it would wait for the vote of a member that no longer
       // exists.
       this.#backend.commit(this.#confChangeResponder);
       this.#confChangeResponder = undefined;

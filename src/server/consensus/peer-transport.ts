@@ -14,13 +14,14 @@ export interface PeerTransport {
    */
   send(messages: readonly Message[]): void;
   /**
-   * Sends a MsgSnap whose metadata matches `view`. The transport streams the view as a bbolt file,
-   * releases it, and reports the outcome to raft by `ReadyLoop.reportSnapshot`.
+   * Sends a MsgSnap with `view`, the point-in-time state of the store that the message's metadata describes. The
+   * transport streams that state as a bbolt file, releases `view`, and calls `ReadyLoop.reportSnapshot` with the
+   * outcome.
    */
   sendSnapshot(message: Message, view: BackendView): void;
   /**
-   * Sends the store's files to a member that can use them directly, and reports the outcome like `sendSnapshot`. If
-   * this method is absent, and for all other members, `sendSnapshot` is used.
+   * Sends a snapshot as tsetcd store files, and reports the outcome like `sendSnapshot`. `sendSnapshot` is used instead
+   * if the receiver cannot use these files, or if this method is absent.
    */
   sendStore?(to: MemberId, source: SnapshotTransferSource): void;
   addPeer(id: MemberId, peerUrls: readonly string[]): void;
@@ -39,9 +40,9 @@ export interface PeerTransport {
   /** Server and cluster version of each other member; undefined for members that did not answer. */
   versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void;
   /**
-   * Content hashes of the other members at `rev`, for corruption checks; undefined for members that return none.
+   * Fetches the other members' KV hashes at `rev`, for corruption checks; undefined for members that return none.
    *
-   * @param members  the members to ask instead of the peers, which are added only when raft starts
+   * @param members  the members to ask. Needed before raft starts, when the transport has no peers yet
    */
   hashes(
     rev: number,
@@ -51,10 +52,11 @@ export interface PeerTransport {
   /** Like `hashes`, for one member. */
   hashAt?(id: MemberId, rev: number, done: (hash: PeerKvHash | undefined) => void): void;
   /**
-   * The newest revision of each connected member; undefined for members that do not respond. If a member's revision is
-   * lower than its `from`, the result is an arbitrary number below `from`: an etcd member would have to read all its
-   * rows to give the exact value. Members are asked one at a time, since etcd blocks writes while it reads.
+   * Fetches the newest revision of each connected member; undefined for members that do not respond. Members are asked
+   * one at a time, since etcd blocks writes while it reads.
    *
+   * @param from  the lowest revision of interest for each member. For a member below it, the result is an arbitrary
+   * lower number, since an etcd member would have to read all its rows to give the exact value
    * @param readTimeoutMs  how long an etcd member that has newer rows may take to read them
    */
   revisions?(
@@ -119,8 +121,8 @@ export interface PeerKvHash {
   readonly hash: number;
   readonly hashRevision: number;
   /**
-   * Only hashes with the same compacted revision are comparable. `emptyKeyspaceCompactRev` for a hash that
-   * must not be compared.
+   * The compacted revision at which the hash was computed; two hashes are comparable only if it is equal. Set to
+   * `emptyKeyspaceCompactRev` for a hash that must never be compared.
    */
   readonly compactRevision: number;
   readonly revision: number;
@@ -135,8 +137,8 @@ export interface PeerKvHash {
 export const emptyKeyspaceCompactRev = -2;
 
 /**
- * Converts a hash to the form that is sent to peers. Before the first compaction, every hash is
- * comparable.
+ * Converts a hash to the form that is sent to peers. The hash of an empty key space is marked as not comparable, unless
+ * the store has never been compacted.
  */
 export function toPeerKvHash({ hash, hashRevision, compactRevision, bare }: HashResult, revision: number): PeerKvHash {
   return {

@@ -110,7 +110,7 @@ export class ProposalTracker {
   #blockUsed = 0;
   #stopped = false;
   #pending = 0;
-  /** Time of the first proposal since the last `feed`. */
+  /** Time of the first proposal since proposals were last passed to raft (`feed`); −1 if there was none. */
   #nowMs = -1;
   failed = 0;
 
@@ -201,8 +201,8 @@ export class ProposalTracker {
   }
 
   /**
-   * Removes and returns the proposal whose data is this object; undefined when it has to be found
-   * by its id, with `claim`.
+   * Removes and returns the proposal for an entry that this member proposed as the leader, matched by the object
+   * identity of `data`. Returns undefined for any other entry; look that up by its id with `claim`.
    */
   claimLed(data: Uint8Array): PendingProposal | undefined {
     const { head } = this.#proposedAsLeader;

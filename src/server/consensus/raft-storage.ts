@@ -17,8 +17,8 @@ export interface DurableRaftLog {
    */
   saveSnapshot(snapshot: Snapshot, done: () => void): void;
   /**
-   * Reads committed entries from the disk. The first one has the index `from`, or 1 if that is 0.
-   * Undefined when there is no such log.
+   * Opens a reader for the committed entries on disk, starting at index `from` (at 1 if `from` is 0). This method is
+   * absent if the log cannot be read back.
    */
   history?(from: number): WalEntryReader;
   /** Free disk space for WAL segments, in bytes. */

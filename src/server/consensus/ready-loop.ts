@@ -66,7 +66,10 @@ const inboxMax = 4096;
  */
 const logCompactEntriesDefault = 100;
 const logCompactBytes = 4 * 1024 * 1024;
-/** Maximum number of unapplied entries that a log compaction may copy per entry that it removes. */
+/**
+ * Compacting the in-memory log copies all unapplied entries. To limit that cost, it waits until it can remove one entry
+ * for every this many that it copies.
+ */
 const waitingPerCutEntry = 8;
 /**
  * Bytes of applied entries that the in-memory log keeps for slow followers; the second number is
@@ -76,9 +79,9 @@ const waitingPerCutEntry = 8;
 const retainedLogBytesDefault = 64 * 1024 * 1024;
 const retainedLogBytesSingle = 4 * 1024 * 1024;
 /**
- * The in-memory log retains this many times more bytes while a database snapshot is sent to a member, which will need
- * the entries after the snapshot. Older entries are read from the WAL, whose segments are kept meanwhile, using up to
- * half of the free disk space.
+ * Factor by which the in-memory log's byte limit grows while a database snapshot is sent to a member, which will need
+ * the entries after the snapshot. Entries beyond that limit are read from the WAL. Its segments are kept meanwhile, and
+ * may use up to half of the free disk space.
  */
 const retainedLogFactorWhileSending = 4;
 /**
@@ -93,7 +96,7 @@ const storeToLogBytes = 4;
  * a restart replays everything after the snapshot.
  */
 const snapshotEveryBytes = 16 * 1024 * 1024;
-/** Number of entries after which a snapshot is taken even if `keepsLog` postpones it, since startup reads them all. */
+/** Maximum number of entries for which `keepsLog` can postpone a raft snapshot, since startup reads all of them. */
 const retainedEntriesMax = 1_000_000;
 
 export interface ReadyLoopOptions {
@@ -121,8 +124,8 @@ export interface ReadyLoopOptions {
    */
   readonly prefersLog?: boolean | undefined;
   /**
-   * Raft snapshots are postponed as long as this returns true for every applied entry, because the next startup needs
-   * to read the earlier log.
+   * Postpones raft snapshots for as long as it returns true for every applied entry. Used after `cluster rescue`, when
+   * the next startup needs to read entries that a snapshot would discard.
    */
   readonly keepsLog?: ((entry: Entry) => boolean) | undefined;
   readonly events: ReadyLoopHooks;
@@ -241,7 +244,9 @@ export class ReadyLoop {
   readonly #cuts: { readonly index: number; readonly bytes: number }[] = [];
   readonly #retention = new CatchUpLogRetention();
   readonly #logSender: WalCatchUpSender;
-  /** Members that are being sent a snapshot as rows rather than store files: etcd members and older releases. */
+  /**
+   * Members that are being sent a snapshot as a bbolt file rather than store files: etcd members and older releases.
+   */
   readonly #rowsSentTo = new Set<MemberId>();
   /** The applied index when this process started. */
   readonly #appliedFrom: number;
@@ -353,9 +358,9 @@ export class ReadyLoop {
   /** Called when the transport has delivered a MsgSnap, or failed to. */
   reportSnapshot(id: MemberId, ok: boolean): void {
     this.#retention.end(id, { ok, nowMs: this.#clock.mono() });
-    // etcd counts the entries covered by a snapshot as applied only when the next entry arrives. Until then, an etcd
-    // member that was more than 5000 entries behind cannot even publish itself (`too many requests`), and serves no
-    // clients. In an idle cluster that entry would never come, so propose an empty one.
+    // After an etcd member has received a snapshot, propose an empty entry. etcd counts the snapshot's entries as
+    // applied only when the next entry arrives, which in an idle cluster would never happen. Until then, a member that
+    // was over 5000 entries behind cannot publish its client URLs (`too many requests`), and serves no clients.
     if (this.#rowsSentTo.delete(id) && ok && this.#raft.state === StateType.Leader) this.#raft.propose(emptyBytes);
     this.#raft.reportSnapshot(id, ok);
     this.wake();
@@ -518,7 +523,7 @@ export class ReadyLoop {
       // Step 3: write entries and hard state to the WAL.
       this.#save(rd, pending);
     }
-    // Step 5: queue the entries. If an earlier snapshot waits, they are applied after it.
+    // Step 5: queue the committed entries for applying, behind any received snapshot that is not installed yet.
     if (rd.committedEntries.length === 0) return;
     if (!this.#options.spans.idle) this.#options.spans.committed(rd.committedEntries, this.#clock.mono());
     this.#applyQueue.push(rd.committedEntries);
@@ -853,7 +858,8 @@ export class ReadyLoop {
           this.#snapshotIndex = Math.max(this.#snapshotIndex, index);
           this.#savingOwnSnapshot = false;
           logger.info('saved snapshot to disk', { 'snapshot-index': index });
-          // The entries retained for other members may take up as much space as is still free on the disk.
+          // Release old WAL segments, except those that lagging members need. The entries kept for those members may
+          // take up at most as much space as is still free on the disk.
           const sinceBytes = this.#appliedBytes - (log.freeBytes?.() ?? 0);
           log.release(Math.min(index, this.#retention.neededAfter(this.#clock.mono(), sinceBytes)));
         });
@@ -882,8 +888,8 @@ export class ReadyLoop {
     cuts.push({ index: this.#applied, bytes: this.#appliedBytes });
     const neededAfter = this.#retention.neededAfter(this.#clock.mono());
     const alone = this.#raft.isLone;
-    // A member without peers keeps its entries in case a second member is added. Once the first entries have been
-    // compacted, a new member needs a snapshot anyway, so none are kept.
+    // A member without peers keeps applied entries only while its log still starts at index 1, so that a second member
+    // can catch up from the log. After that, a new member needs a snapshot anyway.
     let upTo = Math.min(
       neededAfter,
       this.#applied - (alone && this.#raft.firstIndex > 1 ? 0 : this.#options.snapshotCatchupEntries),

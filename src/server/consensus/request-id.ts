@@ -56,8 +56,8 @@ export class RequestIdGenerator {
   }
 
   /**
-   * The timestamp to persist for the next startup, Unix ms. Save it regularly. That startup adds at least `aheadMs`, so
-   * its ids begin after the newest one, even if the clock is still behind.
+   * Returns the id timestamp to persist for the next startup, Unix ms. Save it regularly. The next startup adds at
+   * least `aheadMs` to it, so new ids come after all earlier ones even if the clock is behind.
    */
   newestMs(wallMs: number): number {
     return this.#followsClock ? Math.max(this.#clockMs, this.#idMs + 1 - aheadMs) : wallMs + setBackMs;
@@ -89,8 +89,8 @@ export class RequestIdGenerator {
 }
 
 /**
- * The timestamp of the first id after startup. If two startups have the same saved timestamp, the clock makes the
- * results differ.
+ * The timestamp of the first id after startup. It always depends on the clock, so that two startups with the same saved
+ * timestamp do not issue the same ids.
  */
 function firstMs(wallMs: number, savedMs: number | undefined): number {
   if (savedMs === undefined) return wallMs + msRange / 2;

@@ -57,7 +57,8 @@ export class WalCatchUpSender {
     const fields = { 'remote-peer-id': to, 'after-index': after };
     logger.info('sending entries from the write-ahead log', fields);
     try {
-      // A deposed leader must not fall back to sending a snapshot either.
+      // Also count the transfer as done if raft no longer waits for it, so that a deposed leader does not fall back to
+      // sending a snapshot.
       const isDone = (await this.#sendAll(to, after, history)) || this.#match(to, term) === undefined;
       logger.info(
         isDone ? 'sent entries from the write-ahead log' : 'the write-ahead log lacks entries that a member needs',

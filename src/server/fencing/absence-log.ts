@@ -63,8 +63,8 @@ export class AbsenceLog {
   update(): void {
     const { clock, memberId, members, transport, isLed } = this.#options;
     const [now, all, hasLeader] = [this.#nowSeconds, members(), isLed()];
-    // Shortly after startup, a peer that has never connected does not count as absent: it may have rightly forced a new
-    // cluster while this member was down.
+    // Shortly after startup, do not record a peer that has never connected as absent. It may have legitimately forced a
+    // new cluster while this member was down.
     const isEstablished = clock.mono() - this.#startedMs >= leaderlessMs;
     this.#leaderSinceMs = hasLeader ? (this.#leaderSinceMs ?? clock.mono()) : undefined;
     const before = [...this.#until.keys()].join();

@@ -69,7 +69,8 @@ export const rules = {
     },
     'unconfirmed-service': {
       action: 'wait',
-      // If this member's client URLs were committed without it, a majority has them.
+      // The peer says that this restored member has served clients (published its client URLs), but this member has no
+      // record of that. If it had happened in this cluster, a majority of the voters would know.
       when: ({ isFreshRestore, own, theirs, witnesses, memberId }) =>
         isFreshRestore &&
         !hasServedIn(own, memberId) &&
@@ -85,8 +86,8 @@ export const rules = {
     },
     'emptied-voter': {
       action: 'wait',
-      // Accept the vote of an emptied voter if no other voter has data, or most have lost theirs: this member's data is
-      // then the best that is left.
+      // Ignore the vote of a voter that has lost its data. The exception is when all other voters, or a majority, have
+      // lost theirs: this member's data is then the best that is left.
       when: ({ role, emptied, peerId, memberId, own }) =>
         role === 'voter' &&
         emptied.has(peerId) &&
@@ -127,8 +128,8 @@ export const rules = {
     'lacks-backup': { action: 'stop', when: (e) => e.newest > e.revision },
     'leader-lacks-backup': {
       action: 'stop',
-      // While clients write, the leader's revision may keep lagging. An equal hash at the backup's revision proves that
-      // the leader has the backup anyway.
+      // A leader with a lower revision than this restored member seems to lack the backup. But it may just keep lagging
+      // while clients write, so an equal hash at the backup's revision overrides the comparison.
       when: (e) => e.restoredRev > 0 && !e.isLeader && (e.theirs ?? Infinity) < e.revisionBefore && e.hash !== 'equal',
       isEarly: (e) => e.elapsedMs < peerGraceMs,
     },
@@ -166,9 +167,9 @@ export const listsAsNew = (id: MemberId) => (list: Members | undefined) =>
   list?.some((m) => m.id === id && !hasServed(m)) === true;
 
 /**
- * Whether a member list shows that member `id` was created by `member add`. That proves a common history: such an ID is
- * derived from the time, so no bootstrap or restore repeats it. An added member has no name until it serves, unlike a
- * bootstrapped or restored one.
+ * Whether a member list shows that member `id` was created by `member add`: such a member has no name until it serves
+ * clients, unlike a bootstrapped or restored one. Its ID is derived from the time, so no bootstrap or restore repeats
+ * it. A list with that ID therefore comes from the cluster to which the member was added.
  */
 export const listsAsAdded = (list: Members | undefined, id: MemberId): boolean => list?.find(byId(id))?.name === '';
 
@@ -194,8 +195,9 @@ function wasForcedWhileLed(e: Evidence['notice'], id: MemberId): boolean {
   if (e.secondsWithLeader > forcedAgo + 1) return true;
   return ledWithout(e, id).some(({ goneOnWithout, nowSeconds }) => {
     const ledAgo = goneOnWithout.get(id) ?? Infinity;
-    // Compare both by age and by date, since a clock may be wrong while a machine boots. This member keeps running if
-    // either comparison shows a leader after the peer forced a new cluster.
+    // Did the old cluster still have a leader after the peer forced a new one? Compare the two events both by age and
+    // by wall-clock time, since a clock may be wrong while a machine boots. If either comparison says yes, this member
+    // keeps running.
     const mayBeLaterByAge = ledAgo <= forcedAgo + slackSeconds;
     const mayBeLaterByDate = nowSeconds - ledAgo + slackSeconds >= forced.nowSeconds - forcedAgo;
     return mayBeLaterByAge || mayBeLaterByDate;

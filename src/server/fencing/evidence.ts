@@ -45,8 +45,8 @@ export interface Evidence {
     /** The address at which another process is running with this member's ID, if any. */
     readonly runningAt: string | undefined;
     /**
-     * If this member is alone in its cluster: the replacement that its former cluster has added at this member's
-     * address.
+     * Set if this member is alone in its cluster, and its former cluster has added a replacement member at this
+     * member's address.
      */
     readonly successor: ClusterMember | undefined;
   };
@@ -67,31 +67,34 @@ export interface Evidence {
     /** The other members that are running with their data. */
     readonly running: Members;
     /**
-     * The state of the members that were running when an earlier start was refused: `stopped` if they now refuse
-     * connections, `none` if no start was refused.
+     * The state of the members whose presence caused an earlier forced start to be refused: `stopped` if they now
+     * refuse connections, otherwise `unknown`. `none` if no start was refused.
      */
     readonly earlier: 'none' | 'stopped' | 'unknown';
   };
-  /** A peer sends its first raft message in a given role. */
+  /** A peer sends its first raft message of a given kind (see `role`). */
   readonly message: {
     readonly memberId: MemberId;
     readonly peerId: MemberId;
     /**
-     * `peer`: any message to a member that has never seen a leader. `voter`, `leader`: a granted vote or a leader's
-     * message, before this member has had a leader since its start.
+     * The role in which the sender is checked:
+     * - `peer`: it sent any message, and this member has never seen a leader
+     * - `voter`: it granted a vote, and this member has had no leader since startup
+     * - `leader`: it sent a leader's message, and this member has had no leader since startup
+     * - `other`: all other cases
      */
     readonly role: 'peer' | 'voter' | 'leader' | 'other';
     readonly isFreshRestore: boolean;
     readonly own: Members;
     readonly theirs: Members | undefined;
     readonly elapsedMs: number;
-    /** Whether an earlier response from the peer led to the action `wait`. */
+    /** Whether an earlier check of this peer's member list ended with the decision to wait. */
     readonly wasDoubted: boolean;
     /** Voters that have lost their data: they have served clients, but now list no member as having served. */
     readonly emptied: ReadonlySet<MemberId>;
     /**
-     * Whether the local store contains the peer's newest write. Checked for a voter that missed this member's first
-     * start.
+     * Whether the local store contains the peer's newest write. Checked only if the peer is a voter that does not know
+     * that this member has served clients.
      */
     readonly write: 'present' | 'missing' | 'compacted' | 'unknown';
     /**
@@ -112,7 +115,7 @@ export interface Evidence {
     readonly isDiverged: boolean;
     /** Whether an earlier removal notice from this peer suggested that it may have forced a new cluster. */
     readonly isSuspect: boolean;
-    /** True unless this member has just started: its cluster may have been abandoned while it was down. */
+    /** False if this member has just started. In that case, its cluster may have been abandoned while it was down. */
     readonly isEstablished: boolean;
     readonly hasOtherLeader: boolean;
     /**
@@ -152,7 +155,8 @@ export interface Evidence {
     readonly hasMajorityRestored: boolean;
     readonly hasEmptyPeers: boolean;
     /**
-     * How long a follower that lacks the backup has been sent only log entries, which cannot give it the backup's data.
+     * How long this leader has been replicating log entries to a follower that lacks the backup. Only a snapshot could
+     * give that follower the backup's data.
      */
     readonly emptyFollowerMs: number;
     /** Whether this member's hash at `restoredRev` equals the leader's. */

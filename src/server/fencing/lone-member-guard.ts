@@ -40,7 +40,10 @@ export class LoneMemberGuard {
   readonly #former: Set<MemberId>;
   /** Requests that arrived before this member knew its IDs. */
   readonly #earlyRequests: Headers[] = [];
-  /** Probes by caller ID and peer URLs; undefined if the probe waits until this member has started. */
+  /**
+   * Requests for the member lists of unknown peers, keyed by peer ID and URLs. The value is undefined while the request
+   * is postponed until this member has started.
+   */
   readonly #callers = new Map<string, Promise<void> | undefined>();
   #own: LocalMemberInfo | undefined;
   #isAloneByChoice: boolean;
@@ -61,8 +64,9 @@ export class LoneMemberGuard {
     this.#own = own;
     this.#hasHadOthers =
       first === undefined ? own.bootstrapSize !== 1 : first.id !== own.memberId || second !== undefined;
-    // A restored member counts as deliberately alone only once it has served clients. Until then it has no writes to
-    // lose, so it exits at each start while members of its former cluster are running.
+    // A member is alone by choice if its start was forced, or if it was restored and has served clients since. A
+    // restored member that has not served has no writes to lose, so it exits if members of its former cluster are
+    // running.
     this.#isAloneByChoice ||= own.isForced || (wasRestored(own.raft) && !own.raft.entries.every(isForcedStartEntry));
     for (const headers of this.#earlyRequests.splice(0)) this.refuses({ headers });
   }
@@ -117,7 +121,8 @@ export class LoneMemberGuard {
     const [from = '', urls = ''] = caller.split(' ');
     const list = urls.split(',').filter((url) => /^(https?|unixs?):\/\/\S+$/.test(url));
     const found = await this.#remote?.members(list, callerProbeTimeoutMs, true);
-    // Probe this peer again at its next request, since it may have only just started.
+    // If the peer does not list this member as having served clients in this cluster, ask again at the peer's next
+    // request: it may have only just started.
     if (found?.clusterId !== own.clusterId || !hasServedIn(found.members, own.memberId))
       return void this.#callers.delete(caller);
     if (!this.#isAlone(own)) return;

@@ -53,7 +53,8 @@ export class Markers {
       if (this.#disk.stat(path) === undefined) return new Map();
       return parseMemberTimes(readFileHeadText(this.#disk, path, fileBytesMax).split('\n'));
     } catch (error) {
-      // This marker is essential: without it, the former members that it lists would be accepted again.
+      // The file `sole-by-choice` must be readable: it lists the members of a former cluster, which would otherwise be
+      // accepted again.
       if (name === 'sole-by-choice') throw error;
       this.#log.warn('failed to read a marker file; continuing without it', { path, error: String(error) });
       return new Map();
@@ -85,8 +86,8 @@ export class Markers {
     try {
       this.write(name, ...rest);
     } catch (error) {
-      // Delete the file that could not be updated: its stale times would wrongly imply that the cluster has had no
-      // leader since.
+      // `gone-on-without` records when the cluster last had a leader without each peer. Delete it if it cannot be
+      // updated: its stale times would wrongly imply that the cluster has had no leader since.
       if (name === 'gone-on-without') tryUnlink(this.#disk, path);
       const message = 'failed to write a marker file: after a restart, this member may misjudge its peers';
       if (!this.#warned.has(name)) this.#log.warn(message, { path, error: String(error) });

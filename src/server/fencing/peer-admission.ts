@@ -15,7 +15,10 @@ type Role = Evidence['message']['role'];
 
 export interface PeerAdmissionOptions {
   readonly memberId: MemberId;
-  /** `new`: this member has never seen a leader. `restored`: it has seen one since its restore, but has not served. */
+  /**
+   * This member's state at startup. `new`: it has never seen a leader. `restored`: it has seen a leader since it was
+   * restored from a backup, but has not served clients. `served`: it has served clients.
+   */
   readonly past: 'new' | 'restored' | 'served';
   /** Whether this member was restored from a backup, and its log did not contain its client URLs at startup. */
   readonly isFreshRestore: boolean;
@@ -44,7 +47,7 @@ export class PeerAdmission {
   /** The state of each peer's check, keyed by the peer's role and ID. */
   readonly #checks = new Map<string, Check>();
   readonly #emptied = new Set<MemberId>();
-  /** Peers that are known to share this member's history. */
+  /** Peers that are known to belong to this cluster, rather than to a former one with the same IDs. */
   readonly #admitted = new Set<MemberId>();
   #hadLeader = false;
   #isStopped = false;
@@ -70,13 +73,19 @@ export class PeerAdmission {
     this.#isStopped = true;
   }
 
-  /** Whether this member's own data is still in question. That ends with its first leader, whose voters were checked. */
+  /**
+   * Whether it is still unverified that this member's data belongs to its peers' cluster. The first leader settles
+   * that, since the members that voted for it were checked.
+   */
   #isStarting(): boolean {
     this.#hadLeader ||= this.#options.hasLeader();
     return !this.#hadLeader && this.#options.past !== 'restored';
   }
 
-  /** A member of a former cluster may return at any time, and any of its messages may depose the leader. */
+  /**
+   * Whether the peer may still have the data of a former cluster with the same IDs, from before a restore. Such a peer
+   * can return at any time, and any of its messages could depose the leader.
+   */
   #mayBeFormerMember(peerId: MemberId): boolean {
     if (this.#admitted.has(peerId)) return false;
     const own = this.#options.members();
@@ -132,8 +141,8 @@ export class PeerAdmission {
     const write = missedFirstStart({ role, theirs, peerId, memberId })
       ? await this.#findNewestWrite(peerId)
       : 'unknown';
-    // Fetch the peer's member list again: its write predates this member's first start only if the peer has not caught
-    // up meanwhile.
+    // The peer has a write that is not in the local store, so fetch its member list again. If the peer has caught up
+    // meanwhile, that write may just be recent, rather than from before this member first served clients.
     const now = write === 'missing' || write === 'compacted' ? await call(peerId) : theirs;
     return { theirs: now ?? theirs, write: now === undefined ? 'unknown' : write, witnesses };
   }

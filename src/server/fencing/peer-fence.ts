@@ -40,8 +40,8 @@ export function createPeerFence(options: PeerFenceOptions): PeerFence {
   const { memberId } = member;
   const members = (): Members => member.cluster.members();
   const isConnected = (id: MemberId): boolean => id === memberId || transport.activeSince(id) !== undefined;
-  // Check the connections, too: a learner never forgets its leader, and a partitioned leader steps down only after a
-  // delay.
+  // Count raft's leader only if it is connected: a learner never forgets its leader, and a partitioned leader steps
+  // down only after a delay.
   const leader = (): MemberId => (isConnected(member.leader) ? member.leader : noMemberId);
   const isFollowed = (): boolean => isMajority(voters(members()).filter((m) => isConnected(m.id)).length, members());
   const isLed = (): boolean => leader() !== noMemberId && (leader() !== memberId || isFollowed());

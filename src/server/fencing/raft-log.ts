@@ -62,9 +62,9 @@ function findRemovals(entries: readonly Entry[]): ReturnType<typeof ConfChangeCo
 }
 
 /**
- * Returns the members that this member removed by forcing a new cluster, provided that nothing has been written since:
- * it can then rejoin them without losing data. They are read from the raft log, since the store forgets them early, and
- * may be in a different directory than the log.
+ * Returns the members that this member removed by forcing a new cluster, if nothing has been written since. In that
+ * case, this member can rejoin them without losing data. The members are read from the raft log rather than the store,
+ * which forgets them early and may be in a different directory.
  */
 export function findRejoinableMembers(entries: readonly Entry[]): readonly ClusterMember[] {
   const since = entries.slice(entries.findLastIndex((entry) => !isForcedStartEntry(entry)) + 1);

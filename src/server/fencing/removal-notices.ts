@@ -89,8 +89,8 @@ export class RemovalNoticeHandler {
   }
 
   /**
-   * Forgets diverged peers that have rejoined with their former data. If such a peer forces a new cluster again later,
-   * that may be legitimate.
+   * Stops ignoring removal notices from peers that had forced a new cluster, but have since rejoined this one with
+   * their former data. If such a peer forces a new cluster again later, that may be legitimate.
    */
   forgetRejoined(): void {
     const { clock, transport, markers } = this.#options;

@@ -20,16 +20,15 @@ import { decide, hasServedIn, isMajority, peerGraceMs, voters } from './decide.t
 import type { Evidence, FencingTransport, Members } from './evidence.ts';
 
 /**
- * Largest database whose hash is compared with the leader's, in bytes, since hashing delays startup. Only small backups
- * are likely to differ and still end at the same revision.
+ * Largest database whose hash is compared with the leader's, in bytes. Hashing delays startup, and two large backups
+ * that differ are unlikely to end at the same revision.
  */
 const hashedBytesMax = 64 * 1024 * 1024;
 /** Pause before an undecided comparison is repeated, ms. */
 const retryDelayMs = 50;
 /**
- * How long an etcd member may take to report its newest revision, ms: enough to scan about 10 GB. It scans only if it
- * has data that this member lacks, most likely from a restore. So a slow response must not be taken to mean that the
- * data is equal.
+ * Timeout for an etcd member to report its newest revision, ms: enough to scan about 10 GB. etcd scans its rows only if
+ * it has data that this member lacks, most likely from a restore. A short timeout would hide exactly that case.
  */
 const etcdReadMs = 60_000;
 
@@ -72,9 +71,9 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
   for (; !member.stopped; await sleep(clock, retryDelayMs)) {
     const { leader } = member;
     const isLeader = leader === member.memberId;
-    // Catch up first. A leader without the backup may have passed the backup's revision through later writes;
-    // this member is ahead of it only after applying them. Also, an etcd that has newer rows than this member
-    // scans all its rows to answer, which delays writes.
+    // Catch up with the leader before comparing revisions. A leader without the backup may have passed the backup's
+    // revision through later writes, and the mismatch shows only once this member has applied them, too. Also, an etcd
+    // member that is ahead of this one scans all its rows to answer, which delays writes.
     const isCurrent = leader !== noMemberId && (isLeader || (await hasRead()));
     const revisionBefore = member.kv.currentRev;
     const revisions = isCurrent ? new Map(await fetchRevisions(options)) : undefined;
@@ -88,7 +87,8 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
     const mayHaveServed = restoredRev > 0 ? await findPossiblyServed(options, ahead) : [];
     // The others may be ahead by entries that this member has not applied yet.
     if (ahead.length > 0 && !(await hasRead())) continue;
-    // A peer that has served, but not in this cluster, has not been restored yet. Its data says nothing about the backup.
+    // Ignore the revision of a peer that has served clients, but not in this cluster: it has not been restored yet, and
+    // still has its old data.
     for (const id of mayHaveServed) if (!hasServedIn(member.cluster.members(), id)) revisions.set(id, undefined);
     const newest = Math.max(0, ...[...revisions.values()].map((revision) => revision ?? 0));
     const empty = [...revisions].filter(([, revision]) => revision !== undefined && revision < restoredRev);

@@ -74,8 +74,8 @@ export async function checkDataStart(
   // The store of a member that is still joining may list only the first member.
   const isAlone = members.length === 1 && members[0]?.id === own.memberId;
   const now = await fetchCurrentMembers(options, own, isAlone ? initialUrls : otherUrls(members, own.memberId));
-  // After forcing a new cluster, a member has no peers. Without this check it would never learn that its former cluster
-  // has replaced it, and clients would keep writing to it.
+  // Check whether this member's former cluster has replaced it. After forcing a new cluster, a member has no peers, so
+  // it would never find out otherwise, and clients would keep writing to it.
   const hasLeft = isAlone && now.length > 0 && !now.some(byId(own.memberId));
   const isHere = (m: ClusterMember): boolean => m.peerUrls.some((url) => config.initialAdvertisePeerUrls.includes(url));
   const successor = hasLeft ? now.find((m) => !hasServed(m) && isHere(m)) : undefined;
@@ -111,8 +111,8 @@ async function fetchCurrentMembers(
     return found.members;
   });
   const now = await Promise.any(answers).catch((): Members => []);
-  // Detect peers that lost their data: they compute the original member IDs from their flags, so they may list a member
-  // that was removed.
+  // Detect a peer that has lost its data. Such a peer recomputes the initial member IDs from its flags, so it may list
+  // a member that was removed since.
   const wasRemoved = ({ id }: ClusterMember): boolean =>
     backend.get('members_removed', utf8Bytes(formatIdAsHex(id))) !== undefined;
   if (now.some(byId(memberId)) || !now.some((m) => !hasServed(m) && wasRemoved(m))) return now;
@@ -152,10 +152,11 @@ interface ForcedMember extends MemberIdentity {
 }
 
 /**
- * Checks a start that would remove the other members, which may be running: `--force-new-cluster` is often left in the
- * configuration, and machines considered lost may return after `cluster rescue`. A refusal is recorded in a marker
- * file, since a supervisor keeps restarting the member, and a later start could pass this check during a network
- * partition.
+ * Refuses a start that would force a new cluster while the other members are running. That can happen if
+ * `--force-new-cluster` is left in the configuration, or if machines considered lost return after `cluster rescue`.
+ *
+ * A refusal is recorded in a marker file. Otherwise, as a supervisor keeps restarting the member, a later start could
+ * pass this check during a network partition.
  */
 export async function checkForcedStart(options: StartCheckOptions, forced: ForcedMember): Promise<string | undefined> {
   const { config, disk, paths, log } = options;
@@ -176,7 +177,10 @@ export async function checkForcedStart(options: StartCheckOptions, forced: Force
   return undefined;
 }
 
-/** @param ranBefore  the members listed in the `others-ran` marker file; empty if an older release wrote the file */
+/**
+ * @param ranBefore  the members that were running when an earlier forced start was refused, from the file `others-ran`;
+ * empty if an older release wrote the file
+ */
 async function gatherForcedStart(
   { config, remote, backend, log }: StartCheckOptions,
   { memberId, clusterId, left, newerCopy }: ForcedMember,
@@ -205,8 +209,8 @@ async function gatherForcedStart(
     .flatMap((m) => m.peerUrls);
   // Send all requests at once: each request to an unreachable machine takes the full timeout.
   const [isAtOwnAddress = false, url, areRunning, areStopped] = await Promise.all([
-    // `--initial-advertise-peer-urls` has no effect after the first start, so it may differ from the member's real
-    // URLs. In that case, probe those URLs.
+    // Check whether this process runs at the member's recorded peer URLs. `--initial-advertise-peer-urls` may differ
+    // from them, since it has no effect after the first start; in that case, probe the recorded URLs.
     [...ownUrls].sort().join() === [...config.initialAdvertisePeerUrls].sort().join() ||
       requested?.isStartingAt?.(ownUrls, peerGraceMs),
     requested?.serves?.(clusterId, urls, peerGraceMs),
@@ -269,8 +273,8 @@ export const outdatedDataCopyMessage = (dataDir: string): string =>
 /** Advice on starting the member with the copy of its data that `cluster rescue` made. */
 function preRescueCopyAdvice({ config: { dataDir, walDir }, disk }: StartCheckOptions): string {
   const beside = `${dataDir.replace(/(?<=.)\/+$/, '')}.before-rescue`;
-  // This directory may itself be a pre-rescue copy that was later rescued too, or was started with the WAL that the
-  // rescue changed.
+  // Find the copy that the rescue made. If there is none next to this directory, this directory may itself be such a
+  // copy: one that was later rescued too, or was started with the WAL that the rescue changed.
   const copy =
     disk.stat(beside) === undefined ? beside.replace(/\.before-rescue(\.\d+)?(?=\.before-rescue$)/, '') : beside;
   const log = walDir === '' ? '' : `, and with --wal-dir set to the copy of its WAL (${copy}.wal)`;

@@ -325,8 +325,7 @@ class JsonLinesWriter {
       if (this.#over) return;
       this.#over = true;
       if (status.code !== Code.OK) {
-        // If the HTTP status was already sent, `head` has no effect, and only the line reports the
-        // error.
+        // Report the error in a final JSON line. If the HTTP status was already sent, `head` has no effect.
         response.head(httpStatus[status.code], { 'Content-Type': jsonType });
         response.end(errorLine(status));
         return;

@@ -90,8 +90,8 @@ export class JsonReader {
    */
   refused: JsonError | undefined;
   /**
-   * Position of the string that `refused` reports. `behindHalf`: the position after an unpaired surrogate, if that is
-   * the error.
+   * Where the last parsed value has invalid Unicode: `at` is the position of the string. If the error is an unpaired
+   * surrogate, `behindHalf` is the position after it.
    */
   #broken: { readonly at: number; readonly behindHalf: number | undefined } | undefined;
 
@@ -296,8 +296,8 @@ export class JsonReader {
         if (pair !== null) {
           out += String.fromCharCode(parseInt(pair[1] as string, 16));
           at += escapeLength;
-          // If invalid UTF-8 follows directly, report that instead, since its bytes can no longer
-          // be quoted.
+          // Record the unpaired surrogate, unless invalid UTF-8 follows it directly. That is reported instead, since
+          // the surrogate's error message would have to quote bytes that were lost in decoding.
         } else if (this.#badAt > at || this.#badAt < this.position)
           this.#broken ??= { at: this.position, behindHalf: at };
       } else {

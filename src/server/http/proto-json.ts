@@ -283,8 +283,8 @@ function parseJsonInteger(node: JsonNode): bigint | undefined {
 }
 
 /**
- * Decodes standard or URL-safe base64 as Go's protojson does. Line breaks are skipped, but count
- * for the length that decides whether padding is required (a multiple of four) or an error.
+ * Decodes standard or URL-safe base64 as Go's protojson does. If the text's length, including line breaks, is a
+ * multiple of four, padding is required; otherwise padding is an error. Line breaks are skipped when decoding.
  */
 function fromBase64(text: string): Uint8Array | undefined {
   const bare = /[\r\n]/.test(text) ? text.replace(/[\r\n]/g, '') : text;

@@ -177,7 +177,8 @@ function serveRevision(
       const refusal = { ...(JSON.parse(now) as object), revision: 0, inDoubt: true, isBehind: true };
       return sendHttpResponse(response, 200, 'application/json', `${JSON.stringify(refusal)}\n`);
     }
-    // `ago` is relative to the arrival of the request. Revision times have a resolution of one second.
+    // `ago` counts seconds back from the request's arrival, so add the time that the linearizable read took. Round
+    // down, since revision times have a resolution of one second.
     if (query.has('ago')) query.set('ago', String(ago + Math.floor((member.clock.mono() - requestedMs) / 1000)));
     sendHttpResponse(response, 200, 'application/json', revisionAt(query) ?? now);
   };

@@ -28,8 +28,9 @@ export class LeaseExpiryScheduler<T extends { readonly owedTtl: number }> {
   #group: readonly T[] = [];
   #at = 0;
   /**
-   * The current run of leases that would expire at almost the same time: the expiry time of the first one, the latest
-   * expiry time that still belongs to the run, and the number of leases in it.
+   * These three fields describe the current run: a series of leases that would expire at almost the same time. `#base`
+   * is the expiry time of its first lease, `#next` the latest expiry time that still belongs to it, and `#inRun` its
+   * size.
    */
   #base = 0;
   #next = -Infinity;
@@ -87,7 +88,8 @@ export class LeaseExpiryScheduler<T extends { readonly owedTtl: number }> {
     }
     this.#inRun++;
     if (this.#inRun <= spreadPerSecond) return 0;
-    // Subtract the time by which this lease already expires later than the first lease of the current run.
+    // Delay this lease so that only `spreadPerSecond` leases expire per second, counted from `#base`. Subtract the time
+    // by which it already expires after `#base`.
     const delay = (1000 * this.#inRun) / spreadPerSecond - (ms - this.#base);
     this.#next = this.#base + delay;
     return delay;

@@ -8,10 +8,10 @@
 import type { CooperativeTask } from '../../base/cooperative-scheduler.ts';
 
 export interface ListedLease {
-  /** A sequence number, which increases in the map's insertion order. */
+  /** The lease's sequence number, which increases with each grant, and so follows the order of the lease map. */
   readonly number: number;
   readonly endsAt: number;
-  /** Breaks ties of `endsAt`. */
+  /** A counter that orders leases with equal `endsAt` by their last grant or renewal. */
   readonly turn: number;
 }
 

@@ -180,7 +180,7 @@ export class Lessor {
     this.#leases.delete(id);
     this.#current(lease);
     this.#expiries.remove(lease);
-    // Makes a new leader that is still assigning expiry times skip this lease.
+    // A new leader may still be assigning expiry times. This value makes it skip the revoked lease.
     lease.endsAt = -Infinity;
     if (lease.checkpoint !== undefined) this.#checkpoints.remove(lease.checkpoint);
     this.#backend.delete('lease', leaseKey(id));

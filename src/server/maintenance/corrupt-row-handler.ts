@@ -65,7 +65,10 @@ export class CorruptRowHandler {
     this.#repairer.close();
   }
 
-  /** Whether this is a single member that keeps serving although CORRUPT is raised for corrupt rows. */
+  /**
+   * Whether this is the only member, and it keeps serving although it has corrupt rows and has raised the CORRUPT
+   * alarm.
+   */
   get areServed(): boolean {
     return (
       !this.#options.hasPeers() && (this.#hasContinued || this.#options.backend().get('meta', markKey) !== undefined)
@@ -84,7 +87,8 @@ export class CorruptRowHandler {
 
   #continueWithoutRow(error: StoreCorruptError): void {
     const { clock, log } = this.#options;
-    // A single-row read reports only the row's position; the scan that follows finds its key.
+    // Log a corrupt row once without its key and once with it: a single-row read knows only the row's position, and the
+    // full scan that follows finds the key.
     const location = `${error.path}:${String(error.offset)}:${String(error.key !== undefined)}`;
     if (!this.#logged.has(location) && this.#logged.size < loggedRowsMax) {
       this.#logged.add(location);

@@ -16,8 +16,8 @@ const rowsMax = 100;
 /** Pause before a row that no member has sent is requested again, ms. */
 const retryMs = 500;
 /**
- * Number of retries after the first refusal before a row is considered lost; the member then exits if it needs the row.
- * Retrying helps because a peer that has just started may not have applied the row yet.
+ * Number of retries after a peer first fails to supply a row, before the row is considered lost. The member then exits
+ * if it needs the row. Retrying helps because a peer that has just started may not have applied the row yet.
  */
 const triesMax = 20;
 /** Time after which a lost row is requested again, ms. */
@@ -63,8 +63,8 @@ export class PeerRowRepairer {
   }
 
   /**
-   * Requests the rows at a corrupt position, unless they were already requested. Returns false if no peer has them, and
-   * undefined if no row is missing.
+   * Requests the rows affected by `error` from the peers, unless they were already requested. Returns true while the
+   * repair is pending, false if no peer has the rows, and undefined if the corruption affects no needed row.
    */
   fetch(error: StoreCorruptError): boolean | undefined {
     if (error.revision !== undefined) return this.#fetchRow(error, error.revision);

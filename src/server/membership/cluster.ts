@@ -42,7 +42,7 @@ export class ClusterMembership {
   #removed = new Set<MemberId>();
   /** Removed members whose removal is not durable yet. */
   readonly #pendingRemovals = new Set<MemberId>();
-  /** Members that this member's durable log removes, because it forced a new cluster. */
+  /** Members that this member removed by forcing a new cluster. Their removal is already durable in the raft log. */
   #forcedOut: ReadonlySet<MemberId> = new Set();
   #version: string | undefined;
   #downgrade = noDowngrade;
@@ -68,18 +68,18 @@ export class ClusterMembership {
   }
 
   /**
-   * Whether the member's removal is durable. Only then may the member be notified, since it then stops. If the
-   * remaining one of two voters notified it earlier, and lost the removal in a crash, it would wait for the removed
-   * member's vote forever.
+   * Whether the removal of member `id` is durable here. Only then may that member be notified, since it stops at once.
+   * Otherwise, the remaining one of two voters could lose the removal in a crash, and wait forever for the stopped
+   * member's vote.
    */
   isDurablyRemoved(id: MemberId): boolean {
     return this.#forcedOut.has(id) || (this.#removed.has(id) && !this.#pendingRemovals.has(id));
   }
 
   /**
-   * Marks the members that forcing a new cluster removed. Must be called before this member connects to peers. If it
-   * stayed connected to them until it had applied their removal, they would mistake it for a member of their cluster
-   * that has just become unreachable.
+   * Records the members that were removed by forcing a new cluster. Must be called before this member connects to
+   * peers. Otherwise it would stay connected to them until it had applied their removal, and they would mistake it for
+   * a member of their cluster that has just become unreachable.
    */
   forceOut(ids: readonly MemberId[]): void {
     this.#forcedOut = new Set(ids);
@@ -141,8 +141,8 @@ export class ClusterMembership {
   }
 
   /**
-   * Whether a configuration change may be applied (unknown, existing, removed member; url in use;
-   * learner rules), by etcd's rules.
+   * Checks a configuration change by etcd's rules, and returns the error if it is invalid: the member is unknown,
+   * already exists or was removed, a peer URL is in use, or a rule for learners is violated.
    */
   validate(
     change: { readonly type: number; readonly nodeId: MemberId; readonly context: Uint8Array },

@@ -18,7 +18,8 @@ const initialClusterVersion = '3.0.0';
 /** A member's response on its peer port until it has loaded its data. */
 export const peerStartingMessage = 'the member is starting\n';
 /**
- * The startup response of a member whose store shows that no member has ever served, so nothing depends on its data.
+ * Sent instead of `peerStartingMessage` if the member's store shows that no member has ever served clients, so that it
+ * holds no acknowledged writes.
  */
 export const peerStartingEmptyMessage = 'the member is starting without data\n';
 
@@ -35,7 +36,7 @@ export interface MemberIdentity {
  * Queries the members of a running cluster over HTTP. Each function takes peer URLs and the timeout for one response.
  */
 export interface RemoteClusterSource {
-  /** @param isExpected  getting no response is expected, so log no warning */
+  /** Fetches the cluster's member list. @param isExpected  true if no response is likely; no warning is then logged */
   members(urls: readonly string[], timeoutMs: number, isExpected?: boolean): Promise<RemoteClusterView | undefined>;
   version(
     urls: readonly string[],

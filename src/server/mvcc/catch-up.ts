@@ -113,7 +113,7 @@ export class UnsyncedWatcherCatchUp {
     const until = this.#clock.mono() + timeSliceMs;
     do {
       this.#beginPasses();
-      // Run the first pass for one slice, then put it at the end of the queue.
+      // Take the catch-up scans in round-robin order: run the first for one time slice, then move it to the end.
       const pass = this.#passes.shift();
       if (pass === undefined) break;
       if (!this.#work(pass, until)) this.#passes.push(pass);
@@ -139,16 +139,16 @@ export class UnsyncedWatcherCatchUp {
   #beginPasses(): void {
     while (this.#waiting.size > 0 && this.#passes.length < catchUpPassesMax) {
       const members = this.#takeNextGroup(this.#passes.length === catchUpPassesMax - 1 ? 'oldest' : 'newest');
-      // None of these watchers had anything to read. Check further ones in the next turn.
+      // None of the watchers just taken from the queue needs a scan. Check the rest in the next event-loop turn.
       if (members.length === 0) return;
       this.#passes.push(new WatcherCatchUpPass({ clock: this.#clock, hub: this.#hub, store: this.#store, members }));
     }
   }
 
   /**
-   * Removes and returns the watchers for the next pass: those that need the oldest revisions, or the newest. A watcher
-   * that cannot read now (its revision is compacted or in the future, or its stream is blocked) moves to another group
-   * instead.
+   * Dequeues the watchers for the next catch-up scan: those that need the oldest revisions, or the newest. A watcher
+   * that cannot read now is returned to the hub instead: its revision is compacted or in the future, or its stream is
+   * blocked.
    */
   #takeNextGroup(end: 'oldest' | 'newest'): Watcher[] {
     const { currentRev, compactRev } = this.#store;
@@ -236,9 +236,7 @@ export class WatcherCatchUpPass {
     this.#members.delete(w);
   }
 
-  /**
-   * Ends the pass early. @returns its watchers, each of which can continue after its last delivery
-   */
+  /** Ends this catch-up scan early. @returns its watchers, each of which can resume after its last delivered event */
   abandon(): Watcher[] {
     this.#scan.close();
     const members = [...this.#members];

@@ -57,7 +57,7 @@ const busyMs = 50;
  */
 const busyMsMax = 1000;
 
-/** A row that is only read counts as this fraction of a row towards the batch size. */
+/** A row that needs no further processing after it is read counts as this fraction of a row towards `batchRows`. */
 const passedRowShare = 1 / 16;
 
 /** Keys in the `meta` bucket, as in etcd. */
@@ -113,7 +113,7 @@ export class Compaction {
   #scanOpenedMs = 0;
   /** Rows that were read and may have to be deleted. */
   readonly #changed = new CompactionRowSorter();
-  /** Rows of the current revision that created their key (version 1). They are not in `#changed`. */
+  /** Rows of the revision being scanned that created their key (version 1). They are not queued for deletion. */
   readonly #created: RevisionRow[] = [];
   /** True while the rows in `#changed` are being processed; false while more rows are being read. */
   #isCleaning = false;
@@ -235,7 +235,8 @@ export class Compaction {
     const { backend, reportCorruptRow } = this.#options;
     const onCorrupt = (error: StoreCorruptError): void => {
       if (reportCorruptRow(error) === true) throw new RowRepairPendingError(error.message, { cause: error });
-      // No member can repair this row. The index sweep deletes it, unless it is still visible to readers.
+      // No member can repair this row, so skip it. A later pass over the index (`CompactionIndexSweep`) deletes it,
+      // unless it is still visible to readers.
       this.#hasSkippedCorruptRow = true;
     };
     return (this.#scan = backend.scan(this.#main, this.rev + 1, { onCorrupt, pauses: true }));
@@ -263,7 +264,7 @@ export class Compaction {
     return 'batch full';
   }
 
-  /** Reads a row. When hashing, whether the row is kept must be decided immediately. */
+  /** Reads the next row. If the compaction computes a hash, it also decides at once whether to keep the row. */
   #read(budget: TimeSliceBudget): SliceEnd | undefined {
     const { scan, row } = this.#next();
     if (row === undefined && scan.isPaused !== true) {
@@ -288,7 +289,8 @@ export class Compaction {
       this.#created.push(row);
       this.#rows += passedRowShare;
     } else {
-      // A transaction may delete a key that it has just created, and the index lookup finds only earlier revisions.
+      // This row overwrites or deletes a key that the same transaction may have created. Queue the rows that created
+      // keys in this revision, too, since the index lookup for older versions finds only earlier revisions.
       for (const created of this.#created.splice(0)) this.#changed.add(created);
       this.#changed.add(row);
       this.#isCleaning = this.#changed.isFull;
@@ -320,9 +322,9 @@ export class Compaction {
   }
 
   /**
-   * Deletes a row unless it must be kept, along with the remaining earlier versions of its key: the version from before
-   * the scanned range, or the one that created the key. All are deleted in the same event-loop turn, so that one commit
-   * contains all these deletions. @returns whether the row is kept
+   * Deletes a row unless the compaction must keep it, and deletes any remaining older versions of its key. Such a
+   * version either precedes the scanned range or created the key. All these deletions happen in one event-loop turn, so
+   * that they are committed together. @returns whether the row is kept
    */
   #keeps(row: CompactionRow): boolean {
     const { backend } = this.#options;
@@ -331,7 +333,7 @@ export class Compaction {
     // corrupt ones.
     const mayHaveOlder = this.#hasher === undefined ? row.main > this.#singleUpTo : this.#hasSkippedCorruptRow;
     if (mayHaveOlder)
-      // There are several older versions only if the scan has skipped a corrupt row.
+      // Delete the key's older versions. There is at most one, unless the scan has skipped a corrupt row.
       for (
         let older = backend.visible(key, row.main - 1);
         older !== undefined;

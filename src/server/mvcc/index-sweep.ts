@@ -40,7 +40,7 @@ export class CompactionIndexSweep {
     return this.#position !== undefined;
   }
 
-  /** Deletes the oldest version first, so that a deleted key never reappears. */
+  /** Deletes the obsolete versions of the current key, oldest first, so that a deleted key never reappears. */
   #endKey(): void {
     for (let oldest = this.#keyVersions.pop(); oldest !== undefined; oldest = this.#keyVersions.pop()) {
       const { key, version } = oldest;

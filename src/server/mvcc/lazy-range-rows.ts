@@ -19,7 +19,7 @@ export interface LazyRangeRowsOptions {
   readonly end: Uint8Array;
   readonly rev: number;
   readonly measured: RowSizeTotals;
-  /** Whether a snapshot has replaced the store since the rows were measured. */
+  /** Whether a raft snapshot has replaced the store since the range read began. */
   readonly isReplaced: () => boolean;
   readonly reportCorruptRow: ReportCorruptRow;
 }

@@ -47,10 +47,10 @@ export interface MvccStore {
   readonly stats: MvccStats;
   readonly reportCorruptRow: ReportCorruptRow;
   /**
-   * Call this after the backend's content was replaced by a received snapshot. Watchers become
-   * unsynced, and continue at their own revisions. `backend`: the new backend, if it is another
-   * object. With very many watchers this takes several turns; nothing may be written until `done`
-   * runs.
+   * Call this after a received snapshot has replaced the backend's content. Watchers become unsynced, and resume at
+   * their own revisions. With very many watchers, this takes several event-loop turns; nothing may be written until
+   * `done` runs.
+   * @param backend  the new backend, if it is a different object
    */
   restore(backend?: Backend, done?: () => void): void;
   close(): void;

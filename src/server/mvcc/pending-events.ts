@@ -8,8 +8,8 @@
 import type { WatchEvent } from './types.ts';
 
 /**
- * Maximum number of bytes of events, including previous values, in a delivery of several revisions. Many clients accept
- * messages of only up to 4 MiB, so a larger revision is delivered on its own, as in etcd.
+ * Maximum size in bytes of a watch response that combines several revisions, including previous values. Many clients
+ * accept messages of only up to 4 MiB. A single revision above this limit is delivered on its own, as in etcd.
  */
 export const watchDeliveryBytesMax = 1 << 20;
 

@@ -23,8 +23,8 @@ export interface RangeScanOptions {
   /** Whether rows go into `encoded`, ready to be sent, instead of `kvs`. */
   readonly gather: boolean;
   /**
-   * After this many encoded bytes, further rows are only measured, not read: `unread` has their first key and total
-   * size. Infinity to encode all rows.
+   * Maximum number of bytes to encode. For further rows, the scan only adds up their sizes, and records the total and
+   * their first key in `unread`. Infinity to encode all rows.
    */
   readonly gatherBytesMax: number;
   /** The number of keys in the range, if it is known without a scan. That is possible only at the newest revision. */
@@ -43,7 +43,7 @@ export function isEmptyRange(range: KeyRange): boolean {
 export class RangeScan {
   readonly kvs: Uint8Array[] = [];
   readonly encoded: RangeRowCollector | undefined;
-  /** The first key and total size of the rows that were only measured, not read. */
+  /** The first key and total size of the rows beyond `gatherBytesMax`, which are read later. */
   unread: { readonly from: Uint8Array; readonly measured: RowSizeTotals } | undefined;
   count = 0;
   readonly #options: RangeScanOptions;

@@ -1,8 +1,9 @@
 /**
- * Lists the rows of an earlier state of the store that survived the last compaction: below the compacted revision, only
- * the version of each key that is visible there. Reads only the index, not the rows. If the compaction has finished,
- * the index contains nothing else, so its file is scanned directly. Otherwise the index is walked key by key, which
- * takes several times as long.
+ * Lists the rows below the compacted revision that survived the last compaction: for each key, the version that is
+ * visible at that revision. The Backup service sends this list along with the changes since an earlier snapshot.
+ *
+ * Only the index is read, not the rows. If the compaction has finished, the index contains no other rows that old, so
+ * its file is scanned directly. Otherwise the index is walked key by key, which takes several times as long.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -28,8 +29,8 @@ export interface CompactedStore {
 }
 
 /**
- * The listing must be restarted: a compaction ran meanwhile, the store was replaced, or the index must be walked key by
- * key.
+ * The caller must restart the listing: a compaction ran meanwhile, the store was replaced, or scanning the index file
+ * failed, so that the retry must walk the index key by key.
  */
 export class RetainedRowsChangedError extends Error {
   readonly code = 'kept-rows-changed';

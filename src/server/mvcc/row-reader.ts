@@ -22,7 +22,7 @@ export class CursorRowReader {
     return this.#at === this.#list.count;
   }
 
-  /** The key of the last row taken from the cursor; a view that is valid until the next step. */
+  /** The key of the last row taken from the cursor. It is not a copy, and is valid only until the cursor advances. */
   get key(): Uint8Array {
     return this.#cursor.key;
   }

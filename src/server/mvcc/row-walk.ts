@@ -37,8 +37,9 @@ export class ResumableRangeWalk {
   }
 
   /**
-   * The `mvccpb.KeyValue` bytes of the next row; undefined at the end, or when the walk pauses after
-   * many keys that are not visible: see `isPaused`. @throws CompactedError, CorruptRowError
+   * Returns the next row as `mvccpb.KeyValue` bytes. Returns undefined at the end of the range, and also after skipping
+   * many keys that are not visible at the revision; `isPaused` distinguishes the two.
+   * @throws CompactedError, CorruptRowError
    */
   next(): Uint8Array | undefined {
     const cursor = this.#checkedCursor();

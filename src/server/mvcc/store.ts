@@ -40,9 +40,9 @@ export const compactionBatchRowsDefault = 1000;
 export const compactionSleepMsDefault = 10;
 export const mvccStoreDefaults = {
   /**
-   * Maximum number of keys for which a compaction hashes the remaining rows. etcd does so at any
-   * size. The hash requires reading the whole store, which takes 26 s for a million rows, so larger
-   * stores have it only if members compare the hashes of compactions (feature gate CompactHashCheck).
+   * A compaction computes a KV hash only if the store has at most this many keys; etcd always does. Hashing reads the
+   * whole store, which takes 26 s for a million rows. Larger stores are hashed only if members compare these hashes
+   * (feature gate CompactHashCheck).
    */
   hashedKeysMax: 10_000,
 };
@@ -210,8 +210,8 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   }
 
   /**
-   * For `ResumableRangeWalk`: the error for a reader that hits a corrupt row. @throws any other error, and also a
-   * corruption error if the member cannot continue
+   * Converts a `StoreCorruptError` to the error that the reader gets. Rethrows any other error, and also throws if the
+   * member cannot continue without the corrupt row.
    */
   refusal(error: unknown): CorruptRowError {
     if (!(error instanceof StoreCorruptError)) throw error;
@@ -253,7 +253,8 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   }
 
   hashByRev(rev: number, done: (error: MvccReadError | undefined, result: HashResult | undefined) => void): void {
-    // A peer may ask while this member is shutting down. Like the readers that `close` cancelled, it gets no response.
+    // The store is closed. A peer may still request a hash during shutdown; like any cancelled read, it gets no
+    // response.
     if (this.#epoch === Infinity) return;
     const known = this.#hashes.find(rev);
     if (known !== undefined) {
@@ -462,7 +463,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     });
   }
 
-  /** The rows that the scan has measured, but not read. */
+  /** Creates a lazy reader for the rows that the scan has left to be read while the response is sent. */
   #unreadRows(scan: RangeScan, query: RangeQuery, rev: number): Pick<RangeResult, 'unread'> {
     if (scan.unread === undefined || scan.unread.measured.rows === 0) return {};
     const epoch = this.#epoch;
@@ -521,7 +522,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
   }
 }
 
-/** A reader that starts again when the content or the index is replaced. */
+/** A time-sliced read that starts over if the store's content or its index is replaced meanwhile. */
 interface RestartableReader extends TimeSlicedTask {
   /** Releases the resources that the reader holds in the replaced store. */
   abandon(): void;

@@ -9,8 +9,8 @@ export const timeSliceMs = 2;
 /** Number of rows between clock checks. A row takes 1–3 µs, so a slice ends at most about 0.1 ms late. */
 const rowsPerClockCheck = 32;
 /**
- * For the time budget, every this many bytes of a row count as one additional row, since reading, checking and hashing
- * them takes about as long.
+ * Large rows count as several rows towards the next clock check: one more for each this many bytes. Reading, checking
+ * and hashing these bytes takes about as long as a small row.
  */
 const bytesPerRow = 2048;
 
@@ -31,8 +31,8 @@ export class TimeSliceBudget {
   }
 
   /**
-   * Counts a row with this many bytes, or a pause of its scan (undefined). @returns true when the
-   * slice is over
+   * Accounts for a row of this size, and returns true if the time slice is over. Pass undefined if the scan paused
+   * without returning a row; the clock is then checked at once.
    */
   spend(bytes: number | undefined): boolean {
     if (bytes === undefined) return this.isSpent();

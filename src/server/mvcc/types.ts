@@ -10,8 +10,9 @@ export interface RangeQuery extends KeyRange {
   readonly limit: number;
   readonly countOnly: boolean;
   /**
-   * Allows the store to return rows in `encoded`, ready to be sent, instead of `kvs`, and most rows of a large response
-   * in `unread`. For results of `rangeSliced` that need neither sorting nor filtering.
+   * Allows the store to return the rows already encoded for the response, in the result's `encoded` instead of `kvs`.
+   * Most rows of a large response are then read lazily, through `unread`. Use it only with `rangeSliced`, when the
+   * result needs neither sorting nor filtering.
    */
   readonly gather?: boolean;
 }

@@ -43,7 +43,7 @@ export class UnsyncedWatcherQueue {
     this.#size++;
   }
 
-  /** Does nothing when the watcher is not in the list. */
+  /** Removes a watcher from the queue; does nothing if it is not queued. */
   delete(w: Watcher): void {
     if (w.waitingAt < 0) return;
     const at = this.#bucketIndex(bucketOf(w));

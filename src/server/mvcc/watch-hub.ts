@@ -129,7 +129,7 @@ export class WatchHub {
     return this.#notifier.isHeld;
   }
 
-  /** Call this instead of `notify` when nothing was written after all. */
+  /** Ends a `hold`. Call this instead of `notify` if the transaction wrote nothing after all. */
   releaseHold(): void {
     this.#notifier.releaseHold();
   }
@@ -223,14 +223,14 @@ export class WatchHub {
   #sendDueProgress(stream: WatchStream, requests: ProgressRequests): void {
     const isAnnouncing = this.owesEvents && this.#restores === 0;
     const isOwed = isAnnouncing && this.#notifier.mayHaveUndelivered(stream);
-    // The undelivered events do not concern this stream, so its synced watchers are already up to date.
+    // If none of the undelivered events is for this stream, mark its synced watchers as up to date.
     if (isAnnouncing && !isOwed)
       for (const w of stream.watchers.values()) if (w.synced) w.nextRev = Math.max(w.nextRev, this.rev + 1);
     const { progressRev } = stream;
     const waited = requests.revs.length;
     requests.revs = requests.revs.filter((rev) => rev > progressRev);
-    // A request may have to wait for another round of deliveries: a new watcher is ahead of the stream's other watchers
-    // until that round ends.
+    // Keep unanswered progress requests only while the stream has undelivered events. Until they are delivered, a new
+    // watcher may be ahead of the stream's other watchers, so there is no common revision to report.
     if (!isOwed || requests.revs.length === 0) this.#progressRequests.delete(stream);
     for (let due = waited - requests.revs.length; due > 0; due--) requests.answer(progressRev);
   }
@@ -264,9 +264,9 @@ export class WatchHub {
   }
 
   /**
-   * Keeps a delivery that the receiver refused. The watcher belongs to no group at this point, and
-   * its next revision is the one after the delivery. If the stream already holds too many bytes,
-   * the delivery is dropped, and the watcher reads it from the log again.
+   * Buffers events that the receiver refused, for a retry. The caller has already removed the watcher from the synced
+   * or unsynced group, and advanced its next revision past these events. If the stream's buffer is full, the events are
+   * dropped, and the watcher reads them from the log again.
    */
   keep(w: Watcher, d: WatchDelivery): void {
     if (w.state === 'closed') return;
@@ -338,8 +338,8 @@ export class WatchHub {
   }
 
   /**
-   * Handles a watcher whose refused delivery has now succeeded. It becomes synced if it has all events. Otherwise it is
-   * parked, and starts catching up when its stream is unblocked.
+   * Handles a watcher whose refused delivery has now succeeded. It becomes synced if it has all events. Otherwise it
+   * waits (state `parked`) until its stream is unblocked, and then catches up.
    */
   #regroup(w: Watcher): void {
     if (w.nextRev > this.rev) {

@@ -209,8 +209,9 @@ export class SyncedWatcherNotifier {
     this.#pending.push({ changes, rev });
     this.#pendingChanges += changes.length;
     for (const { key, kv } of changes) this.#pendingBytes += key.length + kv.length;
-    // A caller that ignored the backpressure, such as a member that is shutting down, blocks here. The store already
-    // has this revision, so it must count as undelivered before a progress request is answered.
+    // If the queue was already full, the caller has ignored the backpressure, as during shutdown: deliver everything
+    // synchronously. The revision is queued first because the store already has it, so progress responses must see it
+    // as undelivered.
     if (wasFull) this.#finish();
     else if (this.#work === undefined && (this.#pause === undefined || this.isFull)) this.#resume();
   }

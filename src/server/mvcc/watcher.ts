@@ -123,8 +123,8 @@ export class WatchStream {
   }
 
   /**
-   * The revision for a progress response: all watchers have all events up to it, and none has later
-   * ones. 0 if there is no such revision, or a watcher waits for a future one.
+   * The revision to report in a progress response: every watcher of the stream has received all events up to it, and
+   * none has received later ones. 0 if there is no such revision, or if a watcher starts at a future revision.
    */
   get progressRev(): number {
     if (this.watchers.size === 0 || this.blocked || this.compacted.size > 0) return 0;
@@ -137,7 +137,10 @@ export class WatchStream {
     return lowest < newest ? 0 : lowest;
   }
 
-  /** Like `progressRev`, for one watcher. A synced watcher may have received newer events than others. */
+  /**
+   * The revision up to which this watcher has received all events; 0 if it cannot report progress now. While events are
+   * being delivered, this may differ between synced watchers.
+   */
   #progressOf(w: Watcher): number {
     const { notifiedRev } = this.hub;
     const rev = Math.max(notifiedRev, w.nextRev - 1);
@@ -196,7 +199,7 @@ export class WatchStream {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    // With very many watchers, the hub removes them over several turns.
+    // Discard further events: with very many watchers, the hub takes several event-loop turns to remove them all.
     this.deliver = () => true;
     this.blocked = false;
     this.hub.closed(this);

@@ -82,7 +82,7 @@ export class WriteTxn {
     } catch (error) {
       if (!(error instanceof CorruptRowError)) throw error;
       if (!changed) {
-        // Report the corrupt row as required, since the transaction's later writes may depend on it.
+        // Report that the transaction cannot continue without the corrupt row, since its writes may depend on that row.
         this.#owner.reportCorruptRow(error.cause as StoreCorruptError, true);
         throw error;
       }
@@ -144,7 +144,10 @@ export class WriteTxn {
     }
   }
 
-  /** Deletes the keys of a range in ascending order, at most `keysMax` of them. With a limit, it may also pause. */
+  /**
+   * Deletes at most `keysMax` keys of a range, in ascending order. With a finite `keysMax`, it may stop before reaching
+   * that number; resume at the result's `next`.
+   */
   deleteRange(range: KeyRange, keysMax = Infinity): DeleteRangeResult {
     const before = this.#sub;
     const next = range.end === undefined ? this.#deleteKey(range.key) : this.#deleteKeys(range, keysMax);

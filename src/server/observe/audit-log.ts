@@ -40,8 +40,8 @@ export interface AuditLogOptions {
 }
 
 /**
- * Streams are recorded when a request arrives rather than at the end. Keepalives are omitted, since
- * they say nothing about who did what.
+ * Streaming methods, which are logged when a request arrives rather than when the call ends. Lease keepalives are not
+ * logged at all, since they say nothing about who did what.
  */
 const streams: ReadonlySet<string> = new Set([
   Lease.leaseKeepAlive.path,
@@ -107,7 +107,7 @@ export class AuditLog {
   #ended(call: CompletedCallInfo, code: Code): void {
     const { method, peer, request } = call;
     const { within } = peer;
-    // A service's internal reads are part of the client's call, which is logged itself.
+    // Skip reads that a service makes internally for a client's call, since that call is logged itself.
     if (within !== undefined && method.path === KV.range.path) return;
     const about = { method, request, response: code === Code.OK ? decodeResponse(call) : undefined };
     const touched = extractAuditedKeys(about);

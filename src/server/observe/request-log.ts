@@ -164,7 +164,7 @@ interface CallOutcome {
   readonly answerBytes: number;
 }
 
-/** Sizes of the request and response, counted as etcd does. They are −1 for all but the summarized KV calls. */
+/** The counts and sizes in a `request stats` log line, computed as in etcd. Calls without them log −1. */
 interface Stats {
   readonly requestCount: number;
   readonly requestBytes: number;

@@ -96,7 +96,7 @@ const timedMethods: Readonly<Record<string, string>> = {
   RoleRevokePermission: 'AuthRoleRevokePermission',
 };
 
-/** Internal requests proposed by members. There is no call to measure, so their apply duration is reported. */
+/** Requests that members propose themselves. They have no client call to time, so their apply duration is reported. */
 const internalRequests: ReadonlySet<string> = new Set(['ClusterVersionSet', 'ClusterMemberAttrSet', 'LeaseCheckpoint']);
 
 /** Streams whose failures are counted, by method. */
