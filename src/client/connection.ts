@@ -57,7 +57,7 @@ export class FailoverConnection implements CallLayer {
   readonly #balancer: EndpointBalancer;
   #token: string | undefined;
   #login: Promise<void> | undefined;
-  /** Whether the token was stored by an earlier process, and no call that uses it has had a response yet. */
+  /** True while the auth token is one that an earlier process saved, and no call with it has had a response yet. */
   #isStored: boolean;
   /** How many calls in a row have timed out. */
   #unanswered = 0;
@@ -347,7 +347,7 @@ export class FailoverConnection implements CallLayer {
     else this.#balancer.failed(slot);
   }
 
-  /** The etcd version of the member behind a stream. @throws RpcError @internal */
+  /** Fetches the etcd version of the member at this endpoint. @throws RpcError @internal */
   readonly versionOf = async (slot: BalancerEndpoint, options: CallOptions): Promise<string> => {
     const metadata = await this.metadata(options, Infinity);
     return (await slot.channel.unary(Maintenance.status, {}, { ...options, metadata })).version;
@@ -375,7 +375,10 @@ export class FailoverConnection implements CallLayer {
     return out;
   }
 
-  /** Logs in again after timeouts that the token may have caused. The old token stays until there is a new one. */
+  /**
+   * Logs in again after calls have timed out, since an auth token from before a restore can make calls hang. The old
+   * token stays in use until the login succeeds.
+   */
   async #renewToken(): Promise<void> {
     if (!this.#canLogin || this.#token === undefined || this.#token === '') return;
     const now = performance.now();

@@ -1,7 +1,10 @@
 /** What the client publishes on `node:diagnostics_channel`. Without subscribers, it costs one check per call. */
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 
-/** The message of the tracing channel `tsetcd.call`: one call with all its attempts. Keys and values are only in `request` and `result`. */
+/**
+ * The message of the tracing channel `tsetcd.call`: one call with all its attempts. Keys and values are only in
+ * `request` and `result`.
+ */
 export interface CallTrace {
   /** The gRPC method, such as `/etcdserverpb.KV/Put`. */
   readonly method: string;

@@ -41,10 +41,7 @@ export class EtcdError extends RpcError {
   /** The endpoint that returned the last error. */
   readonly endpoint: string;
 
-  /**
-   * @param reason  if the caller's signal ended the call: the reason it was aborted with. It
-   * becomes `cause`.
-   */
+  /** @param reason  the abort reason, if the caller's signal ended the call. It becomes this error's `cause`. */
   constructor(cause: RpcError, endpoint: string, reason?: unknown) {
     super(cause.status, { cause: reason ?? cause, unsent: cause.unsent });
     this.name = 'EtcdError';

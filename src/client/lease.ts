@@ -53,8 +53,8 @@ export class KeptLease {
   }
 
   /**
-   * Reports the lease as lost if its deadline has passed. The timer does that too, but after the process was paused,
-   * other code may run first. @internal
+   * Reports the lease as lost if its deadline has passed. A timer normally does this, but when a suspended process
+   * resumes, code that relies on the lease may run before the timer. @internal
    */
   check(): void {
     if (this.#keeper.clock.mono() >= this.deadline) this.#keeper.expire(this);
@@ -71,9 +71,10 @@ interface KeepAliveStream {
   readonly stream: ClientStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   readonly slot: BalancerEndpoint;
   /**
-   * For each lease, the send times of its unanswered renewals, oldest first. While one is unanswered, the next is sent
-   * only after a third of the TTL; otherwise a member with thousands of queued renewals would never catch up. There can
-   * be several, since on a slow link a response may take longer than that interval.
+   * For each lease, the send times of its unanswered renewals, oldest first.
+   *
+   * An unanswered renewal is repeated only after a third of the TTL, so that a member with thousands of queued renewals
+   * can catch up. On a slow link a response may take longer than that, so a lease can have several unanswered renewals.
    */
   readonly sentAt: Map<bigint, number[]>;
   /** When the last response arrived. */

@@ -205,8 +205,8 @@ export function parseEndpoint(text: string, tls: boolean): ChannelTarget {
     case 'unixs':
       return { text: trimmed, address: rest, secure: true, unix: true };
     default:
-      // An unknown scheme is taken as a host name, as in etcd's client. Nothing will answer there,
-      // and the other endpoints are used.
+      // As in etcd's client, an endpoint with an unknown scheme is not rejected: its whole text is used as the host
+      // name. Connecting to it fails, so calls go to the other endpoints.
       return { text: trimmed, address: trimmed, secure: tls, unix: false };
   }
 }

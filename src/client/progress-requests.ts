@@ -36,14 +36,14 @@ export class WatchProgressTracker {
   /** The number of requests sent. */
   sent = 0;
   /**
-   * The first this many progress requests are settled: they were either answered or ignored, so no response to them can
-   * still arrive.
+   * The number of progress requests, counted from the first, that can no longer get a response because the server has
+   * already answered or ignored them.
    */
   #settled = 0;
 
   /**
-   * Records that a watch received a response. The server queued it behind its responses to all progress requests sent
-   * before that watch was created, so those requests are settled.
+   * Records that a watch received a response. The server responds in order, so progress requests sent before that watch
+   * was created can no longer get a response.
    */
   responded({ requestsBefore }: WatchProgressPosition): void {
     this.#settled = Math.max(this.#settled, requestsBefore);

@@ -4,7 +4,7 @@ import { Code, RpcError } from '../api/status.ts';
 import type { CallLayer } from './layers/layer.ts';
 
 export interface RevisionTimeAndUser {
-  /** Undefined if only the user is known. */
+  /** When the change was made; undefined if only the user is known. */
   readonly time: Date | undefined;
   /**
    * The user who made the change. Empty if authentication is disabled, and for keys whose lease expired or was revoked

@@ -14,7 +14,7 @@ import type { ClientOptions } from './options.ts';
 const hedgeDelayMs = 1000;
 
 export interface SharedLoginResult {
-  /** The same settings, with a token instead of user and password. */
+  /** The caller's client options, with an auth token in place of the user name and password. */
   readonly client: ClientOptions;
   /** Why the login was refused. The client then calls without credentials. */
   readonly refused?: string | undefined;
@@ -35,7 +35,8 @@ export async function loginToAnyMember(options: ClientOptions, timeoutMs: number
     return { client: options };
   const stranger = { ...options, username: undefined, password: undefined, tokens: undefined };
   let secret: Promise<string> | undefined;
-  // Cache the password: a command that supplies it must run only once, unless the password is rejected.
+  // Cache the result of the password callback, so that trying several members calls it only once. It is called again
+  // only if the password is rejected.
   const once =
     typeof password === 'string'
       ? password

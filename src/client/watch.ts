@@ -105,9 +105,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   readonly request: MessageInit<WatchCreateRequest>;
   /** The next revision to deliver: all earlier events have been delivered. 0 until known. */
   nextRevision: number;
-  /**
-   * Set once the server has confirmed the watch; changes when the watch is opened again. @internal
-   */
+  /** The watch id that the server assigned; -1 until confirmed. It changes when the watch is reopened. @internal */
   id = -1;
   /** Called with each batch; batches are then not queued for iteration. */
   onBatch: ((batch: WatchBatch) => void) | undefined;
@@ -129,7 +127,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   /** When the watch was created; the timeout for reaching a member counts from here. @internal */
   readonly since = performance.now();
   /**
-   * The watch's position relative to the progress requests of the current stream; set when the watch is confirmed.
+   * When this watch was created relative to the progress requests on its stream, which determines the progress
+   * notifications that apply to it. Set when the server confirms the watch.
    * @internal
    */
   origin: WatchProgressPosition = { requestsBefore: 0, confirmedAt: 0 };
@@ -229,8 +228,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   }
 
   /**
-   * Called by WatchClient when the server has confirmed a watch without `startRevision` at this
-   * revision. Returns the first revision to deliver.
+   * Returns the first revision to deliver for a watch that has no `startRevision`. Called by WatchClient.
+   * @param confirmedAt  the store's revision when the server confirmed the watch
    * @internal
    */
   firstWantedRevision(confirmedAt: number): number {
@@ -238,7 +237,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   }
 
   /**
-   * Called by WatchClient.
+   * Delivers a response from the server to this watch. Called by WatchClient.
    * @param isCovered  false for a progress notification that may have overtaken events of this watch
    * @internal
    */
@@ -246,7 +245,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
     let events = this.#assembler.take(response.events as Event[], response.fragment);
     const last = events.at(-1)?.kv.modRevision;
     if (response.fragment && last === undefined) return;
-    // The header's revision is ahead of the events received so far, so a program must not resume from it.
+    // For a fragment, report the revision of its last event. The header's revision is ahead of the events received so
+    // far, so a program that resumed from it would miss events.
     let revision = response.fragment && last !== undefined ? last : responseRevision(response);
     // After a reconnect, the server may resend events. Revisions are only ever delivered whole, so drop all events up
     // to the last delivered revision.
@@ -402,7 +402,7 @@ interface StreamProgress {
    * before the first progress request.
    */
   order: 'unknown' | 'ordered' | 'unordered';
-  /** The number of progress requests that are waiting until `order` is known. */
+  /** The number of progress requests held back until the member's version, and thus `order`, is known. */
   waiting: number;
 }
 
@@ -504,8 +504,8 @@ export class WatchClient {
       });
       return version === undefined || sendsProgressAfterEvents(version) ? 'ordered' : 'unordered';
     } catch (error) {
-      // The etcd versions with unordered notifications report their version without a login, so a member that rejects
-      // the request must be newer.
+      // A member that rejects the version request is new enough to send progress notifications in order: the older etcd
+      // releases that do not would have reported their version even without a login.
       const isRefused =
         error instanceof RpcError && error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded;
       return isRefused ? 'ordered' : 'unknown';

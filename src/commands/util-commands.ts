@@ -1,4 +1,4 @@
-/** The offline tool's commands and flags. */
+/** The commands and flags of `tsetcd util`, the equivalent of etcdutl. */
 import { resolve, sep } from 'node:path';
 import type { CommandSpec, FlagSpec } from './cli/spec.ts';
 import { completeWordCommand, completionCommand } from './tools/completion.ts';

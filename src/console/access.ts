@@ -20,7 +20,7 @@ export function loginClientOptions(
 }
 
 export interface ClusterAccess {
-  /** Empty when nobody has logged in. */
+  /** The name of the user who logged in to the console; empty if there was no login. */
   readonly user: string;
   /** The user named by a token or a certificate. Applies only while authentication is enabled. */
   readonly certified?: string | undefined;

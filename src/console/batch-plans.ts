@@ -1,4 +1,7 @@
-/** Turns a batch request from the page into a plan: a list of key changes computed at one revision. */
+/**
+ * Turns a batch (a request from the browser to change many keys) into a plan: the list of individual key changes,
+ * computed at one revision.
+ */
 import { createHash } from 'node:crypto';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { bytesToLatin1, compareBytes, emptyBytes, hasPrefix, prefixEnd, utf8Bytes } from '../base/bytes.ts';
@@ -35,7 +38,7 @@ export interface PlanContext extends Pick<ConsoleRequest, 'access' | 'clock' | '
 }
 
 export interface BatchPlanner {
-  /** Equal for requests that have the same plan at the same revision. */
+  /** The part of the request that goes into the plan id. Requests with equal values give equal plans at a revision. */
   readonly identity: unknown;
   /** The ranges that the batch reads; empty if its keys are known only after planning. */
   readonly reads: readonly WireRange[];
@@ -65,12 +68,18 @@ export function parseBatch(batch: KeyBatchOperation | undefined): BatchPlanner {
 export const planId = (batch: KeyBatchOperation, revision: number): string =>
   JSON.stringify([revision, batch?.what, parseBatch(batch).identity]);
 
-/** Returns the batch with the imported file's content replaced by its digest. The plan id stays the same. */
+/**
+ * Returns a copy of an import request with the file's content replaced by its digest, which does not change the
+ * request's `planId`. Other requests are returned unchanged.
+ */
 export function summarizeBatch(batch: KeyBatchOperation): KeyBatchOperation {
   return batch.what === 'import' ? { ...batch, content: { sha256: digestContent(batch) } } : batch;
 }
 
-/** Lists the changes that a job may have made, from its in-memory record or else from the store's history. */
+/**
+ * Lists the key changes that a job (one execution of a batch) has sent to the cluster, and so may have applied. Uses
+ * the changes that the job kept in memory, or else recomputes them from the store's history.
+ */
 export async function* listSentChanges(
   job: Job,
   context: Omit<PlanContext, 'revision'>,
@@ -159,7 +168,7 @@ function parseImport(batch: ImportBatch): BatchPlanner {
           const action = chooseImportAction(entry, now, overwrite);
           if (action === 'unchanged') continue;
           if (action === 'conflict') context.onNote?.('exists');
-          // Skip lock keys: overwritten without its lease, a lock would be held forever.
+          // Do not overwrite a lock's key: the write would detach its lease, and the lock would be held forever.
           else if (now !== undefined && isLockKey(now)) context.onNote?.('lock');
           else if (entry.lease !== 0n) context.onNote?.('hasLease');
           else yield planWrite(entry.key, now, { value: entry.value });
@@ -173,7 +182,10 @@ function parseImport(batch: ImportBatch): BatchPlanner {
   return { identity, reads: to.length === 0 ? [] : [keyRange(to)], writes: [keyRange(to)], plan };
 }
 
-/** Plans a single save of a key. The console does not keep saved values, so it reads them from the key's history. */
+/**
+ * Reconstructs the plan of a single put that the console has already made. The console does not keep the written value,
+ * so it is read from the key's history.
+ */
 function parsePut(key: Uint8Array): BatchPlanner {
   async function* plan(context: PlanContext): AsyncGenerator<ReversibleChange, void> {
     const [before] = await new BatchedKeyReader(createCaller(context), context.revision).find([key]);

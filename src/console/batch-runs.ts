@@ -12,9 +12,9 @@ import { BadRequest, exclusiveEnd, toAccessRange, type WireRange } from './bytes
 import { type JobSpec, JobStore } from './jobs.ts';
 import type { BatchProgressMessage, JsonBytes, RunningBatch } from './protocol.ts';
 
-/** A page that has not read a progress line for this long, ms, is considered disconnected. */
+/** A browser tab that does not read a batch's progress message within this many ms counts as disconnected. */
 const pageStallTimeoutMs = 30_000;
-/** How long planning waits for running batches on the same keys to finish, ms. */
+/** How long the planning of a new batch waits for running batches on the same keys to finish, ms. */
 const planMs = 2_000;
 
 /** Describes one run of a batch. After a lost connection, the page retries with the same `id`. */
@@ -90,7 +90,7 @@ export class BatchRunScheduler {
       }));
   }
 
-  /** The batches that would be lost if the console exited: running and interrupted ones. */
+  /** The running and interrupted batches, which could not be resumed or undone if the console exited. */
   get unfinished(): readonly { readonly keys: readonly JsonBytes[]; readonly revision: number }[] {
     return this.jobs.all
       .filter(({ isActive, isOffered }) => isActive || isOffered)

@@ -10,7 +10,7 @@ export function userFromTokenOrCert({ token, tls }: Pick<ClientOptions, 'token' 
     const cert = reloadChannelTls(tls)?.cert;
     return cert === undefined ? '' : (/^CN=(.*)$/m.exec(new X509Certificate(cert).subject)?.[1] ?? '');
   } catch {
-    // The cluster validates the credentials. Here they only determine what the page shows.
+    // Ignore an unreadable token or certificate. The name is only for display; the cluster validates the credentials.
     return '';
   }
 }

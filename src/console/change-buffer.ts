@@ -18,7 +18,7 @@ function eventToChange({ kv, type }: Event): FeedKeyChange | undefined {
   };
 }
 
-/** Collects changes up to a limit, and counts the others. */
+/** Buffers up to `max` key changes, and only counts any further ones. */
 export class FeedChangeBuffer {
   readonly #max: number;
   #changes: FeedKeyChange[] = [];

@@ -21,13 +21,14 @@ const statusMs = 2_000;
 /** Number of keys hashed in a store proof, the fingerprint that identifies a cluster's history. */
 const provingKeys = 50;
 /**
- * A proof also hashes the values if they total at most this many bytes: two clusters filled by the same script may
- * differ in nothing else. Larger values would be too expensive, since every write reads them again.
+ * A store proof (the hash of some keys that identifies a cluster) includes their values if these total at most this
+ * many bytes. Values help because two clusters filled by the same script may differ in nothing else. Larger values
+ * would be too expensive, since they are read again before every write.
  */
 const valuesBytes = 200 * 1024;
 /** Number of values sampled to estimate whether all of them exceed the size limit. */
 const sampledKeys = 5;
-/** Maximum length of the range end in a proof, bytes. The proof is sent in an HTTP header. */
+/** Maximum length of the range end in a store proof, bytes. It is limited because proofs travel in an HTTP header. */
 const endBytesMax = 1024;
 
 /** Returns the id of the cluster; empty if it does not answer. */
@@ -43,7 +44,7 @@ interface Proof {
   readonly hash: string;
 }
 
-/** A proof that identifies the store of the connected cluster. */
+/** A store proof: a fingerprint of some keys at one revision, by which the same cluster can be recognized later. */
 export interface StoreIdentityProof {
   /** Identifies the cluster and its history. The page sends it with every write. */
   readonly proof: string;
@@ -62,10 +63,10 @@ export async function createStoreIdentityProof(
   signal: AbortSignal,
 ): Promise<StoreIdentityProof> {
   if (before !== '') {
-    // Try the previous proof's keys again. This may fail if the user has lost permission to read them, or if their
-    // values have grown.
+    // First try to hash the same key range as in the previous proof. This may fail if the user has lost permission to
+    // read these keys, or if their values have grown.
     const same = await prove(access, parseProof(before.split('/')[1] ?? ''), signal).catch(() => undefined);
-    // Reuse the previous proof's keys unless more than half of them were deleted.
+    // Keep using that key range if it still has at least half of the number of keys that a proof can hash.
     if (same !== undefined && same.keys >= provingKeys / 2) return same;
   }
   // Sample a few values first. Ignore a failure, since large values may time out on a slow connection.
@@ -123,6 +124,7 @@ function hashKeyValues(kvs: readonly KeyValue[], keysOnly: boolean): string {
 }
 
 /**
+ * Whether the console is now connected to a different cluster than the one that the page shows.
  * @param shown  the cluster that the page shows: its ID or a store proof; empty or undefined if unknown
  * @throws RpcError if no member responds: the next one to respond could belong to another cluster
  */
@@ -144,7 +146,7 @@ export async function isConnectedToOtherCluster(
   }
 }
 
-/** Whether the cluster has the same ID as in this proof, but a different history. */
+/** Whether the cluster that the page shows was replaced by one with the same cluster ID but different data. */
 export async function isStoreReplaced(access: ClusterAccess, shown: string, signal: AbortSignal): Promise<boolean> {
   const [id, proof = ''] = shown.split('/');
   const past = proof === '' ? undefined : await compareHistory(access, parseProof(proof), signal);
@@ -173,7 +175,10 @@ interface HistoryComparison {
   readonly isSame: boolean;
 }
 
-/** Returns undefined if the result is unknown: the revision is compacted, or the user may no longer read these keys. */
+/**
+ * Reads the proof's keys at the proof's revision, and checks whether they still have the same hash. Returns undefined
+ * if that revision is compacted, or the user may no longer read these keys.
+ */
 async function compareHistory(
   { client }: ClusterAccess,
   proof: Proof,

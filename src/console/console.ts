@@ -84,7 +84,7 @@ export interface ConsoleOptions {
   readonly hosts: readonly string[];
   /** The URLs that browsers use when there is a proxy. */
   readonly publicUrls: readonly string[];
-  /** The flag that sets these URLs, for messages. */
+  /** The name of the flag that sets `publicUrls`, for error messages. */
   readonly publicFlag: string;
   /** A client without credentials, to check names and passwords. */
   readonly client: Client;
@@ -242,7 +242,7 @@ export class WebConsole {
     if (origin !== undefined && origin !== own && !this.#publicOrigins.has(origin))
       return `The console accepts requests only from its own page. ${proxied}`;
     const site = request.headers.get('sec-fetch-site');
-    // Other sites may link to the page, but to nothing else.
+    // Accept a cross-site request only for `/`, so that other sites can link to the console but cannot call its API.
     if (site === undefined || site === 'same-origin' || site === 'none' || request.path === '/') return undefined;
     return 'The console accepts requests only from its own page.';
   }

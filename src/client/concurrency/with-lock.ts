@@ -22,7 +22,7 @@ const defaultTtlSeconds = 10;
  *
  *   const total = await withLock(client, 'jobs/nightly', async (lock) => {
  *     await report({ signal: lock.lost }); // stop when the lock is lost
- *     await client.txn().if(lock.isOwner()).then(op.put('reports/last', 'today')).commit(); // or write only as its owner
+ *     await client.txn().if(lock.isOwner()).then(op.put('reports/last', 'today')).commit(); // or write only as owner
  *   });
  *
  * @returns the result of `work`
@@ -43,8 +43,8 @@ export async function withLock<T>(
   // Revoking the lease deletes the lock's key. If no member responds, the lease expires instead.
   const close = (session: Session): Promise<void> =>
     session.close({ timeoutMs: ttlSeconds * 1000 }).catch(() => undefined);
-  // Only this first session fails if the cluster is unreachable, so that a wrong endpoint is reported. Later sessions
-  // wait out the outage.
+  // Create the first session outside the retry loop, so that an unreachable cluster (such as a wrong endpoint) is
+  // reported as an error. Sessions created inside the loop wait until the cluster is back.
   let session: Session | undefined = await Session.create(client, { ttlSeconds, signal });
   for (;;) {
     let lock: Mutex;

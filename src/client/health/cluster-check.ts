@@ -56,7 +56,7 @@ export interface HealthOptions {
    */
   readonly clusterId?: bigint | undefined;
   /**
-   * Also reports missing connections of members that have just started and may connect soon.
+   * If true, a missing peer connection is reported even for a member that has just started and may connect soon.
    * @internal
    */
   readonly includeJustStarted?: boolean | undefined;
@@ -159,8 +159,8 @@ const memberIdsKey = (members: readonly Member[]): string =>
     .join();
 
 /**
- * Computes the result from observations that were already collected.
- * @param later  observations made a moment later, as in `classifyMembers`
+ * Computes the cluster's health from probe results that were already collected.
+ * @param later  a second round of probe results, taken a moment later; see `classifyMembers`
  */
 export function computeClusterHealth(
   members: readonly Member[],

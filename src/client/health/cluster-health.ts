@@ -39,7 +39,7 @@ export interface MemberOverview {
   readonly clientUrls: readonly string[];
   readonly learner: boolean;
   readonly status?: MemberStatus | undefined;
-  /** Why there is no status. */
+  /** The reason why the member's status could not be fetched. */
   readonly unreachable?: string | undefined;
   /** The result of `classifyMembers`. If absent, a member counts as up if it responds, and as down otherwise. */
   readonly presence?: MemberState | undefined;
@@ -113,7 +113,8 @@ export function diagnoseClusterHealth(members: readonly MemberOverview[], leader
   for (const { id, apartFrom = [] } of members)
     for (const other of apartFrom)
       if (id < other) findings.push({ kind: 'apart', severe: false, member: id, detail: other });
-  // A running member publishes its client URLs only after it has caught up.
+  // Report a member without client URLs as unstarted, unless it is known to take part in the cluster: a running member
+  // publishes its client URLs only after it has caught up.
   for (const m of members)
     if (m.clientUrls.length === 0 && m.takesPart !== true)
       findings.push({ kind: 'unstarted', severe: false, member: m.id });

@@ -56,7 +56,7 @@ export interface EndpointProbe {
   readonly endpoint: string;
   /** Scheme and address in a normal form, to recognise an endpoint that is written in two ways. */
   readonly address: string;
-  /** Empty for a unix socket. */
+  /** The endpoint's host name or IP address; empty for a Unix socket. */
   readonly host: string;
   readonly secure: boolean;
   /** Given by the user, rather than advertised by a member. */

@@ -54,8 +54,8 @@ function canLoseQuorum(voters: readonly VoterConnectivity[], majority: number, f
   const able = voters.map(reachOf).filter((reach) => reach.length >= majority);
   const [first] = able;
   if (first === undefined) return true;
-  // Shortcut: each failure removes at most one voter that can be elected, and one connection from each remaining voter.
-  // So if more than `failures` voters have `failures` connections beyond a majority, one of them can still be elected.
+  // Shortcut: a voter that reaches `majority + failures` voters still reaches a majority after that many failures. If
+  // there are more than `failures` such voters, at least one of them survives and can be elected.
   if (able.filter((reach) => reach.length >= majority + failures).length > failures) return false;
   return first.some((lost) =>
     canLoseQuorum(

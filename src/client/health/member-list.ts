@@ -18,7 +18,7 @@ export interface ClusterMemberList {
   readonly clusterId: bigint | undefined;
 }
 
-/** Whether a gRPC proxy answered, which lists itself, without an id, in place of the members. */
+/** Whether a member list came from a gRPC proxy. A proxy lists itself, with id 0, instead of the real members. */
 export const isGrpcProxyMemberList = (members: readonly Pick<Member, 'ID'>[]): boolean =>
   members.length > 0 && members.every((m) => m.ID === 0n);
 

@@ -67,8 +67,8 @@ export class ScrapedMetrics {
   }
 
   /**
-   * Counts the observations of a histogram above `border` since an earlier scrape. Buckets have fixed bounds, so the
-   * first bound at or above `border` is used, and returned.
+   * Counts a histogram's observations that exceed `border` and were made since the scrape `before`. Buckets have fixed
+   * bounds, so `border` is rounded up to the nearest bucket bound, which is returned as `bound`.
    */
   above(
     name: string,

@@ -63,8 +63,8 @@ export interface MemberHealth {
 function isConnectedToPeers(id: bigint, observations: readonly Observation[]): boolean | undefined {
   const views = observations.flatMap((s) => {
     const source = memberIdFromMetrics(s.metrics) ?? observedMemberId(s);
-    // Behind a load balancer, status and metrics may come from different members, and only one of them may be
-    // partitioned.
+    // Behind a load balancer, the status may come from a different member than the metrics. In that case, use only the
+    // metrics to decide whether their sender has a leader, since just one of the two members may be partitioned.
     const leads = reportsHavingLeader(metricsIfSameMember(s) === undefined ? { metrics: s.metrics } : s) === true;
     if (source === id) return observedMemberId(s) === id ? [] : [{ active: leads, leads }];
     const series =

@@ -39,9 +39,9 @@ function leaderReceivedFrom(
 }
 
 /**
- * Finds members whose only evidence of life is a reported connection: they do not respond to this client, and the
- * leader received nothing from them between the two scrapes. While there are any, the caller should scrape again, for
- * up to `memberSilenceMsMax`.
+ * Finds members that may be dead although a peer still reports a connection to them. They do not respond to this
+ * client, and the leader received nothing from them between two scrapes of its metrics. While any are found, the caller
+ * should scrape again, for up to `memberSilenceMsMax`.
  */
 export function findSuspectedSilentMembers(
   members: readonly Member[],
@@ -59,8 +59,8 @@ export function findSuspectedSilentMembers(
 }
 
 /**
- * Returns the members that the leader received nothing from, but only if it received data from other members in the
- * same period. Otherwise the period may simply have contained no heartbeat.
+ * Returns the result of `findSuspectedSilentMembers` if the leader received data from some other member between the two
+ * metrics scrapes. Otherwise returns none, since there may simply have been no heartbeat in that period.
  */
 export function findSilentMembers(
   members: readonly Member[],

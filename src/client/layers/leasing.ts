@@ -55,7 +55,7 @@ interface OwnedKey {
   /** The create revision of the leasing key. */
   readonly revision: number;
   readonly watcher: Watcher;
-  /** Undefined: the key does not exist. */
+  /** The cached key-value pair; undefined if the key does not exist. */
   kv: KeyValue | undefined;
   /**
    * The number of this client's writes to the key that are in progress. Until they complete, the cached value cannot be
@@ -305,8 +305,8 @@ export class LeasingLayer extends PassThroughLayer {
       let outcome: TxnResponse;
       let certain = false;
       /**
-       * The cached keys that no concurrent write can have changed, so that they can be updated from this write's
-       * result.
+       * The cached keys that only this write can have changed, since no other write to them was in progress. Their
+       * cache entries can be updated from this write's result.
        */
       const known: [string, OwnedKey][] = [];
       try {

@@ -55,8 +55,8 @@ export async function deleteIfUnchanged(client: Client, kv: KeyValue, options: C
 }
 
 /**
- * Makes an aborted call reject with the signal's reason (the lost session's or the caller's own),
- * wherever it was interrupted.
+ * Calls `run`. If it fails after the signal was aborted, throws the abort reason (such as a lost session) instead of
+ * the error of whichever step was interrupted.
  */
 export async function withAbortReason<T>(signal: AbortSignal | undefined, run: () => Promise<T>): Promise<T> {
   try {

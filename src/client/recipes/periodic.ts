@@ -100,7 +100,8 @@ async function runWhileHeld(
     const due = Number.isNaN(next) || next < now - everyMs ? now : Math.min(next, now + everyMs);
     for (let left = due - now; left > 0; left = due - Date.now())
       await sleepOrCancel(Math.min(left, sleepMsMax), signal);
-    // This write is retried if its response is lost. Giving up could leave the run recorded although it never started.
+    // Record the run's due time before starting the task. Retry if the response is lost: the write may have been
+    // applied, and giving up would then leave a run recorded that never started.
     const begin = (): Promise<{ readonly succeeded: boolean }> =>
       client
         .txn()

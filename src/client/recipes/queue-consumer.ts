@@ -118,8 +118,8 @@ export abstract class QueueConsumer {
             .if(mine)
             .then(...ended)
             .commit();
-          // While the session lives, the key can only have been deleted by an earlier attempt of
-          // this call.
+          // On a retry, a failed condition also counts as success if the session is still alive: only an earlier
+          // attempt, whose response was lost, can have deleted the `taker` key.
           return outcome.succeeded || (again && !session.lost.aborted);
         };
         if (!(await retryWriteUntilAcked(end, session.lost)))

@@ -20,8 +20,8 @@ export interface SessionLoopOptions {
 export type SessionLoopOutcome = 'done' | 'again' | { readonly error: unknown };
 
 /**
- * Runs `work` with one session after another, until it is done, the signal fires or the client is closed. If `work` throws because of an
- * outage or a lost session, it runs again after a pause.
+ * Runs `work` with one session after another, until it is done, the signal fires or the client is closed. If `work`
+ * throws because of an outage or a lost session, it runs again after a pause.
  */
 export async function runSessionLoop(
   client: Client,

@@ -195,7 +195,10 @@ async function* deliver(
   }
 }
 
-/** A subscriber's position. It is written only if no other process has written it since. */
+/**
+ * The revision up to which a subscriber has processed messages, stored in a key. Updating the key fails if another
+ * process has written it since this one did.
+ */
 class SubscriberPosition {
   revision: number;
   readonly #client: Client;

@@ -1,6 +1,6 @@
 /**
- * The keys of a view. A change has two steps: `parse` may be asynchronous and changes nothing; `apply` is synchronous,
- * so readers never see a partial revision.
+ * Holds the keys and values of a `View`, the in-memory copy of a prefix. A change takes two steps: `parse` may be
+ * asynchronous and modifies nothing, then `apply` runs synchronously, so readers never see part of a revision.
  */
 import { isUtf8 } from 'node:buffer';
 import { InvalidValueError, isPromise, type ParseValue } from './parse.ts';
@@ -15,13 +15,16 @@ export interface KeyChange<T> {
   readonly previous: T | undefined;
 }
 
-/** What to do with one key. `stored` has the value's bytes as latin1. */
+/** A parsed change to one key, ready to be applied to the view. `stored` is the raw value as a latin1 string. */
 export type ViewKeyUpdate<T> =
   | { readonly kind: 'delete'; readonly key: string }
   | { readonly kind: 'put'; readonly key: string; readonly stored: string; readonly value: T }
   | { readonly kind: 'invalid'; readonly key: string; readonly stored: string; readonly error: InvalidValueError };
 
-/** A key as text. In a key that is not UTF-8, each byte above 127 becomes a lone surrogate, so that different keys stay different. */
+/**
+ * A key as text. In a key that is not UTF-8, each byte above 127 becomes a lone surrogate, so that different keys stay
+ * different.
+ */
 export function decodeKeyLossless(key: Buffer): string {
   if (isUtf8(key)) return key.toString();
   return key.toString('latin1').replace(/[\x80-\xff]/g, (c) => String.fromCharCode(0xdc00 + c.charCodeAt(0)));
@@ -67,7 +70,7 @@ export class ViewContents<T> {
     }
   }
 
-  /** Returns the changes that readers can see, and the values that were rejected. */
+  /** Applies parsed updates. Returns the changes that readers can see, and an error for each invalid value. */
   apply(updates: readonly ViewKeyUpdate<T>[]): {
     readonly changes: KeyChange<T>[];
     readonly rejected: InvalidValueError[];

@@ -30,7 +30,10 @@ interface SchemaIssue {
 /** Converts a value, or throws if it is invalid. `text` is `bytes` decoded as UTF-8. */
 export type ParseValue<T> = (text: string, key: string, bytes: Buffer) => T | Promise<T>;
 
-/** A stored value that a view's schema or parse function has rejected. `cause` is the parser's error, or the schema's issues. */
+/**
+ * A stored value that a view's schema or parse function has rejected. `cause` is the parser's error, or the schema's
+ * issues.
+ */
 export class InvalidValueError extends Error {
   override readonly name = 'InvalidValueError';
   /** The key whose value is invalid. */

@@ -26,7 +26,10 @@ import { sleep } from '../../base/sleep.ts';
 
 /** Keys per page. Parsing a page takes a few milliseconds. */
 const pageKeys = 1000;
-/** Pauses between attempts to read the prefix, and between checks that the view is current, ms. They double up to the maximum. */
+/**
+ * Pauses between attempts to read the prefix, and between checks that the view is current, ms. They double up to the
+ * maximum.
+ */
 const pauseMs = 10;
 const pauseMsMax = 1000;
 /**
@@ -122,7 +125,7 @@ export class ViewSynchronizer<T> {
     }
   }
 
-  /** Compares the view with the store until it is current, and nobody waits for a later revision. */
+  /** Compares the view with the store repeatedly, until the view is up to date and no `waitFor` call is pending. */
   async check(): Promise<void> {
     if (this.#isChecking) return;
     this.#isChecking = true;
@@ -226,7 +229,7 @@ export class ViewSynchronizer<T> {
     watcher.onInterrupted = () => {
       this.#currentAt = Infinity;
       this.#events.setStale(true);
-      // Deferred, so that the client first records the member's failure.
+      // Cancel in a microtask, so that the client first records the member's failure.
       queueMicrotask(() => watcher.cancel());
     };
     watcher.onCreated = () => void this.check();
@@ -250,8 +253,8 @@ export class ViewSynchronizer<T> {
         type === EventType.DELETE ? ({ kind: 'delete', key } as const) : this.#contents.parse(key, kv.value);
       if (update !== undefined) updates.push(isPromise(update) ? await update : update);
       if (events[i + 1]?.kv.modRevision === kv.modRevision) continue;
-      // `check` may already have advanced the view past this revision, if the key that this revision created was
-      // deleted again before the check.
+      // Skip this revision if `check` has already moved the view past it. That happens when a key was created and
+      // deleted again before `check` compared the view with the store.
       if (kv.modRevision > this.revision) this.#advance(updates, kv.modRevision);
       updates = [];
     }

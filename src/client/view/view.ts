@@ -161,8 +161,8 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
   }
 
   /**
-   * Yields changes from now on, until the view is closed. Changes that arrive while the loop's body runs are merged into one, so a slow
-   * loop needs no more memory than the view. Leaving the loop does not close the view.
+   * Yields changes from now on, until the view is closed. Changes that arrive while the loop's body runs are merged
+   * into one, so a slow loop needs no more memory than the view. Leaving the loop does not close the view.
    */
   [Symbol.asyncIterator](): AsyncGenerator<ViewChange<T>, void, void> {
     const pending = new Map<string, KeyChange<T>>();
@@ -197,7 +197,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
     for (;;) {
       await this.#until(() => pending.size > 0, left);
       if (left.aborted || (pending.size === 0 && this.#closed.signal.aborted)) return;
-      // A later change may have undone the pending ones.
+      // The pending changes may be gone by now, if a later change restored the previous values.
       if (pending.size === 0) continue;
       const changes = [...pending.values()];
       pending.clear();

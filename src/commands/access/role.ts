@@ -33,8 +33,8 @@ function permissionRange(
     if (fromKey) throw badArgsError('unexpected endkey argument with --from-key flag');
   }
   if (prefix && fromKey) throw badArgsError('--from-key and --prefix flags are mutually exclusive');
-  // An empty key cannot be stored, so it stands for the smallest key, or for all keys with `--prefix` or `--from-key`.
-  // As in etcdctl, a range end is then ignored.
+  // etcd has no empty key, so an empty argument means the smallest key (`\0`), or all keys with `--prefix` or
+  // `--from-key`. As in etcdctl, a range end is ignored in this case.
   if (keyText === '') return { key: new Uint8Array(1), rangeEnd: new Uint8Array(prefix || fromKey ? 1 : 0) };
   const key = argumentToBytes(keyText);
   if (prefix) return { key, rangeEnd: prefixEnd(key) };

@@ -28,7 +28,7 @@ import { warnOfMissingChainEnd } from '../../backup/restore/restore-warnings.ts'
 import { verifyBeforeRestore } from '../../backup/restore/verified-restore-point.ts';
 
 export interface BackupKeyHistory {
-  /** Sorted from oldest to newest. */
+  /** The key's changes, from oldest to newest. */
   readonly changes: readonly KeyChange[];
   /** Times of the changes that a continuous backup recorded. Changes found only in snapshots have no known time. */
   readonly known: ReadonlyMap<number, RevisionTimeAndUser>;
@@ -49,7 +49,8 @@ export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Arra
     const keys = await loadDecryptionKeyRing(inv, backups);
     const reader = new KeyHistoryReader(all, keys, key);
     const isOwn = (e: Manifest): boolean => backupHistoryId(e) === backupHistoryId(newest);
-    // The first base backup of a chain may have its own history: see `restore-planner.ts`.
+    // Also use all backups that share a continuous backup chain with the selected ones. A chain's first base backup may
+    // have a different history id although it belongs to the same cluster; see `restore-planner.ts`.
     const chains = new Set(catalogue.entries.filter(isOwn).flatMap((e) => e.line ?? []));
     const same = catalogue.entries.filter((e) => isOwn(e) || chains.has(e.line ?? ''));
     const sound = same.filter((e) => e.corrupt !== true);
@@ -109,14 +110,14 @@ class KeyHistoryReader implements BackupKeyHistory {
   readonly known = new Map<number, RevisionTimeAndUser>();
   /** Why some changes could not be read. */
   readonly problems: string[] = [];
-  /** The highest revision of a backup that has no row of the key; 0 if there is none. */
+  /** The revision of the newest backup that does not contain the key; 0 if there is none. */
   absentAt = 0;
   readonly #all: BackupContext;
   readonly #keys: DecryptionKeyRing;
   readonly #key: Uint8Array;
   /** Avoids fetching and reading the same full backup again for each differential backup. */
   readonly #last = new FullBackupCache();
-  /** All changes up to this revision were read, except the `#gaps`. */
+  /** All changes up to this revision have been read, except those in the revision ranges listed in `#gaps`. */
   #reached = 0;
   /** Revisions whose changes are missing or corrupt. The next backup may still have them. */
   #gaps: { readonly from: number; readonly to: number }[] = [];
@@ -130,8 +131,9 @@ class KeyHistoryReader implements BackupKeyHistory {
   }
 
   /**
-   * Adds the changes in a backup and its following segments that earlier backups do not have.
-   * @param all  the backups that are read, sorted by revision
+   * Adds the key's changes from a backup and from the change segments that follow it. Skips changes that were already
+   * found in earlier backups.
+   * @param all  all backups that are being read, sorted by revision
    */
   async read(backup: Manifest, all: readonly Manifest[]): Promise<void> {
     const revision = backupRevision(backup);
@@ -145,8 +147,8 @@ class KeyHistoryReader implements BackupKeyHistory {
   }
 
   /**
-   * Adds the changes after a revision.
-   * @param from  the backup, with that revision
+   * Adds the key's changes from the change segments after `from.revision`.
+   * @param from  the backup's manifest, with `revision` set to the revision after which to read
    * @returns if there is a gap of missing or corrupt changes, the revision after which changes resume
    */
   async #readChanges(from: Manifest, all: readonly Manifest[]): Promise<number | undefined> {
@@ -188,8 +190,8 @@ class KeyHistoryReader implements BackupKeyHistory {
     try {
       await verifyBeforeRestore(this.#all, file, backup, undefined, this.#last);
       const { differential } = file;
-      // The rows of the underlying full backup can be skipped if they were already read. However, only the complete set
-      // of rows shows that the key no longer exists, so read them anyway if this may be the last backup.
+      // For a differential backup, skip the records of its full backup if they were already read. Read them anyway if
+      // this may be the last backup, since only the complete set of records can show that the key no longer exists.
       const isLast = backup.line !== undefined || all.every((e) => e.revision <= backup.revision);
       const hasOlder =
         differential !== undefined &&
@@ -205,7 +207,8 @@ class KeyHistoryReader implements BackupKeyHistory {
       }
       if (!hasKey && !hasOlder) this.absentAt = backupRevision(backup);
       this.#reached = Math.max(this.#reached, backupRevision(backup));
-      // Later backups cannot have more of these changes, since the compaction revision only increases.
+      // Stop looking for missing changes up to this backup's revision. If this backup lacks them, they were compacted,
+      // so later backups lack them too.
       this.#gaps = this.#gaps.filter(({ to }) => to > backupRevision(backup));
     } finally {
       file.close();

@@ -1,4 +1,6 @@
-/** `backup run --continuous`: connects the recorder (`recorder.ts`) to the command line, the cluster and the storage. */
+/**
+ * `backup run --continuous`: connects the recorder (`recorder.ts`) to the command line, the cluster and the storage.
+ */
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { Client } from '../../client/client.ts';
@@ -13,9 +15,9 @@ import { toBackupCommandError, withStorage } from './open-storage.ts';
 import { record, type RecorderOptions } from '../../backup/continuous/recorder.ts';
 
 /**
- * How often changes are processed, ms. Waking up for each change would cost more CPU time than all other work. The
- * watch has its own connection, so that no other response is delayed. Change times are accurate to this interval plus
- * `memberGatherMs`.
+ * The interval at which watch events are processed in a batch, ms. Waking up for each event would cost more CPU time
+ * than all other work. Batching delays every response on a connection, so the watch has its own. The recorded time of a
+ * change is accurate to this interval plus the member's own batching delay (`memberGatherMs`).
  */
 const batchIntervalMs = 250;
 /**
@@ -24,7 +26,10 @@ const batchIntervalMs = 250;
  */
 const hedgeDelayMs = 1000;
 
-/** Runs until the signal. @returns whether the storage has all changes that were acknowledged by then */
+/**
+ * Records a continuous backup until it is told to stop.
+ * @returns whether the backup location has all changes that the cluster had acknowledged by then
+ */
 export async function runContinuousBackup(
   inv: CommandInvocation,
   options: Omit<RecorderOptions, 'log'>,
@@ -32,7 +37,7 @@ export async function runContinuousBackup(
   collectGarbageOnGrowthOnly();
   // The timers of a `Clock` do not keep the process alive.
   const keepAlive = setInterval(() => undefined, 2 ** 30);
-  // If the directory existed earlier and is gone, its disk is no longer mounted. So do not create it again.
+  // Create the backup directory only the first time. If it disappears later, its disk has been unmounted.
   let make = true;
   return record({ ...options, log: (line) => writeStderr(`${line}\n`) }, (work) =>
     withStorage(
@@ -61,7 +66,7 @@ export async function runContinuousBackup(
 
 /**
  * Makes a member without a leader reject calls immediately, so that another member serves them. Otherwise calls to a
- * partitioned member would time out, and no run could start.
+ * partitioned member would time out, and the backup could not start.
  */
 class RequireLeaderLayer extends PassThroughLayer {
   override call<Req, Res>(

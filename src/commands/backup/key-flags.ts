@@ -40,7 +40,7 @@ const secretFlags: readonly FlagSpec[] = [
   },
 ];
 
-/** For the command that makes backups. */
+/** The encryption flags of the command that makes backups. */
 export const encryptFlags: readonly FlagSpec[] = [
   ...secretFlags,
   {
@@ -58,7 +58,7 @@ export const encryptFlags: readonly FlagSpec[] = [
   },
 ];
 
-/** For commands that read backups. */
+/** The decryption flags of commands that read backups. */
 export const decryptFlags: readonly FlagSpec[] = [
   { name: 'allow-unencrypted', type: 'bool', usage: 'accept an unencrypted backup even though a key is given' },
   ...secretFlags,
@@ -132,7 +132,11 @@ function readKeyBytes(inv: CommandInvocation): Buffer | undefined {
   return file === '' ? runKeyCommand(command) : readKeyFile(file);
 }
 
-/** @returns the key, followed by its legacy forms. @throws BackupError if no form is a valid key */
+/**
+ * Returns the secret keys to try for decryption: the given key, then the variants that earlier releases may have used,
+ * such as the same text with a byte order mark.
+ * @throws BackupError if none of them is a valid key
+ */
 function keysForReading(
   inv: CommandInvocation,
   { BackupSecretKey, BackupError }: BackupToolsModule,
@@ -162,7 +166,10 @@ function passphraseForWriting(inv: CommandInvocation): string | undefined {
   return text;
 }
 
-/** @returns the passphrase, followed by its legacy forms */
+/**
+ * Returns the passphrases to try for decryption: the given one, then the variants that earlier releases may have used,
+ * such as the same text with a byte order mark.
+ */
 function passphrasesForReading(inv: CommandInvocation): string[] {
   const file = inv.flags.string('passphrase-file');
   if (file === '') return [];
@@ -214,7 +221,8 @@ export function loadBackupEncryption(
       );
     if (recipients.length === 0) return phrase === undefined ? key : new backups.AgeEncryption({ passphrase: phrase });
     const encryption = new backups.AgeEncryption({ recipients });
-    // `age --decrypt` gives a usable file only for a full backup.
+    // Only tsetcd can restore continuous and differential backups, so they need a recipient whose key tsetcd supports.
+    // A full backup can also be decrypted with `age --decrypt`.
     const needsTsetcd = inv.flags.bool('continuous') || inv.flags.duration('whole-every') > 0;
     if (needsTsetcd && !recipients.some(backups.isNativeAgeRecipient))
       throw new backups.BackupError(

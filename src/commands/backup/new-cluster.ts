@@ -11,7 +11,7 @@ import { quoteShellWord } from '../../ops/doctor/remedy-command.ts';
 export interface RestoredClusterOrigin {
   /** Name of the backup. */
   readonly name: string;
-  /** Set if the state is from the changes of a continuous backup, not from the backup itself. */
+  /** The restored revision. Set only if changes from a continuous backup were replayed on top of the backup. */
   readonly revision?: number;
 }
 
@@ -31,9 +31,9 @@ export const restoredMemberFlags = restoreMemberFlags.map((flag) =>
 );
 
 /**
- * All members of a cluster must start with the same data. Members restored from different backups would diverge
- * permanently, and a still-running member of the old cluster would bring back old data. The cluster token prevents
- * both. By default it is derived from the backup's name, unless the new member is unreachable from other machines.
+ * Parses the flags of the restored member. With `--initial-cluster`, the cluster token defaults to one derived from the
+ * backup's name, so that only members with the same data can form a cluster. Members restored from different backups
+ * would diverge permanently, and a still-running member of the old cluster would bring back old data.
  */
 export function parseRestoredMember(
   flags: ParsedFlags,

@@ -50,7 +50,7 @@ export const clusterIdFlag: FlagSpec = {
   usage: 'use only backups of this cluster, if the location holds several clusters',
 };
 
-/** For commands that read a single backup. */
+/** The flags that select which backup or revision to read, for commands that read a single backup. */
 export const backupSelectionFlags: readonly FlagSpec[] = [
   {
     name: 'at',

@@ -24,7 +24,10 @@ const row = (e: Manifest): string[] => [
   String(e.keyId !== undefined),
 ];
 
-/** A line for each differential backup. It goes to standard error, since scripts parse the rows. */
+/**
+ * Returns a note for each differential backup that names the backup it depends on. The notes are meant for standard
+ * error, since scripts parse the table on standard output.
+ */
 export const describeDifferentialBackups = (manifests: readonly Manifest[]): string[] =>
   manifests.flatMap(({ name, since }) =>
     since === undefined ? [] : `${name} is a differential backup: it needs ${since}`,

@@ -40,7 +40,8 @@ export const pruneCommand: CommandSpec = {
         more: Math.max(0, expired.entries.length - shown),
       });
       if (!(await confirmWithPreview(inv, preview, { offline: true }))) return 0;
-      // Check again: while the prompt was open, a backup that supersedes these may have been removed.
+      // Find the expired backups again. While the prompt was open, a newer backup that made them redundant may have
+      // been removed.
       const now = isNothing
         ? expired
         : await findExpiredFiles(backups, storage, rules, { clusterId, report: () => undefined });

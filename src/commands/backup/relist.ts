@@ -40,7 +40,7 @@ export const backupRelistCommand: CommandSpec = {
             '`backup list` shows the available backups',
           );
       let failed = 0;
-      // Begin with the oldest, so that later ones find the backups that they continue.
+      // Rebuild the oldest manifest first, since a later backup's manifest refers to the backups before it.
       for (const name of (named.length > 0 ? named : lone).sort())
         try {
           const manifest = await backups.rebuildManifest(storage, name, {

@@ -109,8 +109,8 @@ export const backupRestoreCommand: CommandSpec = {
         all.quiet();
         writeStdout(`${entry.name} restored to ${made.dataDir}, revision ${made.revision}\n`);
         const selection = [`--backup=${entry.name}`, `--revision=${revision}`];
-        // Pin the compaction revision in the commands for the other members, since a running continuous backup may
-        // record another compaction before they are restored.
+        // Add `--compact-revision` to the restore commands printed for the other members, so that all members get the
+        // same data. A running continuous backup may record another compaction before those members are restored.
         if (!member.markCompacted && (entry.line !== undefined || !isBackup || compacted > 0))
           selection.push(`--compact-revision=${compacted}`);
         const repeated = [...backupSourceFlags, ...decryptFlags].map(({ name }) => name);

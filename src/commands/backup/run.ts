@@ -48,7 +48,7 @@ interface RunOptions {
   readonly key: BackupEncryption | undefined;
   readonly rules: RetentionRules;
   readonly stop: AbortSignal;
-  /** See `MakeBackupOptions`. */
+  /** A differential backup is made if there is a full backup younger than this, ms. */
   readonly fullEveryMs: number;
   /** Creates the backup directory if it does not exist. */
   readonly make: boolean;
@@ -102,8 +102,8 @@ async function backUpOnce(
           },
         });
         return making.catch(async (error: unknown) => {
-          // Revoke the marker leases of the failed attempt. Otherwise a backup job that always fails would accumulate
-          // leases.
+          // Revoke the marker leases that the failed attempt granted (leases that prove that a later snapshot contains
+          // a backup's data). Otherwise a backup job that always fails would accumulate leases.
           await revokeMarkerLeases(cluster, left);
           if (error instanceof backups.BaseMismatch) return attempt(0);
           throw error;
@@ -172,7 +172,7 @@ async function backUpOnce(
   );
 }
 
-/** Makes backups until the signal. Failures are printed, and the next attempt follows. */
+/** Makes a backup every `everyMs` until `options.stop` fires. A failed backup is reported and retried. */
 async function backUpPeriodically(
   inv: CommandInvocation,
   everyMs: number,
@@ -232,7 +232,7 @@ async function backUpContinuously(
     observe: (event) => status.observe(event),
     makeBase: async (line) => {
       let base: Manifest | undefined;
-      // The directory already exists, unless its disk was unmounted.
+      // Do not create the backup directory here: it can only be missing if its disk was unmounted.
       await backUpOnce(inv, { ...options, make: false, line, made: (manifest) => (base = manifest) }).catch(
         (error: unknown) => {
           if (base === undefined) throw error;
@@ -246,7 +246,7 @@ async function backUpContinuously(
   });
 }
 
-/** Runs until the signal. @returns the exit code */
+/** Runs periodic or continuous backups until `options.stop` fires. @returns the exit code */
 async function runAsService(inv: CommandInvocation, options: RunOptions): Promise<number> {
   const [{ checkBackupServiceSettings }, { BackupJobStatus }, { serveBackupMetrics }, { RealClock }] =
     await Promise.all([

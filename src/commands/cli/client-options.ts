@@ -21,7 +21,8 @@ const unlimitedDialMs = 20_000;
 export const unresolvableEndpoint = 'endpoint.invalid:0';
 
 /**
- * @param gatherMs  see `ChannelOptions`
+ * Builds the client options from the global flags.
+ * @param gatherMs  if set, incoming data is processed in batches at this interval, ms, to save CPU time
  * @throws CommandError for unreadable files, contradicting flags, or missing endpoints
  */
 export async function clientOptionsFromFlags(flags: ParsedFlags, gatherMs?: number): Promise<ClientOptions> {
@@ -63,7 +64,7 @@ function fileFlag(flags: ParsedFlags, name: string): string {
   return value;
 }
 
-/** Undefined without TLS. */
+/** Loads the TLS settings that the flags specify; undefined if TLS is not used. */
 export function loadTlsFromFlags(flags: ParsedFlags): ChannelTls | undefined {
   const cert = fileFlag(flags, 'cert');
   const key = fileFlag(flags, 'key');

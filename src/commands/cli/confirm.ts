@@ -30,7 +30,7 @@ export const confirmationFlags: readonly FlagSpec[] = [
 
 export interface ConfirmationOptions {
   readonly weight?: ConfirmationLevel;
-  /** Endpoints of the changed cluster, if it is not the one that the command line connects to. */
+  /** The endpoints of the cluster that the command changes, if they differ from the command's own endpoints. */
   readonly at?: readonly string[];
   /** Whether the command runs without a cluster, so that no member list may be requested. */
   readonly offline?: boolean;
@@ -63,8 +63,8 @@ async function findProtectedByMemberUrls(inv: CommandInvocation): Promise<string
     return undefined;
   });
   const urls = (list?.members ?? []).flatMap((m) => m.clientURLs);
-  // A member's loopback URL refers to this machine only if the command itself connects through such a URL. Otherwise
-  // ignore loopback URLs: they belong to another machine or a container, so no context can mean them.
+  // Use the members' loopback URLs only if the command itself connects to one of them. Otherwise the members run on
+  // another machine or in a container, and a context with the same loopback URL refers to a different cluster.
   const reached = endpoints.map(loopbackPort);
   const isLocal = urls.some((url) => loopbackPort(url) !== undefined && reached.includes(loopbackPort(url)));
   return protectedContextForEndpoints(isLocal ? urls : urls.filter((url) => loopbackPort(url) === undefined), env);

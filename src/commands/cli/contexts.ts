@@ -17,7 +17,7 @@ import { userDirectory } from '../../host/platform/paths.ts';
 import { sleep } from '../../base/sleep.ts';
 import { processClock } from '../../host/process-clock.ts';
 
-/** Largest file, in bytes; enough for thousands of contexts. */
+/** Maximum size of the contexts file, in bytes; enough for thousands of contexts. */
 const fileBytesMax = 1024 * 1024;
 
 /** Global flags for connecting and authenticating to a cluster, apart from endpoints, passwords and tokens. */
@@ -110,7 +110,7 @@ export function readContexts(env: NodeJS.ProcessEnv): CliContextsConfig {
     const { protected: guarded = false, ...rest } = value;
     if (typeof guarded !== 'boolean') throw wrong(`context ${JSON.stringify(name)}: "protected" must be true or false`);
     for (const [flag, set] of Object.entries(rest)) {
-      // Refuse unknown settings: they may be meant to protect the cluster.
+      // Reject an unknown setting instead of ignoring it, since it may be meant to protect the cluster.
       if (!contextFlags.some((known) => known === flag))
         throw wrong(`context ${JSON.stringify(name)}: unknown setting ${JSON.stringify(flag)}`);
       if (typeof set !== 'string')

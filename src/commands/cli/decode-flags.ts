@@ -58,8 +58,8 @@ export async function valueDecoderFromFlags(flags: ParsedFlags): Promise<ValueDe
 }
 
 /**
- * Like `valueDecoderFromFlags`, for output. The function returns undefined for a value that cannot be decoded,
- * which is then shown as it is, and prints a hint the first time.
+ * Like `valueDecoderFromFlags`, but for displaying values. If a value cannot be decoded, the returned decoder gives
+ * undefined so that the value is shown unchanged. It prints a hint at the first such value.
  */
 export async function displayDecoderFromFlags(
   flags: ParsedFlags,

@@ -34,7 +34,7 @@ function formatCauseChain(error: unknown): string {
   return texts.join(' | ');
 }
 
-/** Undefined when there is nothing to add. */
+/** Returns a one-line explanation or remedy for an error; undefined if there is nothing to add to its message. */
 export function explainError(error: OperationError, inv: CommandInvocation): string | undefined {
   const cause = error.cause;
   // Errors of the offline tools have their own hints.

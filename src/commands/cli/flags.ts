@@ -1,6 +1,4 @@
-/**
- * Parses flags like etcd's tools: their position, the notation of values, and the error messages.
- */
+/** Parses flags as etcd's tools do, with the same rules for flag position and value syntax, and the same errors. */
 import {
   counter,
   NumberParseError,
@@ -100,7 +98,7 @@ export class ParsedFlags {
   argsBeforeDash = -1;
   /** The position in `argv` of the word that was parsed last. After a `FlagError`, that is the invalid flag. */
   lastWordIndex = -1;
-  /** The context from which some values come. */
+  /** The context (a saved set of connection flags) that supplied some of the values, if any. */
   context: AppliedContext | undefined;
 
   constructor(specs: Iterable<FlagSpec>) {

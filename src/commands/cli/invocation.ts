@@ -27,10 +27,7 @@ export interface CliProgram {
   readonly root: CommandNode<CommandInvocation>;
   readonly globals: readonly FlagSpec[];
   readonly env: NodeJS.ProcessEnv;
-  /**
-   * Runs a command of the offline tool on behalf of this program; undefined if there is no offline
-   * tool.
-   */
+  /** Runs a command of `tsetcd util`, the equivalent of etcdutl; undefined if this program does not include it. */
   readonly runUtil?: ((argv: readonly string[]) => Promise<number>) | undefined;
   /** Set inside `tsetcd shell`. Commands use the shell's connection and global flags unless they give their own. */
   readonly shell?: { readonly client: Client; readonly flags: ParsedFlags };
@@ -132,15 +129,15 @@ export class CommandInvocation {
 
   #applyContext(): void {
     if (!this.flags.has('context')) return;
-    // Overridden settings of an explicitly named context are reported in scripts too. For the current context they are
-    // reported only on a terminal, since many scripts are unaware of contexts.
+    // Warn when flags or variables override a context's settings. If the context was selected by name, always warn. If
+    // it is just the default context, warn only on a terminal, since many scripts are unaware of contexts.
     const named = this.flags.given('context') || (this.program.env['TSETCD_CONTEXT'] ?? '') !== '';
     applyContextToFlags(this.flags, this.program.globals, this.program.env, (line) => {
       if (named || process.stderr.isTTY === true) writeStderr(line);
     });
   }
 
-  /** Copies the shell's global flags that the line does not give. */
+  /** Inherits the global flags of `tsetcd shell`, except those that this command sets itself. */
   #inherit(from: ParsedFlags): void {
     for (const { name } of this.program.globals) {
       const together = connectionFlags.find((row) => row.includes(name)) ?? [name];
@@ -255,7 +252,7 @@ export class CommandInvocation {
     }
   }
 
-  /** Timeout in milliseconds; 0 or less means that it has already expired. */
+  /** The value of `--command-timeout`, ms. With 0 or less, calls time out immediately. */
   get commandTimeoutMs(): number {
     return this.flags.duration('command-timeout');
   }

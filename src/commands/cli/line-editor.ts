@@ -6,7 +6,7 @@ import { createInterface, type Interface } from 'node:readline';
 
 /** Lines in the history. */
 const historyLines = 1000;
-/** In this mode, terminals wrap pasted text in escape sequences. */
+/** Escape sequences that turn bracketed paste mode on and off, and that mark the start and end of pasted text. */
 const bracketedPaste = { on: '\x1b[?2004h', off: '\x1b[?2004l', start: '\x1b[200~', end: '\x1b[201~' } as const;
 
 export type LineEditorInput =

@@ -4,8 +4,9 @@
 export type PasswordSource = (refused?: string) => Promise<string>;
 
 /**
- * A password rejected on first use is wrong, not outdated, so it is not reloaded: the password command may prompt the
- * user to unlock a store. A failure is never cached.
+ * Caches the password that `load` returns, and reloads it when the cluster rejects it. A password that is rejected on
+ * first use is not reloaded: it is wrong rather than outdated, and loading may prompt the user to unlock a password
+ * store. An error from `load` is never cached.
  */
 export function cachePassword(
   load: () => Promise<string>,

@@ -17,7 +17,7 @@ const showAfterMs = 300;
 
 const silent: ProgressIndicator = { shown: false, update: () => undefined, say: () => undefined, end: () => undefined };
 
-/** @param unit  formats amounts */
+/** Starts a progress line on standard error. @param unit  formats an amount for display; by default as bytes */
 export async function startProgressIndicator(
   inv: CommandInvocation,
   label: string,

@@ -17,8 +17,8 @@ export function formatCommandPath(program: string, path: CommandPath): string {
 }
 
 /**
- * The commands as etcd's own tools have them: without tsetcd's additions, and with times as numbers
- * of seconds.
+ * Returns a command as etcd's own tools define it. Removes the subcommands and flags that only tsetcd has, and makes
+ * flags of type `seconds` accept only an integer.
  */
 export function withoutTsetcdOnly(spec: CommandSpec): CommandSpec {
   return {

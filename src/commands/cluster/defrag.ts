@@ -64,7 +64,8 @@ export const defragCommand: CommandSpec = {
           `Failed to defragment etcd member[${endpoint}]. took ${formatDuration(performance.now() - began)}. (${formatRpcError(error)})\n`,
         );
         if (waits && hasBegun && error.code === Code.Unavailable)
-          // The connection broke, perhaps because of a proxy's idle timeout.
+          // The connection broke, perhaps because of a proxy's idle timeout. If the member does not answer a status
+          // call either, assume that it is still defragmenting.
           isUnfinished = await size().then(
             () => false,
             () => true,

@@ -35,7 +35,7 @@ import { processClock } from '../../host/process-clock.ts';
 
 const pad16 = (id: bigint): string => formatUnpaddedHexId(id).padStart(16, ' ');
 
-/** @param change  such as `ID removed from` */
+/** Prints `Member CHANGE cluster ID`. @param change  the middle of that sentence, such as `ID removed from` */
 const reportMemberChange = (
   inv: CommandInvocation,
   change: string,
@@ -72,11 +72,14 @@ interface MembershipChange {
   readonly toleranceChange: (present: readonly MemberHealth[]) => FaultToleranceChange;
   /** Suggests an alternative when the change reduces fault tolerance. */
   readonly advice?: (change: FaultToleranceChange) => string;
-  /** The peer URLs to assign, and the id of the member that must already exist. */
+  /**
+   * The member id and peer URLs that the change refers to. A dry run checks that the member exists and that no other
+   * member uses the URLs.
+   */
   readonly claims?: ClaimedMemberIdentity;
   /** Whether to prompt on a terminal if the change would stop all writes, since it then cannot be undone. */
   readonly asksIfStops?: boolean;
-  /** Refuses the change, in scripts too. @throws CommandError */
+  /** A safety check that throws to refuse the change. It also runs in non-interactive use. @throws CommandError */
   readonly check?: (present: readonly MemberHealth[]) => void;
 }
 
@@ -145,7 +148,8 @@ async function confirmMembershipChange(
   if (looksFirst) await inv.client();
   const surveyed = looksFirst ? survey() : undefined;
   const found = await surveyed?.catch((error: unknown) => {
-    // If the safety check cannot run, stop: after an election the change itself might succeed, unchecked.
+    // If the change has a safety check and the members cannot be listed, fail now. Otherwise the cluster might elect a
+    // leader a moment later and accept the change without that check.
     if (check !== undefined && isTimeoutOrUnavailable(error)) throw notListed(error);
     return undefined;
   });
@@ -252,7 +256,7 @@ const list: CommandSpec = {
   async run(inv) {
     const consistency = inv.flags.string('consistency');
     if (consistency !== 'l' && consistency !== 's')
-      // Match etcdctl, whose message always shows "l" (the default of `get`) instead of the given value.
+      // Match etcdctl, whose error message always quotes "l" instead of the invalid value that was given.
       throw new CommandError(ExitCode.BadFeature, 'unknown consistency flag "l"');
     inv.print('memberList', await inv.call(Cluster.memberList, { linearizable: consistency === 'l' }));
   },

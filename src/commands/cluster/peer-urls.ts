@@ -21,7 +21,7 @@ function goUrlParseError(text: string): string | undefined {
     if (colon >= 0 && !/^:\d*$/.test(host.slice(colon))) return `invalid port ${quote(host.slice(colon))} after host`;
   }
   if (escape !== undefined) return `invalid URL escape ${quote(escape)}`;
-  // Go accepts these characters in a host only as part of its syntax.
+  // Go rejects these characters in a host name.
   const odd = /[\s"<>\\^`{}|]/.exec(host)?.[0];
   return odd === undefined ? undefined : `invalid character ${quote(odd)} in host name`;
 }

@@ -126,7 +126,7 @@ interface SurvivingData {
   /** The surviving members, with the most up-to-date raft log first. */
   readonly found: readonly SurvivingMember[];
   readonly beyond: ReadonlyMap<SurvivingMember, number>;
-  /** Disk space for the copy that a rescue makes first; undefined if the copy already exists. */
+  /** Disk space for the safety copy of the data directory that a rescue makes; undefined if that copy exists. */
   readonly space: RescueCopySpace | undefined;
 }
 
@@ -145,7 +145,8 @@ function readSurvivors(inv: CommandInvocation, walDir: string): Promise<Survivin
         : await offline.measureRescueCopySpace(tool, { dataDir: newest.dataDir, walDir });
     return { found, beyond, space };
   };
-  // A lock file may have to be created in any of the data directories.
+  // Pass an empty `dataDir`: a lock file may have to be created in any of the data directories, and under root it must
+  // get the owner of its own directory.
   return runOfflineTool(inv, read, '');
 }
 
@@ -180,8 +181,8 @@ async function checkAgain(
 }
 
 /**
- * Resolves `.` and `..`. The copy is named by adding a suffix to the directory's path, and would otherwise end up
- * inside the directory.
+ * Resolves a path that ends in `.` or `..`. The safety copy of a data directory is named by appending a suffix to its
+ * path, and would otherwise end up inside the directory.
  */
 const resolveDotSegments = (dir: string): string => (/(^|\/)\.\.?\/*$/.test(dir) ? resolve(dir) : dir);
 
@@ -280,7 +281,8 @@ async function refuseLiveCluster(
       ...answers.filter(isServing).flatMap((m) => m.status?.header?.memberId ?? []),
     ];
     const hasLeft = (s: SurvivingMember): boolean => isRescued(s) || servingIds.some((id) => s.removed.has(id));
-    // A member that was forced into a new cluster has committed its own entries, so its index proves nothing.
+    // Do not compare commit indexes if the survivor has removed members of the serving cluster, unless this command
+    // rescued it. A member restarted with `--force-new-cluster` commits its own entries, so its index proves nothing.
     const isComparable = isRescued(newest) || !hasLeft(newest);
     if (wasBootstrappedAgain(newest, now) || (isComparable && (await isLeaderBehind(inv, newest, answers))))
       throw new CommandError(
@@ -315,8 +317,8 @@ async function refuseLiveCluster(
     );
   const others = known.filter((m) => m.mayLive && !isHere(m.id));
   const doubts = [...others, ...unknownEndpoints.map((s) => ({ who: `somebody at ${s.endpoint}`, why: s.why }))];
-  // The other members may have new addresses since this one stopped, so listen on its peer URLs for a connection from
-  // them.
+  // The other members may be running at new addresses that the survivor does not know. To detect them, listen on the
+  // survivor's peer URLs, to which they would keep connecting.
   if (newest.members.some((m) => !isHere(m.id))) {
     const url = await listenForPeerConnection(newest.members.filter((m) => isHere(m.id)).flatMap((m) => m.peerUrls));
     if (url !== undefined)
@@ -370,9 +372,9 @@ async function fetchCurrentMembers(
 }
 
 /**
- * Whether a serving cluster has no record that the survivor ever started, which means that it was bootstrapped again
- * without the survivor's data. If the survivor replaced an initial member, that cluster waits for the initial member
- * instead.
+ * Whether the running cluster was bootstrapped again without the data of the surviving member `newest`. Such a cluster
+ * lists the survivor as never started. If the survivor had replaced one of the initial members, the cluster lists that
+ * initial member as never started instead.
  */
 function wasBootstrappedAgain(newest: SurvivingMember, now: readonly Member[] | undefined): boolean {
   const own = newest.members.find((m) => m.id === newest.memberId);
@@ -445,8 +447,8 @@ function formatRescueReport(
   const downNames = namesOf(down);
   const silent = namesOf(down.filter((m) => !doubts.some(({ who }) => who === name(m.id))));
   const voters = newest.members.filter((m) => !m.isLearner);
-  // A rescued member is the only member of its cluster and cannot rejoin the others. A member that lacks acknowledged
-  // writes does not start.
+  // Find the voters that could restart and form a quorum again. This excludes a member that was already rescued, since
+  // it now has its own cluster, and a member that lacks acknowledged writes, since it refuses to start.
   const here = voters.filter((m) => found.some((s) => s.memberId === m.id && !isRescued(s) && s.lost === undefined));
   const lines = [`Cluster ${formatUnpaddedHexId(newest.clusterId)}, ${newest.members.length} members:`];
   for (const s of found) {

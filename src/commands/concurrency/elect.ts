@@ -13,7 +13,7 @@ import { holdLockUntilStopped } from './hold.ts';
 async function listen(inv: CommandInvocation, name: string): Promise<void> {
   const client = await inv.client();
   const prefix = Buffer.concat([argumentToBytes(name), Buffer.from('/')]);
-  // Check that the cluster responds. Until then, a signal may terminate the process immediately.
+  // Check that the cluster responds before installing signal handlers, so that Ctrl-C exits immediately if it hangs.
   await client.get(prefix, { countOnly: true });
   const stop = createStopSignal();
   for await (const { header, kv } of observeLeaderWithHeaders(client, prefix, { signal: stop })) {

@@ -41,13 +41,13 @@ export class ConflictingKeys {
     if (++this.count <= listedKeysMax) this.names.push(quoteIfUnprintable(key));
   }
 
-  /** Lists them on standard error. */
+  /** Lists the conflicting keys on standard error. */
   list(): void {
     const more = this.count - this.names.length;
     writeStderr(`${this.names.map((name) => `  ${name}\n`).join('')}${more > 0 ? `  … and ${more} more\n` : ''}`);
   }
 
-  /** @throws CommandError when there are any */
+  /** Fails the command if there are conflicting keys. @throws CommandError */
   refuse(): void {
     const [name] = this.names;
     if (name === undefined) return;

@@ -31,7 +31,7 @@ const explicitOnlyExtensions = /^\.env\.|\.(csv|tsv|properties)$/i;
 interface DesiredKeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** `FILE:LINE`. */
+  /** Where the key is defined, as `FILE:LINE`. */
   readonly location: string;
 }
 
@@ -43,7 +43,7 @@ function listInputFiles(name: string, wanted = fileExtensions, depth = 0): strin
     if (!statSync(name).isDirectory()) return [name];
     const entries = readdirSync(name, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1));
     return entries.flatMap((entry) => {
-      // Other hidden files belong to editors and version control.
+      // Skip hidden files except `.env` files, since they belong to editors and version control.
       if (entry.name.startsWith('.') && !/^\.env(\.|$)/.test(entry.name)) return [];
       const path = join(name, entry.name);
       return statSync(path).isDirectory()

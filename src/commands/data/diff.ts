@@ -21,9 +21,9 @@ import { pluralizeCount } from '../../base/text/plural.ts';
 export interface DiffSide {
   readonly client: Client;
   readonly prefix: Uint8Array;
-  /** 0 for the newest. */
+  /** The revision to read; 0 for the latest. */
   readonly revision: number;
-  /** Only the key with this exact name. */
+  /** If true, `prefix` is a single key rather than a prefix. */
   readonly one?: boolean;
 }
 
@@ -54,8 +54,8 @@ const signs: Readonly<Record<KeyValueDiff['change'], string>> = { added: '+', re
 type Show = (value: Uint8Array) => DecodedValue | undefined;
 
 /**
- * Formats a difference: the key after a sign, and below it the values, unless only keys are
- * requested.
+ * Formats one differing key: a line with `+`, `-` or `~` and the key, then the old and new values unless `keysOnly` is
+ * set.
  */
 function formatDifference(d: KeyValueDiff, keysOnly: boolean, byLine: LineDiffer | undefined): string {
   const head = `${signs[d.change]} ${quoteIfUnprintable(d.key)}\n`;

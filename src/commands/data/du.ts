@@ -19,9 +19,7 @@ interface PrefixUsage {
   historyBytes: number;
 }
 
-/**
- * Maximum number of prefixes that are counted separately; keys under further prefixes are added to the last known one.
- */
+/** Maximum number of prefixes that are counted separately. Keys under further prefixes count only in the total. */
 const prefixesMax = 1_000_000;
 
 /** The part of a key up to the `depth`-th slash after the prefix; the whole key if it has fewer. */
@@ -55,7 +53,7 @@ async function countVersions(
     }
   };
   for (let compacted = 0; ;) {
-    // If everything is compacted, there are no changes to read, and none would ever be reported.
+    // Skip the watch if all revisions up to `to` are compacted: it would never receive an event.
     const since =
       compacted >= to
         ? undefined
@@ -76,7 +74,10 @@ async function countVersions(
   }
 }
 
-/** Decides whether older versions are counted, and warns if they are skipped without a flag. */
+/**
+ * Decides whether to count old versions of keys too. Unless `--now` or `--history` is given, they are skipped with a
+ * warning if reading them would be too costly for the server.
+ */
 async function readsHistory(inv: CommandInvocation, { key }: KeyRange, revision: number): Promise<boolean> {
   if (inv.flags.bool('now') || inv.flags.bool('history')) return inv.flags.bool('history');
   if (!(await isHistoryCostly(await inv.client(), key, revision, inv.commandTimeoutMs))) return true;

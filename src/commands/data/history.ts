@@ -183,7 +183,8 @@ export const historyCommand: CommandSpec = {
       ? await readHistoryFromBackups(inv, key, limit)
       : await readHistoryFromCluster(inv, key, limit);
     const { steps } = found;
-    // Without these flags, scripts get the same columns as in earlier versions.
+    // Show times only on a terminal, in JSON-based formats, or with `--times` or `--from`. Other output keeps the
+    // columns of earlier releases, since scripts may parse it.
     const showsTimes =
       printer.supports('document') || inv.flags.given('from') || hasTimes || process.stdout.isTTY === true;
     const known: RevisionInfoMap = showsTimes ? found.known : new Map();

@@ -10,7 +10,7 @@ const context = 3;
  */
 const searchMs = 2000;
 
-/** Lines that begin with `-`, `+` or a space. A missing value is undefined. */
+/** Returns a diff of two values, as lines that begin with `-`, `+` or a space. Pass undefined for a missing value. */
 export function diffValueLines(before: string | undefined, after: string | undefined): string[] {
   const all = [...prefixLines('-', before), ...prefixLines('+', after)];
   if (before === undefined || after === undefined) return all;

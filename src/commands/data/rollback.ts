@@ -14,7 +14,7 @@ import { readDiffSideKeyValues } from './diff.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 
-/** The notes that a rollback prints after a count of keys. */
+/** Messages about keys that a rollback treats specially. Each is printed after the number of keys it applies to. */
 const notes: Readonly<Record<RestoreNote, string>> = {
   ended: 'skipped, because their lease has expired',
   foreign: 'skipped, because their lease is shared with keys that you may not read',

@@ -65,7 +65,11 @@ class DevCluster {
     return this.#members.map(({ address }) => address).join(',');
   }
 
-  /** Starts everything, prints how to connect, and reports exits. @throws CommandError */
+  /**
+   * Starts the members, and the proxy and console if requested. Then prints how to connect, and reports each member
+   * that exits.
+   * @throws CommandError
+   */
   async run(ports: readonly number[]): Promise<never> {
     const { importFile, proxy, ui } = this.#options;
     const addresses = ports.map((port) => `127.0.0.1:${port}`);
@@ -203,7 +207,7 @@ function makeDirectory(dir: string | undefined): string {
   }
 }
 
-/** Resolves with the exit status of a process terminated by the received signal. @throws CommandError */
+/** Runs the cluster until a signal arrives. Resolves with 128 plus the signal's number. @throws CommandError */
 export async function runDevCluster(options: DevClusterOptions): Promise<number> {
   const ports = await chooseFreePorts(2 * options.members + (options.proxy ? 1 : 0), {
     first: options.port,

@@ -100,7 +100,8 @@ export async function* readRangeInParts(
       return;
     }
   }
-  // Switch to background output, so that a slow consumer cannot delay the read until its revision is compacted.
+  // Write standard output in the background from here on. Otherwise a slow reader of the output could stall this read
+  // for so long that its revision gets compacted.
   await waitForStdoutCapacity();
   yield { head, kvs: first.kvs };
   const taken = (kvs: readonly KeyValue[]): void => {

@@ -29,11 +29,11 @@ function parseTimeQuery(text: string): TimeQuery {
 
 interface RevisionAtResult {
   readonly revision: number;
-  /** When that revision was written, if the member knows it. */
+  /** When `revision` was written, if the member knows. */
   readonly written?: string | undefined;
   /** The start of the period for which the member has recorded times. */
   readonly since: string;
-  /** The time is in that period, but the member is uncertain which revisions precede it. */
+  /** Set if the member should have a record of the requested time, but cannot tell which revision was current then. */
   readonly inDoubt?: boolean;
   /** The member's clock disagrees with most other members' clocks. */
   readonly isApart?: boolean;
@@ -44,9 +44,9 @@ interface RevisionAtResult {
 }
 
 /**
- * Undefined if the member is an etcd, which does not record times.
+ * Asks one member which revision was current at a given time.
  *
- * @returns the error if the member does not respond
+ * @returns the error if the member does not respond; undefined if it runs etcd, which does not record times
  */
 async function queryMember(
   endpoint: string,
@@ -87,8 +87,8 @@ async function queryMember(
 }
 
 /**
- * Queries all members. An entry is also undefined if the member responds too long after another one has returned a
- * revision.
+ * Runs `queryMember` for all members in parallel. Once one has returned a revision, the others have
+ * `otherMembersWaitMs` to respond; a member that takes longer gets the result undefined.
  */
 function queryAllMembers(
   endpoints: readonly string[],

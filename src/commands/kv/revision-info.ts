@@ -65,7 +65,7 @@ export class RevisionInfoFetcher {
           if (written.time !== undefined || !known.has(revision)) known.set(revision, written);
         return true;
       } catch (error) {
-        // The changes themselves were read, so show them without times.
+        // A failed lookup is not an error: the command can still show the key's changes, only without times.
         if (!(error instanceof RpcError)) throw error;
         return false;
       }

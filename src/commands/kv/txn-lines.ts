@@ -41,7 +41,7 @@ class Cursor {
     return text;
   }
 
-  /** A text in quotes, or what `bare` matches. @throws TxnLineError */
+  /** Reads a quoted string, or else unquoted text that matches the pattern `bare`. @throws TxnLineError */
   text(bare: RegExp, missing: string): string {
     const start = this.at;
     if (!/["'`]/.test(this.#line.charAt(start))) {

@@ -38,8 +38,8 @@ export function parseWatchArgs(
 }
 
 /**
- * Like `parseWatchArgs`, for a line of an interactive watch, which etcdctl checks less strictly: some mistakes are
- * found only when the range is created.
+ * Like `parseWatchArgs`, for a line of `watch --interactive`. etcdctl checks such lines less strictly, so some mistakes
+ * are detected only later, when the key range is built from the arguments.
  * @throws CommandError for mistakes that make the program exit
  */
 export function parseInteractiveWatchArgs(

@@ -17,7 +17,7 @@ export type RowPrinter = (
 ) => void;
 
 export interface ListFormatOptions extends Pick<PrintOptions, 'decode' | 'pairColumns'> {
-  /** Prints sizes as numbers of bytes, and columns by their names, for programs. */
+  /** Machine-readable output: sizes are plain byte counts, and the header has column names instead of titles. */
   readonly exact: boolean;
 }
 

@@ -36,12 +36,14 @@ export interface EndpointStatus {
 export interface EndpointHealth {
   readonly endpoint: string;
   readonly health: boolean;
-  /** Milliseconds. */
+  /** How long the health check took, ms. */
   readonly tookMs: number;
   readonly error: string;
 }
 
-/** A sentence for the `simple` format, and the response for the other formats. */
+/**
+ * A response together with a sentence that describes it. `-w simple` prints the sentence, other formats the response.
+ */
 export interface ResponseWithMessage {
   readonly words: string;
   readonly message: { readonly header: ResponseHeader | undefined };
@@ -109,7 +111,7 @@ export type OutputFormat = ResponsePrinters & {
   readonly range?: (head: RangeMetadata) => RangeSink;
 };
 
-/** Creates `get` for a format that prints ranges in parts. */
+/** Builds a format's printer for a complete `get` response from its printer for ranges that arrive in parts. */
 export function wholeRangePrinter(range: (head: RangeMetadata) => RangeSink): (r: RangeResponse) => void {
   return (r) => {
     const sink = range(r);

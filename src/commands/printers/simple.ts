@@ -27,7 +27,8 @@ export function formatAlarm(a: AlarmMember): string {
 }
 
 export function simpleFormat(options: PrintOptions): OutputFormat {
-  // Keys and values are escaped even when invoked as etcdctl, unlike other output.
+  // On a terminal, escape control characters in keys and values. Unlike the escaping of other output, this also applies
+  // when invoked as etcdctl.
   const terminal = process.stdout.isTTY === true;
   const shown = (b: Uint8Array): Uint8Array =>
     options.hex ? Buffer.from(formatHexEscapes(b), 'latin1') : terminal ? escapeBytesForTerminal(b) : b;

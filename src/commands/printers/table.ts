@@ -25,7 +25,7 @@ export const endpointStatusHeader = [
   'downgrade enabled',
 ];
 
-/** Wide tables are fitted to the terminal. */
+/** Prints a table. `wide` marks a table that should be fitted to the terminal's width. */
 type DrawTable = (header: readonly string[], rows: readonly (readonly string[])[], wide: boolean) => void;
 
 export function createEtcdctlTableFormat(draw: DrawTable, bytes?: (size: number) => string): OutputFormat {

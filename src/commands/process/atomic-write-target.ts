@@ -9,8 +9,8 @@ function resolveSymlinks(name: string): string {
 }
 
 /**
- * The path to write and rename to. For a link, this is its target. Undefined for a pipe or device,
- * which must be written directly: a rename would replace it by a file, for all users.
+ * Returns the final path for an atomic write to `name`, following symbolic links. Returns undefined for a pipe or
+ * device, which must be written directly: a rename would replace it with a regular file for the whole system.
  */
 export function resolveAtomicWriteTarget(name: string): string | undefined {
   const stat = statSync(name, { throwIfNoEntry: false });

@@ -75,11 +75,11 @@ export function writeStdout(data: string | Uint8Array): void {
  * at any time, so a slow reader must not delay the reading.
  */
 class BackgroundOutput {
-  /** Below this many unwritten bytes, the program never waits. */
+  /** While fewer bytes than this are queued, the command never waits for the reader of its output. */
   static readonly bytesMin = 16 * 1024 * 1024;
-  /** Above this many unwritten bytes, the program waits indefinitely. Larger than any single response. */
+  /** With this many bytes queued, the command waits for the reader without a time limit. Exceeds any one response. */
   static readonly bytesMax = 2 ** 31;
-  /** How long a slow reader may delay the program between these limits, ms. */
+  /** How long the command waits for a slow reader while the queue is between `bytesMin` and `bytesMax`, ms. */
   static readonly waitLimitMs = 1000;
   #queue: Uint8Array[] = [];
   #bytes = 0;
@@ -151,7 +151,7 @@ class BackgroundOutput {
 
 let backgroundOutput: BackgroundOutput | undefined;
 
-/** Writes standard output in the background from now on; resolves when more output may follow. */
+/** Makes later writes to standard output go through a background queue. Resolves when the caller may write more. */
 export function waitForStdoutCapacity(): Promise<void> {
   backgroundOutput ??= new BackgroundOutput();
   return backgroundOutput.room();
@@ -219,7 +219,7 @@ const utf8Bom = Buffer.from('\ufeff', 'utf8');
  */
 class StandardInput {
   #left: Buffer = Buffer.alloc(0);
-  /** The chunks that follow `#left` while its line is incomplete. */
+  /** Input that has been read but is appended to `#left` only once the current line is complete. */
   readonly #chunks: Buffer[] = [];
   #ended = false;
   #begun = false;
@@ -295,8 +295,8 @@ class StandardInput {
   }
 
   /**
-   * All remaining input, except for what was buffered to find lines. A separate program that reads
-   * standard input after this one would get the same bytes.
+   * Reads the rest of standard input, without the bytes that line reading has already buffered. These are the bytes
+   * that another program would get if it read the same input next.
    */
   unread(): Uint8Array {
     const parts: Uint8Array[] = [];

@@ -6,7 +6,7 @@ import { writeStdout } from './output.ts';
 
 export interface PagerOptions {
   readonly env: NodeJS.ProcessEnv;
-  /** False when invoked as etcdctl or etcdutl, and with --no-pager. */
+  /** Whether a pager may be used. False with `--no-pager`, and when invoked as etcdctl or etcdutl. */
   readonly wanted: boolean;
 }
 

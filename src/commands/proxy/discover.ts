@@ -1,7 +1,4 @@
-/**
- * Finds endpoints by DNS for the gateway and the gRPC proxy, and checks those with TLS before they
- * are used.
- */
+/** Finds endpoints in DNS SRV records for the gateway and the gRPC proxy, and verifies their TLS certificates. */
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:tls';
 import type { Log } from '../../base/log.ts';
@@ -13,13 +10,16 @@ const checkMs = 5000;
 export interface SrvDiscoveryFlags {
   readonly domain: string;
   readonly serviceName: string;
-  /** Also accepts endpoints without TLS, and checks none. */
+  /** If true, endpoints without TLS are accepted too, and no certificates are verified. */
   readonly insecure: boolean;
   /** The file with trusted CA certificates; empty for the system's. */
   readonly caFile: string;
 }
 
-/** Empty when no domain is given. @throws Error when the records cannot be read */
+/**
+ * Returns the endpoints in the domain's SRV records; none if no domain is given.
+ * @throws Error when the records cannot be read
+ */
 export async function discoverProxyEndpoints(flags: SrvDiscoveryFlags, log: Log): Promise<DiscoveredEndpoint[]> {
   const { domain } = flags;
   if (domain === '') return [];

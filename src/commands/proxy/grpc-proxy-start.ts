@@ -225,7 +225,7 @@ function tlsInfo(flags: ParsedFlags, names: readonly string[]): string {
   return names.map((n) => `${n} = ${flags.string(n)}`).join(', ');
 }
 
-/** Undefined without TLS. */
+/** Loads the TLS files with which the proxy serves its clients; undefined if it serves without TLS. */
 async function listenerTls(flags: ParsedFlags, log: Log): Promise<TlsFiles | undefined> {
   let certFile = flags.string('cert-file');
   let keyFile = flags.string('key-file');

@@ -125,7 +125,8 @@ export async function runServer(
   let stopping = false;
   try {
     const server = await applyDiscovery(described, { disk, log, env });
-    // Waiting for other members may take forever, so a shutdown does not wait for them.
+    // `waitsForPeers` resolves once startup depends on other members. A shutdown then stops waiting for startup to
+    // finish, since that could take forever.
     let onWaitsForPeers = (): void => undefined;
     const waitsForPeers = new Promise<void>((resolve) => (onWaitsForPeers = resolve));
     const starting = startServer({
@@ -253,7 +254,7 @@ function createServerDependencies(
   };
 }
 
-/** After this time, the reason why the member is not ready is printed, ms. */
+/** If the member is not ready this many ms after it starts, the reason is printed. */
 const quietStartMs = 5000;
 
 /** Whether a person reads the log: it goes to a terminal, and no format was asked for. */
@@ -268,8 +269,8 @@ function isHumanReadableLog(program: string, { given, values }: RawServerOptions
 }
 
 /**
- * Prints the summary instead of the startup info log, unless a log level was given. Returns a function that resumes
- * info logging.
+ * Prints the startup summary. Unless `--log-level` was given, also suppresses info logs during startup. Returns a
+ * function that turns them back on.
  */
 function summarizeStart(log: HostLog, config: ServerConfig, { given }: RawServerOptions): () => void {
   process.stderr.write(formatStartupSummary(config));
@@ -449,7 +450,8 @@ async function localAddressForJoin({ values }: RawServerOptions): Promise<string
 }
 
 /**
- * Undefined when the values are invalid; later checks report that on the fallback log.
+ * Opens the log that the logging options describe. Returns undefined if they are invalid; validation reports that
+ * later, on a fallback log.
  * @throws ConfigError when an output cannot be opened
  */
 function openConfiguredLog(options: RawServerOptions, isReadable: boolean): HostLog | undefined {

@@ -6,7 +6,7 @@ import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../../base
 
 interface Node {
   readonly children: Map<string, Node>;
-  /** The number of keys at this name and below it. */
+  /** The number of keys in this subtree, including this node if it is a key. */
   keys: number;
   isKey: boolean;
 }

@@ -29,7 +29,7 @@ const needsUsers =
 export interface ServeConsoleOptions {
   readonly client: ClientOptions;
   readonly address: { readonly host: string; readonly port: number };
-  /** Paths of the files; empty without TLS. */
+  /** Paths of the TLS certificate and key files; empty without TLS. */
   readonly cert: string;
   readonly key: string;
   readonly readOnly: boolean;
@@ -44,7 +44,7 @@ export interface ServeConsoleOptions {
 }
 
 export interface ConsoleServerHandle {
-  /** Includes the token after `#`, if there is one. */
+  /** The console's URL. If there is an access token, it follows the `#`. */
   readonly url: string;
   close(): Promise<void>;
 }
@@ -60,7 +60,8 @@ export async function serveConsole(
   const { address, cert, key } = options;
   const local = isLoopback(address.host);
   const { publicUrl } = options;
-  // Behind a proxy, visitors may be on other machines.
+  // Offer a link that opens the console without a login only if all visitors are local. Behind a proxy (`publicUrl`),
+  // they may be on other machines even though the console listens on loopback.
   const invites = local && !options.login && publicUrl === '';
   const secure = cert !== '' || key !== '';
   if (secure && (cert === '' || key === '')) return { refused: 'TLS needs both --listen-cert and --listen-key' };

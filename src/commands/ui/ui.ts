@@ -88,7 +88,10 @@ export const uiCommand: CommandSpec = {
   },
 };
 
-/** The context that names the cluster: a protected one with the same endpoint, or the selected one. */
+/**
+ * Finds the context (a saved set of connection flags) whose name the console shows for the cluster. Prefers a protected
+ * context with the same endpoint, then the selected context.
+ */
 function findContext({ flags, program }: CommandInvocation): ConsoleContext | undefined {
   try {
     const name = protectedContextForFlags(flags, program.env);
@@ -98,6 +101,7 @@ function findContext({ flags, program }: CommandInvocation): ConsoleContext | un
     if (!(error instanceof CommandError)) throw error;
     writeStderr(`cannot tell whether the cluster is protected: ${error.message}\n`);
   }
-  // Endpoints on the command line may lead to another cluster than the context's.
+  // Use the selected context's name only if the command line overrides neither its endpoints nor its login. Other
+  // endpoints may lead to a different cluster.
   return flags.context?.keepsLogin === true ? { name: flags.context.name, protected: false } : undefined;
 }

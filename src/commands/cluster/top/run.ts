@@ -18,7 +18,7 @@ import { processClock } from '../../../host/process-clock.ts';
 
 /** Maximum number of keys and prefixes in a plain report. */
 const shownMax = 20;
-/** Number of intervals whose changes are counted, so that the list does not change too quickly. */
+/** The list of most-changed keys covers this many sampling intervals, so that it does not change too quickly. */
 const intervalsKept = 5;
 /** Timeout of one probe, ms, so that an unreachable member does not delay the others. */
 const probeTimeoutMsMax = 2_000;

@@ -12,7 +12,7 @@ export interface TopViewData {
 export interface HotKeysSummary {
   /** Why changes cannot be watched. */
   readonly refused?: string | undefined;
-  /** The number of seconds that the counts cover. */
+  /** The length of the period in which the changes of keys and prefixes were counted, in seconds. */
   readonly seconds: number;
   readonly keys: readonly HotKeyCount[];
   readonly folders: readonly HotKeyCount[];
@@ -37,7 +37,7 @@ const columns: readonly (readonly [head: string, cell: (m: MemberLoad) => string
   ['size', (m) => (m.dbBytes === undefined ? '-' : humanBytes(m.dbBytes))],
   ['lag', (m) => count(m.lag)],
 ];
-/** Number of columns with text. */
+/** The number of leading columns that hold text and are left-aligned. The remaining ones are right-aligned. */
 const textColumnCount = 2;
 /** Columns that are omitted on a narrow terminal, the least important first. */
 const optionalColumns = ['other/s', 'lease/s', 'events/s', 'watchers', 'lag', 'txn/s', 'del/s'];
