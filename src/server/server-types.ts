@@ -52,8 +52,8 @@ export interface ServerOptions {
   /** The connection to other members, instead of the peer ports. A single member that does not listen needs none. */
   readonly transport?: PeerTransport | undefined;
   /**
-   * Used with a custom `transport`: how the fencing checks query peers. Raft messages must then go through
-   * `RunningServer.fence`.
+   * Used with a custom `transport`: how this member queries its peers for the fencing checks, which stop a member that
+   * must not take part in the cluster. Incoming raft messages must then go through `RunningServer.fence`.
    */
   readonly fencingTransport?: FencingTransport | undefined;
   /** Used with a custom `transport`: how a joining member queries the cluster. */
@@ -103,9 +103,14 @@ export interface StorageSizes {
    * own.
    */
   readonly raftMessageBytes: number;
-  /** See `ReadyLoopOptions.prefersLog`. */
+  /**
+   * Whether lagging members get entries from the WAL rather than a database snapshot. Default: whichever is cheaper.
+   */
   readonly prefersLog?: boolean | undefined;
-  /** See `mvccStoreDefaults.hashedKeysMax`; overrides the feature gate. */
+  /**
+   * Maximum number of keys for which a compaction computes a hash of the store. Overrides the feature gate
+   * CompactHashCheck; see `mvccStoreDefaults.hashedKeysMax`.
+   */
   readonly hashedKeysMax?: number | undefined;
 }
 

@@ -81,7 +81,9 @@ class FatalErrorLatch {
   readonly #notify: (error: Error) => void;
   /** Whether a fatal error has occurred. Nothing more is written afterwards. */
   happened = false;
-  /** Whether the member was removed from the cluster, so that no client needs to wait for it. */
+  /**
+   * Whether the member was removed from the cluster. If so, shutdown skips draining clients and the leader transfer.
+   */
   removed = false;
 
   constructor(notify: (error: Error) => void) {
@@ -125,8 +127,8 @@ async function startComponents(
   log.info('bootstrapping cluster');
   log.info('bootstrapping storage');
   const peers = listen && options.transport === undefined ? await import('./peer/peer-network.ts') : undefined;
-  // Other starting members ask this one for its cluster. Reply immediately that there is none yet, so that they need
-  // not wait.
+  // Until this member has loaded its data, answer peer requests at once with 503. Other starting members ask it about
+  // its cluster, and should not have to wait.
   const starting = startupPeerHandler(store.backend);
   let peerHandler = starting;
   const remote = options.remote ?? peers?.createRemoteClusterClient(config, clock, log, peerTls);
@@ -387,14 +389,17 @@ async function recoverRaftState(
 }
 
 /**
- * @param forcedBy  see `RemovalNoticeHandlerOptions.onRemoved`; undefined if the removal is in this member's own log
+ * Logs that this member was removed from the cluster, and reports that as a fatal error.
+ * @param forcedBy  the member that removed this one by forcing a new cluster; `noMemberId` if peers report the removal
+ * but name no such member; undefined if the removal is in this member's own log
  */
 function reportRemoval(log: Log, fatalError: FatalErrorLatch, forcedBy: MemberId | undefined): void {
   const error = 'the member has been permanently removed from the cluster';
   if (!fatalError.removed) {
     log.warn('server error', { error });
-    // If a peer removed this member by forcing a new cluster, the remaining members may still be serving where this
-    // member cannot reach them, and this member may have the only copy of the latest writes.
+    // Advise deleting the data directory without reservation only after a regular removal. If a peer forced a new
+    // cluster, this member may have the only copy of the latest writes, and the remaining members may still be serving
+    // out of its reach.
     const message = 'data-dir used by this member must be removed';
     if (forcedBy === undefined) log.warn(message);
     else if (forcedBy === noMemberId)

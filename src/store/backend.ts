@@ -149,9 +149,9 @@ export interface RowScan {
 
 export interface RowScanOptions {
   /**
-   * Allows `next` to pause. A compaction may leave millions of consecutive dead rows, and skipping them takes seconds.
-   * With this option, a call that has skipped a few thousand rows, or a megabyte, returns undefined and sets
-   * `isPaused`; the caller resumes later.
+   * Allows `next` to pause. A compaction may leave millions of consecutive removed rows in the files, and skipping them
+   * takes seconds. With this option, a call that has skipped a few thousand rows, or a megabyte, returns undefined and
+   * sets `isPaused`; the caller resumes later.
    */
   readonly pauses?: boolean;
   /**
@@ -163,11 +163,12 @@ export interface RowScanOptions {
 
 export type RevisionVisitor = (main: number, sub: number) => void;
 
-/** Lists the revisions of rows, unordered, without reading the rows. */
+/** Lists the revisions of the old rows that a compaction has kept, in no particular order, without reading the rows. */
 export interface OldRevisionScan {
   /**
-   * Passes the next revisions to `take`: about a millisecond of work. The scan is unusable after `expired` (it was held
-   * for too long) or `failed` (the index is unreadable, or has a row that the compaction should have removed).
+   * Passes the next batch of revisions to `take`, which is about a millisecond of work. The scan is unusable after two
+   * of the results: `expired` (it was open for too long) and `failed` (the index is unreadable, or has a row that the
+   * compaction should have removed).
    */
   next(take: RevisionVisitor): Promise<'more' | 'end' | 'expired' | 'failed'>;
   release(): void;
@@ -193,8 +194,8 @@ export interface Backend {
   /** Main revision of the newest row; 1 for an empty store. */
   readonly lastMain: number;
   /**
-   * Up to this revision, no key has more than one version and there are no tombstones, so there is nothing to compact.
-   * This is a lower bound: the same may hold for later revisions.
+   * A revision up to which there is nothing to compact: no key has more than one version, and there are no tombstones.
+   * It is a lower bound; the same may hold for later revisions.
    */
   readonly singleUpTo: number;
   /** Raft index up to which the content is durable. */
@@ -252,14 +253,14 @@ export interface Backend {
   /** Reads the rows with `from` ≤ main < `to` as of now; later calls to `kill` do not affect this scan. */
   scan(from: number, to: number, options?: RowScanOptions): RowScan;
   /**
-   * Removes an old version from the index, and marks its row as dead. Not allowed for a key's
-   * newest version, unless that is a tombstone.
+   * Removes an old version from the index, and marks its row as dead, so that its disk space can be reclaimed. Not
+   * allowed for a key's newest version, unless that is a tombstone.
    */
   kill(key: Uint8Array, revision: Revision): void;
   /**
-   * Lists the revisions of the rows that remain below a finished compaction's revision. The list reflects the event
-   * loop turn in which the promise resolves, or a slightly earlier one. Undefined if this fast listing is currently
-   * unavailable.
+   * Lists the revisions of the rows that a finished compaction has kept below its revision. The list shows the state at
+   * the time when the promise resolves, or slightly earlier. Resolves with undefined if the list cannot be made without
+   * reading the rows at the moment.
    */
   oldRows?(below: number): Promise<OldRevisionScan | undefined>;
 
@@ -281,8 +282,8 @@ export interface Backend {
 
   // Durability.
   /**
-   * Call this at the end of each event loop turn that leaves a raft entry partly applied. Until `setConsistentIndex`,
-   * there is no commit (rule D-4), and new views exclude the entry's rows.
+   * Call this at the end of each event loop turn that leaves a raft entry partly applied. Until the next
+   * `setConsistentIndex`, the store does not commit (rule D-4), and `view()` excludes the entry's rows.
    */
   openEntry(): void;
   /**
@@ -315,14 +316,15 @@ export interface Backend {
    */
   view(): BackendView;
   /**
-   * The store's files as of the next commit. Calls `fixed` with that commit's raft index and term in the event loop
-   * turn that fixes its content, so that the caller can capture other state of the same moment.
+   * Returns the store's files as of the next commit, for sending them to another member. Calls `fixed` with that
+   * commit's raft index and term at the moment when the commit's content is determined, so that the caller can capture
+   * other state that matches it.
    * @throws StoreClosedError, DiskError
    */
   files?(fixed: (index: number, term: number) => void): Promise<StoreFiles>;
   /**
-   * Rewrites every segment file that has dead rows, incrementally, while the store is in use. Resolves when the space
-   * has been freed.
+   * Rewrites every segment file that contains rows removed by compaction, incrementally, while the store is in use.
+   * Resolves when the space has been freed.
    */
   defragment(): Promise<void>;
   /**
@@ -330,7 +332,7 @@ export interface Backend {
    * buckets, at its peak since the last defragmentation.
    */
   readonly sizeBytes: number;
-  /** Number of open scans and views. */
+  /** Number of results of `scan()` and `view()` that are still open. */
   readonly openReads: number;
   readonly sizeInUseBytes: number;
   /** Disk space of all files, in bytes. */
@@ -390,8 +392,9 @@ export interface StoreFile {
    */
   readonly indexLayout?: number;
   /**
-   * The file's size and checksum. The reader sets this after reading the whole file, so that the file can be recognised
-   * later. Ignored for index files and for the last segment file, which is still growing.
+   * The file's size and checksum, set by the caller once it has read the whole file. A later transfer uses them to skip
+   * a file that the receiver already has. Ignored for index files and for the last segment file, which is still
+   * growing.
    */
   sum: FileSizeAndCrc | undefined;
   /**
@@ -495,11 +498,11 @@ export interface BackendOptions {
   /** Log bytes after which the index is checkpointed, so that a restart reads little. */
   readonly checkpointBytes: number;
   /**
-   * For tests: the size at which the index's newest key tree is set aside as a run and a new tree is started (see
-   * `index/run.ts`). By default, the index is split into runs only when it is much larger than its cache.
+   * For tests: the size at which the index starts a new key tree, as in an LSM tree (see `index/run.ts`). By default,
+   * the index has several key trees only when it is much larger than its cache.
    */
   readonly indexRunBytes?: number;
-  /** Time after which an idle scan or view is closed; an hour by default. */
+  /** Time after which an unused result of `scan()` or `view()` is closed automatically, ms; an hour by default. */
   readonly heldMsMax?: number;
   /** Called just before a commit is passed to the disk thread `revlog`. Must not throw. */
   readonly onCommit?: (() => void) | undefined;

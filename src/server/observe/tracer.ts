@@ -53,7 +53,7 @@ export interface TracerOptions {
 
 export class Tracer implements CallTracer {
   readonly #options: TracerOptions;
-  /** Calls whose random number is below this are sampled. */
+  /** The sampling threshold: a call is sampled if the 31-bit random number drawn for it is below this value. */
   readonly #below: number;
 
   constructor(options: TracerOptions) {
@@ -70,8 +70,8 @@ export class Tracer implements CallTracer {
     const given = metadata.size === 0 ? undefined : metadata.get('traceparent')?.[0];
     const parent = given === undefined ? undefined : parseTraceparent(given, metadata.get('tracestate')?.[0]);
     if (parent !== undefined) return parent.sampled ? this.#begin(parent, path, localAddress, nowMs) : undefined;
-    // This random number becomes the part of the trace ID on which OpenTelemetry libraries base sampling, so that other
-    // services with the same rate make the same decision.
+    // Copy the random number into the part of the trace ID that OpenTelemetry libraries use for sampling. Other
+    // services with the same sampling rate then make the same decision for this trace.
     const drawn = this.#options.random.u32();
     if (drawn >>> 1 >= this.#below) return undefined;
     const traceId = this.#options.random.bytes(16);

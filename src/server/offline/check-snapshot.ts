@@ -18,14 +18,18 @@ export interface SnapshotCheckResult {
   readonly rows: number;
 }
 
-/** Length of one slice of work, ms. It may be long, since the process has little else to do. */
+/**
+ * How long the check runs before it yields to the event loop, ms. It may be long, since the process has little else to
+ * do.
+ */
 const sliceMs = 50;
 
 const nothing: Pick<BackendBuilder, 'addRow' | 'addEntry'> = { addRow: () => undefined, addEntry: () => undefined };
 
 /**
- * @param see  is called with all rows and entries
- * @param content  replaces the content of the snapshot, as in `SnapshotRestoreOptions`
+ * Verifies the snapshot's digest and reads all its content, as a restore would.
+ * @param see  receives every row and bucket entry
+ * @param content  maps the snapshot's content to the content to check, as in `SnapshotRestoreOptions`
  * @throws OfflineToolError
  */
 export function checkSnapshotRestorable(

@@ -33,8 +33,8 @@ export function computeOfflineHashKv(tool: OfflineToolContext, path: string, rev
 
 async function hashStore(tool: OfflineToolContext, store: ReadOnlyStore, requested: number): Promise<HashResult> {
   const compactRev = readCompactedRevision(store);
-  // Also index the rows visible at the compacted revision: a compaction keeps them, even one that was interrupted and
-  // resumes.
+  // Also find each key's newest row at the compacted revision. A compaction keeps these rows, even if it was
+  // interrupted and is resumed later.
   const first = await indexNewestRowsAt(tool, store, [requested === 0 ? Infinity : requested, compactRev]);
   const current = Math.max(1, first.lastMain);
   if (requested > current) throw new OfflineToolError(bareErrorText(errors.futureRev));

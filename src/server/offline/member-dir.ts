@@ -49,8 +49,8 @@ export async function openMemberDir(
     throw new OfflineToolError(`${paths.dataDir} is incomplete: a restore or a conversion into it did not finish`);
   const take = (): Promise<() => void> => (stat.isDirectory ? lockMember(tool, paths) : lockWal(tool, paths));
   const release = options.reads === true ? await lockUnlessReadOnly(tool, paths.dataDir, take) : await take();
-  // Start over if the data has moved: a member that shut down while this tool waited for the lock has exported its
-  // store to a bbolt file.
+  // Start over if the database path has changed. This happens when a member shuts down and exports its store to a bbolt
+  // file while this tool waits for the lock.
   if (resolveDatabasePath(disk, paths.databaseFile) !== database) {
     release?.();
     return openMemberDir(tool, dataDir, walDir, options);

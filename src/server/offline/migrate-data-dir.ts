@@ -68,7 +68,7 @@ export interface DataDirMigrationResult {
   readonly consistentIndex: number;
 }
 
-/** Length of one slice of the import, ms. */
+/** How long the import runs before it yields to the event loop, ms. */
 const importSliceMs = 50;
 
 /** @throws OfflineToolError */
@@ -83,8 +83,9 @@ export function migrateFromEtcd(
 }
 
 /**
- * Refuses to convert just one member of an old cluster. A 3.7 member publishes its name with an entry that crashes a
- * 3.4 member on every start, and 3.7 cannot read the entry with which 3.5 members publish theirs.
+ * Refuses to convert just one member of a cluster that runs an old etcd version. The raft entries with which members
+ * publish their names are incompatible: a 3.7 member's entry crashes a 3.4 member on every start, and 3.7 cannot read a
+ * 3.5 member's entry.
  * @throws OfflineToolError for the database of such a cluster
  */
 function refuseOldCluster(tool: OfflineToolContext, database: string): void {
@@ -221,7 +222,7 @@ function migrateDataDir(
     const old = await openMemberDir(tool, options.dataDir, options.walDir, { reads: true });
     let made: IncompleteDataDir | undefined;
     try {
-      // After a graceful shutdown, tsetcd leaves a bbolt file here, and its own store next to it.
+      // A tsetcd directory may look like etcd's: a graceful shutdown can leave a bbolt file next to tsetcd's own store.
       const left = kind === 'tsetcd' && disk.stat(old.paths.backendDir) !== undefined;
       if (old.kind !== kind && !left)
         throw new OfflineToolError(
@@ -297,7 +298,10 @@ function readWalAfterSnapshot(
   }
 }
 
-/** The store's position in the raft log, verified with the log. @throws OfflineToolError */
+/**
+ * Reads the store's consistent index and term, and checks them against the raft log.
+ * @throws OfflineToolError
+ */
 function readStorePosition(
   store: StoreContent,
   raft: PersistedRaftState,
@@ -370,7 +374,7 @@ function loggedConfState(raft: PersistedRaftState, index: number): ConfState {
     if (entry.Index > index) break;
     const change = decodeConfChangeEntry(entry);
     if (change === undefined) continue;
-    // An existing id is never added again; only a learner may be promoted.
+    // Skip changes that add an existing member again, since they are rejected. Promoting a learner is the exception.
     const changes = change.changes.filter(
       ({ type, nodeId }) =>
         !(type === ConfChangeType.ConfChangeAddLearnerNode && config.voters.has(nodeId)) &&
@@ -423,8 +427,8 @@ function copyRaft(disk: Disk, from: DataDirPaths, to: DataDirPaths, snapshotInde
 }
 
 /**
- * Copies the marker files that determine whether the member may start, and which peers it trusts after a rescue. etcd
- * ignores them, but the directory may be converted back.
+ * Copies the marker files that determine whether the member may start, and which peers it trusts after `cluster
+ * rescue`. etcd ignores these files, but they are needed if the directory is converted back to tsetcd.
  */
 function copyStateFiles(disk: Disk, from: DataDirPaths, to: DataDirPaths): void {
   for (const name of markerFileNames) copyTreeDurably(disk, `${from.memberDir}/${name}`, `${to.memberDir}/${name}`);

@@ -40,7 +40,7 @@ export async function indexNewestRowsAt(
   return { lastMain, keys, at };
 }
 
-/** Whether a reader at the `i`-th requested revision sees this row. */
+/** Whether `row` is the visible version of its key at the `i`-th revision for which `newest` was built. */
 export function isNewestRowAt(newest: NewestRowIndex, i: number, row: RevisionRow): boolean {
   if (row.tombstone) return false;
   const n = newest.keys.add(readKeyValueFields(row.value).key);

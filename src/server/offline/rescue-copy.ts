@@ -1,10 +1,10 @@
 /**
- * Copies a data directory before `cluster rescue` changes it.
+ * Copies a data directory before `cluster rescue` forces a new single-member cluster on it.
  *
- * When an interrupted rescue is repeated, it finds and keeps its own copy, which has the state before the first
- * attempt. A copy from an earlier incident has an older state, so the new copy gets a different name. The raft log
- * distinguishes the two cases: until a client writes, the only new entries are those of the rescue and of the following
- * start.
+ * A copy may already exist. If an interrupted attempt of the same rescue made it, it is reused, since it has the state
+ * before that attempt. If it is from an earlier incident, it has an older state, so a new copy is made under another
+ * name. The raft log distinguishes the two cases: until a client writes, the log differs from the same rescue's copy
+ * only by the entries that the rescue and the following start appended.
  */
 import { equalBytes } from '../../base/bytes.ts';
 import { type Disk, DiskError } from '../../base/disk.ts';
@@ -59,8 +59,8 @@ export function ensureRescueCopy(
   wanted: string,
 ): string {
   const { disk } = tool;
-  // If the log cannot be read, this throws without making a copy. None is needed, since the rescue would not change
-  // such a log.
+  // If the raft log is unreadable, `readRaftState` throws and no copy is made. No copy is needed then, since `cluster
+  // rescue` does not change an unreadable log.
   const kept = findMatchingCopy(tool, paths.dataDir, { wanted, logIsElsewhere }, readRaftState(tool, paths));
   if (kept !== undefined) return kept.copy;
   const inside = innerRescueCopyPath(paths.dataDir);
@@ -131,8 +131,9 @@ function copyTo(tool: OfflineToolContext, paths: DataDirPaths, logIsElsewhere: b
 }
 
 /**
- * Finds the copy of the data directory made before `cluster rescue`, if nothing was written since; its log can still be
- * compared with other members' logs. Undefined if there was no such rescue, or its copy was deleted.
+ * Finds the copy of the data directory that `cluster rescue` made, provided that no client has written since. The copy
+ * has the original raft log, which can be compared with other members' logs. Returns undefined if there was no such
+ * rescue, or if the copy was deleted.
  */
 export function findPreRescueCopy(
   tool: OfflineToolContext,
@@ -150,8 +151,9 @@ export function findPreRescueCopy(
 }
 
 /**
- * Finds the copy made before `cluster rescue`, if the member has since run from that copy and nothing was written to
- * the rescued directory. A member does that to rejoin peers that have recovered. The copy then has the newer data.
+ * Detects that the copy made by `cluster rescue` has newer data than the rescued directory, and returns the copy's
+ * path. This happens if no client wrote to the rescued directory, and the member was then run from the copy to rejoin
+ * peers that had recovered.
  */
 export function findRescueCopyInUse(
   tool: Reader,
@@ -161,7 +163,7 @@ export function findRescueCopyInUse(
 ): string | undefined {
   if (findRejoinableMembers(own.wal.entries).length === 0) return undefined;
   const where = { wanted: defaultRescueCopyPath(paths.dataDir), logIsElsewhere };
-  // If there is a copy from the latest rescue, all other copies are from earlier incidents.
+  // If the latest rescue's copy is unchanged, the member has not run from it. Other copies are from earlier incidents.
   if (findMatchingCopy(tool, paths.dataDir, where, own) !== undefined) return undefined;
   return findCopy(
     tool,
@@ -172,8 +174,8 @@ export function findRescueCopyInUse(
 }
 
 /**
- * Whether the copy's log (`kept`) ends with an entry that the member's log (`own`) lacks, as far as that can still be
- * determined.
+ * Whether the copy's log (`kept`) ends with an entry that the member's log (`own`) lacks. False if the entries cannot
+ * be compared because a snapshot has replaced one of them.
  */
 function hasMore(kept: PersistedRaftState, own: LocalRaftLog): boolean {
   const { lastIndex } = kept.wal;
@@ -253,8 +255,8 @@ function isPreRescueState(kept: PersistedRaftState, own: LocalRaftLog): boolean 
   const { lastIndex } = kept.wal;
   const term = raftTermAtIndex(own, lastIndex);
   const since = own.wal.entries.slice(Math.max(0, lastIndex - own.snapshotIndex));
-  // A rescue begins with a configuration change. Any other entry at this position means that the member rejoined its
-  // peers instead.
+  // The first entry that `cluster rescue` appends is a configuration change. If another kind of entry follows the end
+  // of the copy's log, the member was not rescued but rejoined its peers.
   const isRescue = since[0] === undefined || since[0].Type === EntryType.EntryConfChange;
   return (
     term !== undefined &&

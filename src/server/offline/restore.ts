@@ -1,13 +1,13 @@
 /**
  * `snapshot restore`: creates the data directory of a member of a new cluster from a snapshot.
- * History, leases, users and alarms come from the snapshot; members, ids and the raft log are new.
+ * Revisions, leases, users and alarms come from the snapshot; members, ids and the raft log are new.
+ * With N members in the new cluster, the directory contains:
  *
- *   member/snap/db                 the placeholder, or with `exportsBbolt` a bbolt export
- *   member/snap/db.store           the store, at consistent index N and term 1: N members were
- *                                  added
- *   member/snap/0…1-N.snap         the membership there
- *   member/wal                     N configuration changes, a hard state that has them committed,
- *                                  and the record of the snapshot
+ *   member/snap/db                 a placeholder file without data, or with `exportsBbolt` the store as a bbolt file
+ *   member/snap/db.store           the store, at consistent index N and term 1
+ *   member/snap/0…1-N.snap         a raft snapshot with the membership at index N
+ *   member/wal                     N configuration changes that add the members, a hard state that commits them,
+ *                                  and the record of the raft snapshot
  */
 import { AlarmMember, AlarmType, Metadata } from '../../api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
@@ -78,7 +78,7 @@ export interface SnapshotRestoreOptions {
   readonly markCompacted: boolean;
   /** Also writes etcd's bbolt file, so that etcd can start on the directory as well. */
   readonly exportsBbolt?: boolean | undefined;
-  /** Replaces the content of the snapshot, for example by that of a later revision. */
+  /** Maps the snapshot's content to the content to restore, for example to that of a later revision. */
   readonly content?: ((snapshot: StoreContent) => StoreContent) | undefined;
 }
 
@@ -103,7 +103,8 @@ export interface SnapshotRestoreResult {
 export type RestoredMemberOptions = Omit<SnapshotRestoreOptions, 'path' | 'skipHashCheck'>;
 
 /**
- * Length of one slice of the import, ms. It may be long, since the process has nothing else to do but show progress.
+ * How long the import runs before it yields to the event loop, ms. It may be long, since the process has nothing else
+ * to do but show progress.
  */
 const importSliceMs = 50;
 
@@ -130,14 +131,14 @@ export function restoreSnapshot(
     try {
       made = createIncompleteDataDir(disk, dataDir, walDir);
       const { paths } = made;
-      // As in etcdutl, create the database before verifying the snapshot. After a failure, the leftover database makes
-      // the next attempt report an error.
+      // Create the database files before verifying the snapshot, as etcdutl does. If verification fails, these files
+      // remain, so another restore into the same directory is refused.
       createDatabaseLayout(disk, paths.snapDir);
       await source.verify(options.skipHashCheck);
       const built = await buildStore(tool, source, paths.backendDir, founding, options);
       await writeRaftState(tool, paths, founding);
-      // Write the bbolt export last. etcd ignores the `incomplete` marker file, so until now only the placeholder at
-      // `db` has kept it from starting on this directory.
+      // Write the bbolt file last, so that etcd cannot start on a half-restored directory. etcd ignores the
+      // `incomplete` marker file, and is only stopped by `member/snap/db` not being a bbolt file yet.
       if (options.exportsBbolt === true) await exportRestoredStore(tool, paths);
       made.complete();
       for (const m of founding.members)
@@ -310,7 +311,8 @@ async function buildStore(
   // Read the source first, so that an invalid one is found before anything is written.
   const snapshot = source.open();
   const content = changed?.(snapshot) ?? snapshot;
-  // The new member starts with an intact store, so do not copy the marker and the alarm for corrupt rows.
+  // Check whether the source member had found corrupt rows. The restored store is intact, so the `meta` key and the
+  // alarm that record the corruption are not copied.
   const wasCorrupt = [...content.walk('meta')].some(([key]) => utf8Text(key) === corruptRowsMetaKey);
   const former = [...content.walk('members')].map(([key]) => utf8Text(key));
   if (former.length > 1 && former.includes(formatIdAsHex(founding.memberId)))

@@ -25,8 +25,9 @@ const backupShape = /^tsetcd(BK|DI)/;
 const backupBytes = 8;
 
 /**
- * @throws OfflineToolError if the file is a tsetcd backup or a placeholder rather than a snapshot, with a hint on how
- * to get a snapshot file
+ * Rejects files that may be mistaken for a snapshot: tsetcd's own backup formats, and the placeholder without data that
+ * a member keeps at `member/snap/db`.
+ * @throws OfflineToolError with a hint on how to get a snapshot file
  */
 export function refuseNonSnapshotBackup(file: DiskFile): void {
   if (isPlaceholderFile(file))

@@ -31,9 +31,10 @@ const readOnlyCodes: readonly string[] = ['EROFS', 'EACCES', 'EPERM'];
 const lockRetryMs = 50;
 
 /**
- * @param path  a bbolt file, with or without digest; a revision log (`member/snap/db.store`) or the
- * placeholder beside it; or a data directory of either program
- * @param options  `locked`: the caller already has the member's lock
+ * Opens a store for reading.
+ * @param path  a bbolt file, with or without a trailing digest; a tsetcd store directory (`member/snap/db.store`) or
+ * the placeholder file `db` beside it; or a data directory of etcd or tsetcd
+ * @param options  `locked`: the caller already holds the data directory's lock
  * @throws OfflineToolError, BoltFormatError, StoreCorruptError, DiskError
  */
 export async function openReadOnlyStore(

@@ -2,9 +2,9 @@
  * Examines the surviving members of a cluster that has lost its quorum: how far each one's log goes, and which member
  * should be used to force a new cluster.
  *
- * The newest log has the highest last term, and among those the highest index, as in an election. It contains every
- * entry acknowledged by a majority that any of the survivors had. All its entries are kept, even those that the member
- * did not know to be committed, since the others may have acknowledged them.
+ * The member with the newest log is chosen. As in an election, that is the log with the highest last term, then the
+ * highest index. If any survivor has a committed entry, this log has it, too. All entries of this log are kept, even
+ * those that the member did not know to be committed, since the other members may have acknowledged them.
  */
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
@@ -42,14 +42,15 @@ export interface SurvivingMember {
   readonly memberId: MemberId;
   readonly clusterId: bigint;
   /**
-   * The member list in this member's store, plus the members removed by `cluster rescue` if nothing was written since.
+   * The members listed in this member's store. Also includes the members that `cluster rescue` removed, as long as no
+   * client has written since the rescue.
    */
   readonly members: readonly ClusterMember[];
-  /** Removed members according to its store or log, including those removed by an earlier rescue of this directory. */
+  /** IDs of the members that this member's store or log records as removed, even by an earlier `cluster rescue`. */
   readonly removed: ReadonlySet<MemberId>;
   /**
-   * The path of the pre-rescue copy, if a rescue has already made this the only member and nothing was written since.
-   * The other fields then describe the state before the rescue.
+   * The path of the backup copy that `cluster rescue` made of this directory. Set only if the directory was already
+   * rescued and no client has written since. The other fields then describe the state before the rescue.
    */
   readonly rescuedFrom: string | undefined;
   /** Why this member's log lacks entries that it had acknowledged; undefined if it has them all. */
@@ -92,7 +93,8 @@ export function readSurvivingMember(
       try {
         const members = readStoredMembers(store);
         checkLog(store, own, { paths, logIsElsewhere: walDir !== '' });
-        // Add the members that a rescue removed: the store forgets them at the next start, but they may have recovered.
+        // Include the members that an earlier `cluster rescue` removed, since they may have recovered. Take them from
+        // the raft log, because the store drops them at the next start.
         const left = findRejoinableMembers(own.wal.entries).filter(({ id }) => !members.some((m) => m.id === id));
         return {
           dataDir: paths.dataDir,
@@ -172,8 +174,9 @@ function readRemovedIds(store: Pick<BackendView, 'entries'>, entries: readonly E
 }
 
 /**
- * Sorts the newest log first, but puts a member that started without its peers' data last: the logs of a restored
- * cluster do not contain the backup, so such a member's log may look as new as theirs.
+ * Sort comparator that puts the member with the newest raft log first. A member that was refused at its first start
+ * goes last, since its store may lack its peers' data. Its log would not show that: data restored from a backup is only
+ * in the store, not in the log.
  */
 export function compareByNewestLog(a: SurvivingMember, b: SurvivingMember): number {
   return (
@@ -264,8 +267,8 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
         await wal.close();
       }
       try {
-        // Record that this member is deliberately alone, so that a returning member of the former cluster does not make
-        // it exit.
+        // Record that this member was made a single-member cluster on purpose. Otherwise it would exit when a member of
+        // the former cluster comes back.
         markers.write('sole-by-choice', new Set());
         clearLostEntriesMarker(disk, paths.walDir);
         markers.remove('others-ran');

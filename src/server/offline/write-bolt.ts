@@ -6,7 +6,9 @@ import { parentDirPath } from '../../store/files.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 
 interface BoltFileOptions {
-  /** The open file that will be replaced, if the content is read from it. It is closed just before the replacement. */
+  /**
+   * The open file at the target path, if the content is being read from it. It is closed just before it is replaced.
+   */
   readonly replaced?: DiskFile;
   /** The file's last transaction id; 0 by default. */
   readonly transaction?: number;

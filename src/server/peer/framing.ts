@@ -236,7 +236,7 @@ class MsgAppDecoder implements PeerStreamDecoder {
   readonly #remote: MemberId;
   #term = 0;
   #index = 0;
-  /** The kind of the current record. */
+  /** The type byte of the record being decoded; undefined between records. */
   #kind: number | undefined;
   #length: number | undefined;
   #entriesLeft: number | undefined;

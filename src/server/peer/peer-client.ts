@@ -51,7 +51,7 @@ export interface PeerRequestOptions {
   readonly timeoutMs?: number | undefined;
   /** Maximum response size, in bytes. */
   readonly bytesMax: number;
-  /** Whether this is a forwarded client request, whose number is unbounded: see `concurrentForwardsMax`. */
+  /** Whether this is a client's request forwarded to the peer. `concurrentForwardsMax` limits these requests. */
   readonly isForwarded?: boolean;
 }
 
@@ -72,8 +72,9 @@ interface ForwardedRequest {
 type DialCallback = (error: Error | null, socket?: TLSSocket) => void;
 
 /**
- * A timeout that first lets the event loop handle pending I/O. After a busy machine has not scheduled this process for
- * a while, Node runs timers before it reads any socket, so all connection attempts would time out at once.
+ * A timeout that lets the event loop handle pending I/O before it fires. When a busy machine resumes this process after
+ * a pause, Node runs timers before it reads any socket. With plain timers, all connection attempts would then time out,
+ * even those that have succeeded.
  */
 class DeferredTimeout {
   readonly #timer: NodeJS.Timeout;
@@ -169,7 +170,7 @@ export class PeerClient {
     this.#plain = new Agent({ keepAlive: true, timeout: idleMs });
     this.#secure = new TlsAgent({ keepAlive: true, timeout: idleMs });
     const { tls, dialMs, handshakeMs = defaultHandshakeMs } = options;
-    // Replaces the agent's own method, which would resume TLS sessions without verifying them
+    // Override `createConnection`, since the agent's default would resume TLS sessions without verifying the peer
     // again.
     if (tls !== undefined) {
       this.#secure.createConnection = (how, done) => {

@@ -90,7 +90,7 @@ export interface PeerNetworkOptions {
 export interface PeerNetwork {
   readonly transport: HttpTransport;
   readonly handler: HttpHandler;
-  /** Sets the member that receives raft messages, and the `PeerFence` that filters them first. */
+  /** Sets the member that receives raft messages, and the filter (`fence`) that checks each message first. */
   bind(member: Member, fence: Omit<PeerFence, 'close'>): void;
   /** Called when a learner was promoted at another member's request. */
   onPromoted: PeerRoutesOptions['onPromoted'];

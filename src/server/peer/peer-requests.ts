@@ -22,7 +22,10 @@ import {
 
 /** The path at which a member reports its own id. etcd does not have it. */
 export const memberIdUrlPath = '/members/own-id';
-/** Response headers of `/members/own-id`, which carry the member's `PartitionReport`. */
+/**
+ * Response headers of `/members/own-id`. They list the peers that the responding member removed by forcing a new
+ * cluster, and the peers that were disconnected while its cluster had a leader.
+ */
 export const forceRemovedHeader = 'x-forced-out';
 export const absenceLogHeader = 'x-gone-on-without';
 /** The path at which a member reports the hash of a revision, and its newest revision. */
@@ -39,7 +42,7 @@ const rowBytesMax = 100 * 1024 * 1024;
 /** Maximum size of a response that is a single line or a member list, in bytes. */
 const smallBytesMax = 4 * 1024 * 1024;
 
-/** @param done  receives the error when there is no version */
+/** Fetches a peer's version. If that fails, `done` receives undefined and the error text. */
 export function fetchPeerVersion(
   client: PeerClient,
   timeoutMs: number,
@@ -73,7 +76,7 @@ export function fetchPeerMembers(
   );
 }
 
-/** Fetches a peer's `PartitionReport`. etcd members do not provide one. */
+/** Asks a peer which members it removed or lost contact with. etcd members do not report this. */
 export function fetchPartitionReport(
   client: PeerClient,
   timeoutMs: number,
@@ -107,8 +110,8 @@ export function fetchPeerHashKv(
 }
 
 /**
- * Fetches a peer's newest revision if it is at least `from`; a lower one may be reported as `from` − 1. This way an
- * etcd member need not read its rows when it has no newer ones.
+ * Fetches a peer's newest revision. The result is exact only if it is at least `from`; a lower revision may be reported
+ * as `from` − 1. This spares an etcd member with no newer revisions from reading all its rows.
  *
  * @param readTimeoutMs  how long an etcd member may take to read its rows
  */
@@ -199,7 +202,7 @@ export function fetchPeerRow(
   );
 }
 
-/** Asks when revisions were written. See `PeerTransport.revisionTimes`. */
+/** Asks a peer for the write times of the revisions from `from` on. See `PeerTransport.revisionTimes`. */
 export function fetchPeerRevisionTimes(
   client: PeerClient,
   options: { readonly from: number; readonly clusterId: bigint; readonly timeoutMs: number },

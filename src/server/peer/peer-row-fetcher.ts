@@ -27,7 +27,10 @@ export class PeerRowFetcher {
     this.#clients = members.map(({ peerUrls }) => new PeerClient({ urls: peerUrls, dialMs, lookup, tls }));
   }
 
-  /** Like `PeerTransport.row`, but reports a row as unavailable only if no member has it: they may all be starting. */
+  /**
+   * Asks all peers for the row at a revision, and calls `each` for every copy received. Calls it with undefined only
+   * when every peer has answered that it lacks the row, since a peer that does not answer may still be starting.
+   */
   row(revision: Revision, each: (copy: Uint8Array | undefined) => void): void {
     const { own, timeoutMs } = this.#options;
     let refusals = 0;

@@ -105,7 +105,7 @@ export class Peer implements RaftMessageTarget {
     this.#prober = new PeerProber({ peer: id, client, clock, log, onRoundTrip: (s) => metrics.roundTrip(id, s) });
   }
 
-  /** See `PeerProber.wallMs`. */
+  /** The peer's current wall clock time, ms since the epoch; undefined if it did not answer the last probe in time. */
   get wallMs(): number | undefined {
     return this.#prober.wallMs;
   }

@@ -72,7 +72,8 @@ export class PeerProber {
         }
         const took = clock.mono() - start;
         this.#error = '';
-        // If this process was paused meanwhile, it is unknown when the peer read its clock.
+        // Estimate the peer's clock only from a timely response. A response after the timeout means that this process
+        // was paused, so it is unknown when the peer read its clock.
         if (took <= timeoutMs) this.#wallOffsetMs = now - (start + took / 2);
         this.#roundTripMs =
           this.#roundTripMs === undefined ? took : this.#roundTripMs * (1 - smoothing) + took * smoothing;

@@ -16,8 +16,8 @@ import { resolvConfPath } from '../../host/platform/paths.ts';
 export { dnsSearchNames, parseResolvConf };
 
 /**
- * Timeout of the first DNS query, ms, and the number of attempts; later attempts wait longer. Connecting times out
- * after 2 s in total, and the next connection attempt uses a late answer.
+ * Timeout of the first DNS query, ms, and the number of attempts; later attempts wait longer. The attempts may outlast
+ * the connect timeout of 2 s. An answer that arrives after that is used by the next connection attempt.
  */
 const dnsTimeoutMs = 700;
 const dnsTries = 3;

@@ -64,7 +64,7 @@ export interface PeerRoutesOptions {
   readonly onPromoted?: ((id: MemberId, peer: CallPeerInfo) => void) | undefined;
   /** Returns this member's report on the peers that it removed or lost contact with. */
   readonly partitionReport?: () => PartitionReport;
-  /** See `LogBackend.rowCopy`. */
+  /** Returns a row's on-disk record, for a peer whose own copy is corrupt; undefined if this member lacks the row. */
   readonly rowCopy: (revision: Revision) => Uint8Array | undefined;
   /** Encodes the write times of the revisions from `revision` on. */
   readonly timesFrom: (revision: number) => Iterator<Uint8Array>;
@@ -140,7 +140,8 @@ class Routes {
   }
 
   /**
-   * Registers an unknown sender as a remote if its request lists its peer URLs, so that this member can reply to it.
+   * If the sender is not a known member yet but lists its peer URLs, adds it to the transport as a temporary peer (a
+   * "remote"), so that this member can reply to it.
    */
   #registerRemote(request: HttpRequest): void {
     const { transport, member } = this.#options;

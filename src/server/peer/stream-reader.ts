@@ -17,9 +17,9 @@ const redialMs = 100;
 /** The redial interval after a peer has reported that this member was removed, ms. */
 const removedRedialMs = 1000;
 /**
- * How long a silent stream is kept while a new one is being opened, ms. Closing it earlier would only make the peer
- * fall back to POST. If the network drops all inbound traffic, a new stream would not help; otherwise the new stream
- * replaces the old one.
+ * How long a stream whose read timeout has expired stays open while its replacement is being opened, ms. Closing it
+ * earlier gains nothing, and would make the peer fall back to POST requests. If the network drops all inbound traffic,
+ * a new stream would not work either; otherwise the new stream soon replaces the old one.
  */
 const silentMaxMs = 60_000;
 /** Maximum number of bytes read from the body of an error response. */
@@ -50,7 +50,7 @@ export class PeerStreamReader {
   #request: ClientRequest | undefined;
   #watch: Timer | undefined;
   #redial: Timer | undefined;
-  /** Closes a silent stream. */
+  /** Closes the previous stream, which has timed out but is kept until its replacement is open. */
   #dropSilent: (() => void) | undefined;
   #dialledMs = -Infinity;
   #redialMs = redialMs;
@@ -84,7 +84,7 @@ export class PeerStreamReader {
     const { url } = client;
     let over = false;
     let request: ClientRequest | undefined;
-    /** Set when this stream is silent and another one is being opened. */
+    /** Closes this stream. Set once its read timeout has expired and a replacement is being opened. */
     let drop: (() => void) | undefined;
     const fail = (what: string, error: string): void => {
       if (over) return;
@@ -124,11 +124,12 @@ export class PeerStreamReader {
     });
     let checkedMs = heardMs;
     /**
-     * Whether this process was paused for longer than the read timeout. The peer has then abandoned the connection,
-     * too, and buffered messages are stale and may come from a former leader. etcd reads them, but usually receives
-     * messages of the new term by POST first, and ignores the old ones because of their lower term (its TestIssue20271
-     * relies on that). Here the stream's data would always arrive first, so it is dropped. The peer resends what is
+     * Whether this process was paused for longer than the read timeout. If so, the stream's buffered messages must be
+     * dropped: the peer has abandoned the connection, and they may come from a former leader. The peer resends what is
      * missing, from its log or as a snapshot.
+     *
+     * etcd does read such messages. But it usually gets messages of the new term by POST first, and so ignores the old
+     * ones (its TestIssue20271 relies on that). In tsetcd, the stream's stale messages would always be read first.
      */
     const stoodStill = (): boolean => clock.mono() - checkedMs > this.#options.readTimeoutMs;
     this.#watch = clock.every(this.#options.readTimeoutMs / 4, () => {

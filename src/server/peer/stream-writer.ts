@@ -1,6 +1,6 @@
 /**
- * The sending end of a stream: the response to a peer's GET. All messages of one turn are sent in
- * one write.
+ * The sending end of a raft stream, which is the response to a peer's GET request. All messages of one event-loop turn
+ * are sent in one write.
  */
 import type { Clock } from '../../base/clock.ts';
 import { failpoint } from '../../base/failpoint.ts';
@@ -43,8 +43,8 @@ export class PeerStreamWriter {
   readonly #options: PeerStreamWriterOptions;
   #attached: AttachedStream | undefined;
   /**
-   * Number of bytes that would be buffered if the peer had read nothing since the last check. A smaller buffer shows
-   * progress.
+   * Number of bytes that would be buffered if the peer had read nothing since the last check. If fewer are buffered,
+   * the peer is still reading.
    */
   #offeredBytes = 0;
   #lastProgressMs = 0;

@@ -64,7 +64,9 @@ export interface TransportEvents {
   step(m: Message): void;
   reportUnreachable(id: MemberId): void;
   reportSnapshot(id: MemberId, ok: boolean): void;
-  /** Whether the member was permanently removed, so that it may be notified of that. */
+  /**
+   * Whether member `id` was permanently removed from the cluster. Only such a member may be sent a "removed" response.
+   */
   isRemoved(id: MemberId): boolean;
   /** Called each time a peer reports that this member was removed from the cluster. */
   removed(from: MemberId): void;
@@ -203,8 +205,8 @@ export class HttpTransport implements PeerTransport, FencingTransport {
     const common = { own: this.own, client: peer.client, clock: this.#clock, rate: this.#rate };
     this.#track(peer, message, (done) =>
       sendStoreFiles({ ...common, message, files, held, thread }, (error, bytes, answer) => {
-        // If the member cannot use the files, or one of them is unreadable here, send a bbolt file next time. That
-        // would not help a member that is out of space or busy with another transfer.
+        // Fall back to a bbolt file next time if the receiver cannot use the store's files, or if one is unreadable
+        // here. Do not fall back if the receiver is only out of space or busy, since a bbolt file would fail, too.
         if (
           error instanceof DiskError ||
           (answer !== undefined && !isSnapshotAccepted(answer) && !isRetryLater(answer))
@@ -427,9 +429,9 @@ export class HttpTransport implements PeerTransport, FencingTransport {
   }
 
   /**
-   * Asks a peer for its newest write; undefined without an answer.
+   * Asks a peer for its newest revision and that revision's first row. `done` gets undefined if it does not answer.
    *
-   * @param from  see `PeerTransport.revisions`
+   * @param from  the lowest revision that must be reported exactly; see `PeerTransport.revisions`
    */
   newestWrite(id: MemberId, from: number, done: (newest: PeerNewestWrite | undefined) => void): void {
     const client = this.#peers.get(id)?.client;

@@ -20,7 +20,7 @@ import { ProxyUpstream } from './upstream.ts';
 import { WatchProxy } from './watch-proxy.ts';
 import { sleep } from '../../base/sleep.ts';
 
-/** Delay between attempts of the initial linearizable read that the ordering option needs, ms. */
+/** Delay between attempts of the linearizable read that `--experimental-serializable-ordering` needs at startup, ms. */
 const orderingRetryMs = 1000;
 
 export interface GrpcProxyOptions extends Omit<ClusterProxyOptions, 'upstream' | 'client'> {
@@ -36,7 +36,7 @@ export interface GrpcProxyOptions extends Omit<ClusterProxyOptions, 'upstream' |
 export class GrpcProxy {
   readonly table = new GrpcHandlerTable();
   readonly metrics: ProxyMetrics;
-  /** A client that sees the members as the proxy's clients do. */
+  /** A client for the members that applies the proxy's namespace, leasing and ordering options. */
   readonly client: Client;
   readonly #cluster: ClusterProxy;
   readonly #connection: FailoverConnection;
@@ -84,8 +84,8 @@ export class GrpcProxy {
   }
 
   /**
-   * Starts the proxy. With ordering, resolves after a first linearizable read, whose revision is
-   * the lower limit for all later reads.
+   * Starts the proxy. With `serializableOrdering`, first waits for a linearizable read; no later read may return an
+   * older revision than that one.
    */
   static async open(options: GrpcProxyOptions): Promise<GrpcProxy> {
     const connection = new FailoverConnection(options.client);

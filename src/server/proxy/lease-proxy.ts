@@ -243,7 +243,7 @@ class LeaseRenewer {
     });
   }
 
-  /** Closes all other streams. */
+  /** Makes `stream` the one in use, and cancels all other streams. */
   #closeOtherStreams(stream: RenewalStream | undefined): void {
     this.#stream = stream;
     for (const other of this.#streams.keys()) {

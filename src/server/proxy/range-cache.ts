@@ -65,8 +65,9 @@ export class RangeCache {
   }
 
   /**
-   * @param request  the encoded request with `serializable` set;
-   * @param who  the identity it belongs to
+   * Builds the cache key of a Range request.
+   * @param request  the encoded request, with `serializable` set
+   * @param who  identifies the caller's credentials, so that users do not share responses
    */
   static cacheKey(request: Uint8Array, who: string): string {
     return `${who}\u0000${bytesToLatin1(request)}`;

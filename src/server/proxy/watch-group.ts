@@ -115,7 +115,7 @@ export class ProxyWatchHub {
     return group;
   }
 
-  /** Called when a client's session begins to use the hub, which stays open for it. */
+  /** Registers a client stream as a user of this hub. The hub stays open until all users have called `leave`. */
   enter(): void {
     this.#users++;
   }
@@ -147,8 +147,9 @@ export class ProxyWatchGroup {
   }
 
   /**
-   * @param fromNow  true if the receiver's `nextRevision` is only a lower bound, so that it may join the most advanced
-   * upstream watch
+   * Attaches a client's watcher to a suitable upstream watch, or opens a new one for it.
+   * @param fromNow  true if the watcher wants only new events. Its `nextRevision` is then only a lower bound, so it may
+   * join the most advanced upstream watch
    * @param storeRevision  the latest known revision of a member
    */
   add(receiver: WatchReceiver, fromNow: boolean, storeRevision: number): WatchBroadcast {
@@ -166,7 +167,7 @@ export class ProxyWatchGroup {
     return best;
   }
 
-  // ---- called by broadcasts
+  // ---- called by the upstream watches (`WatchBroadcast`)
 
   /**
    * Called when an upstream watch (broadcast) has advanced. Merges it with another one that is at the same revision, if
@@ -275,8 +276,8 @@ export class WatchBroadcast {
       // Copy the list, since a receiver may leave while it is served.
       for (const r of [...this.#receivers]) r.events(header, encoded);
     } else {
-      // This watch has caught up only if the progress notification has the member's current revision. One that does not
-      // cover this watch has an older revision.
+      // This watch has caught up only if its progress revision equals the member's revision in the response header. If
+      // the progress notification does not apply to this watch, the progress revision is older.
       const hasCaughtUp = batch.revision === responseRevision(batch.raw);
       if (hasCaughtUp && (this.#position === 'past' || batch.revision + 1 >= this.nextRevision))
         this.#position = 'present';

@@ -70,8 +70,8 @@ export class WatchProxy {
     { readonly hub: ProxyWatchHub; readonly waiting: Set<WatchSession>; timer: boolean }
   >();
   /**
-   * Permission checks by identity and range: the running check, and the next one, which is shared by the requests that
-   * arrived after the running one was sent.
+   * The permission checks in progress, by identity and key range. `running` has been sent to a member. `next` starts
+   * after it, and is shared by all watch requests that arrive meanwhile.
    */
   readonly #permissionChecks = new Map<
     string,
@@ -139,8 +139,9 @@ export class WatchProxy {
   }
 
   /**
-   * Checks whether the identity may watch the range, and returns a member's revision. Callers that arrive while a check
-   * is pending share the next check, since the pending one's revision may be older than one they have already seen.
+   * Checks whether the identity may watch the range, and returns a member's current revision. Callers that arrive
+   * during a check wait for the next one, and share it. They cannot use the running check, since its revision may be
+   * older than one that they have already seen.
    */
   admit(identity: CallerIdentity, key: Uint8Array, end: Uint8Array): Promise<PermissionCheck> {
     const id = `${identity.key}\n${key.length}:${Buffer.from(key).toString('latin1')}${Buffer.from(end).toString('latin1')}`;

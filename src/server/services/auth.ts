@@ -61,7 +61,7 @@ export function registerAuthService(context: ServiceContext): void {
     const { logins, member } = context;
     if (!member.auth.enabled) return authenticate(context, call, authenticateAttemptsMax, () => {});
     const { name: user, password } = call.request;
-    // Only the last address was added by the connected proxy; the client may have spoofed the others.
+    // Use only the last forwarded-for address, which the connected proxy added. The client may have spoofed the others.
     const client = forwardedForAddresses(call.metadata).split(',').at(-1)?.trim();
     const { address, connection } = call.peer;
     const attempt = { from: connection === undefined ? address : `${address}:${connection}`, client, user, password };
@@ -109,7 +109,10 @@ function authenticate(
   });
 }
 
-/** Calls `fn` at most once: a retried login checks its password again, but has already left the queue. */
+/**
+ * Wraps `fn` so that it runs at most once. A retried login checks its password again, but must leave the login queue
+ * only once.
+ */
 function once<T>(fn: (value: T) => void): (value: T) => void {
   let done = false;
   return (value) => {

@@ -22,7 +22,8 @@ export function registerBackupService(context: ServiceContext): void {
         if (request === undefined) return;
         const { revision } = request;
         if (revision < 1 || revision > member.kv.currentRev) return scope.fail(errors.futureRev);
-        // The snapshot is opened in the same event-loop turn, so that it matches this compacted revision.
+        // Read the compacted revision in the same event-loop turn in which the snapshot is opened, so that the two
+        // match.
         const compacted = Math.max(0, member.kv.compactRev);
         const store = {
           get backend() {

@@ -81,7 +81,10 @@ export class LockElectionContext {
     });
   }
 
-  /** Registers a long-running method. `disconnected` is aborted when the caller cancels or disconnects, or the member stops. */
+  /**
+   * Registers a long-running method. `disconnected` is aborted when the caller cancels or disconnects, or the member
+   * stops.
+   */
   unary<Req, Res>(
     method: MethodDef<Req, Res>,
     answer: (client: Client, request: Req, disconnected: AbortController) => Promise<Res>,

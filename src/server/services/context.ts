@@ -51,7 +51,7 @@ export interface MethodAdmissionRule<Req, Res = unknown> {
    * checked and the request is served.
    */
   readonly read?: ((request: Req) => boolean) | undefined;
-  /** Identifies the requests with small responses, for a method that may otherwise have large ones. */
+  /** Whether this request is known to have a small response. For methods whose responses may otherwise be large. */
   readonly short?: ((request: Req) => boolean) | undefined;
 }
 

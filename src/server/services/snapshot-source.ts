@@ -10,8 +10,8 @@ export interface DbSnapshotSource {
 
 export interface DbSnapshotReader {
   /**
-   * Length of the file, a multiple of the page size; Snapshot messages count down from it. Reads
-   * the whole store to compute it.
+   * Length of the file, a multiple of the page size. It is needed for `remaining_bytes` in Snapshot responses.
+   * Computing it reads the whole store.
    */
   totalBytes(): Promise<number>;
   /** The next chunk of the file, of any length; undefined at the end. Owned by the caller. */

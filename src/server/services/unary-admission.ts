@@ -63,7 +63,7 @@ export class UnaryCallAdmission<Req, Res> {
  */
 class PendingAdmission<Req, Res> {
   call: UnaryCall<Req, Res> | undefined;
-  /** Whether the read could not be answered at once. */
+  /** Whether the call had to wait, because the linearizable read was not confirmed synchronously. */
   waits = false;
   /** For a traced call, the span that covers its wait for the linearizable read. */
   wait: TraceSpan | undefined;

@@ -79,7 +79,7 @@ function encodeEvent(event: WatchEvent): Uint8Array {
  * thousands of watchers could exhaust memory.
  */
 export class WatchEventEncoder {
-  /** Number of small events that are cached, for deliveries with a single change. A power of two. */
+  /** Number of slots in the cache of small encoded events, used for responses with a single event. A power of two. */
   static readonly slots = 64;
   readonly #kv: (Uint8Array | undefined)[] = new Array<Uint8Array | undefined>(WatchEventEncoder.slots);
   readonly #prev: (Uint8Array | undefined)[] = new Array<Uint8Array | undefined>(WatchEventEncoder.slots);
@@ -132,11 +132,10 @@ export class WatchEventEncoder {
   }
 
   /**
-   * Encodes the messages for one delivery.
+   * Encodes a batch of events for one watcher as one or more WatchResponse messages.
    *
-   * @param fragmentBytes  0: a single message of any size. Otherwise, a message that reaches this
-   * size is split between events, and all parts but the last are marked as fragments. A larger
-   * single event gets a message of its own.
+   * @param fragmentBytes  0: a single message of any size. Otherwise, a message that reaches this size is split between
+   * events, and all parts but the last are marked as fragments. A larger single event gets a message of its own.
    */
   messages(
     header: Uint8Array,
@@ -158,7 +157,7 @@ export class WatchEventEncoder {
   }
 }
 
-/** Deliveries with at least this many events are encoded in steps; they take about 0.5 ms. */
+/** A batch of at least this many events is encoded over several event-loop turns. This many take about 0.5 ms. */
 export const largeDeliveryEventsMin = 1024;
 /** Maximum number of events, and of bytes, that are encoded between yields. */
 const eventsPerStep = 256;

@@ -17,8 +17,8 @@ const batchDelayMsMax = 1000;
  */
 export const batchingWatchStreamsMax = 100;
 /**
- * Maximum size of one message. Small messages are copied directly to the connection's output (`inlineCopyBytesMax`),
- * and so do not fill the stream's queue.
+ * Maximum size of one batched message, in bytes. Messages this small are copied directly to the connection's output
+ * buffer (see `inlineCopyBytesMax`), so they do not fill the stream's send queue.
  */
 const messageBytesMax = 4096;
 /** A batch is flushed early at this size, in bytes: the connection reuses output buffers of this size. */
@@ -56,8 +56,9 @@ export class WatchEventBatcher {
   }
 
   /**
-   * Adds a delivery to the batch. @returns false if the caller must send it at once, since it is large or has no
-   * events. All earlier deliveries have then been flushed
+   * Adds one watcher's events to the batch.
+   * @returns false if they were not added, because they are too large or there are none. The batch has then been
+   * flushed, and the caller must send this delivery itself
    */
   take({ watcher, events, rev, compactRev }: WatchDelivery): boolean {
     const bytes = watchDeliveryBytes(events);

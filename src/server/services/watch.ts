@@ -1,11 +1,13 @@
 /**
  * The Watch service: many watchers on one stream.
  *
- * The hub delivers synchronously, and each delivery is encoded and sent at once. So a client
- * receives messages in the right order: "created" before the first event, progress after the events
- * that it covers. When the call's buffer is full, the stream accepts no deliveries (the hub keeps
- * the events or reads them again later) and reads no requests until the buffer has drained. The
- * same applies while a delivery of very many events is encoded, which takes several turns.
+ * `WatchHub` passes each watcher's events or progress (a "delivery") to the stream synchronously, and the stream
+ * encodes and sends them at once. So a client receives messages in the right order: "created" before the first event,
+ * and a progress notification after the events up to its revision.
+ *
+ * While the call's send buffer is full, the stream accepts no deliveries and reads no requests. `WatchHub` keeps the
+ * events, or reads them again later. The same applies while a delivery of very many events is encoded, which takes
+ * several event-loop turns.
  */
 import {
   type WatchCancelRequest,
@@ -96,7 +98,7 @@ class WatchSession {
   #full = false;
   /** Messages held back by a failpoint. */
   readonly #held: (readonly Uint8Array[])[] = [];
-  /** Messages queued behind a large delivery that is still being encoded; undefined if there is no such delivery. */
+  /** Messages that must wait until a large batch of events has been encoded; undefined while none is being encoded. */
   #behind: (readonly Uint8Array[])[] | undefined;
 
   constructor(context: ServiceContext, scope: StreamCallScope<WatchRequest, WatchResponse>, shared: SharedWatchState) {
@@ -220,7 +222,7 @@ class WatchSession {
   #cancel(request: WatchCancelRequest): void {
     const wireId = exactWatchId(request);
     const aliased = this.#aliases?.get(BigInt(wireId));
-    // The hub's negative ids are internal aliases, so a client's negative id must never be used as a hub id directly.
+    // Never pass a client's negative ID to `WatchHub` directly: there, negative IDs are aliases for other watch IDs.
     const hubId = aliased ?? (typeof wireId === 'number' && wireId >= 0 ? wireId : undefined);
     if (hubId === undefined) return;
     if (this.#stream.compacted.has(hubId)) this.#countCompacted(-1);
@@ -262,7 +264,7 @@ class WatchSession {
     const { clock } = this.#context.member;
     const start = clock.mono();
     this.#write(d);
-    // The timing of a large delivery is reported when its encoding finishes.
+    // A large batch of events is encoded asynchronously, and its duration is recorded when that finishes.
     if (d.events.length >= largeDeliveryEventsMin) return;
     const ms = clock.mono() - start;
     const { watchTimes } = this.#context;
@@ -294,9 +296,7 @@ class WatchSession {
     }
   }
 
-  /**
-   * Encodes and sends a very long delivery over several turns; all other messages wait meanwhile.
-   */
+  /** Encodes and sends a large batch of events over several event-loop turns. All other messages wait meanwhile. */
   #writeLong(header: Uint8Array, wireId: WireWatchId, events: readonly WatchEvent[], fragmentBytes: number): void {
     const { clock } = this.#context.member;
     const start = clock.mono();

@@ -167,7 +167,8 @@ export class Snapshotter {
    */
   purge(keep: number): string[] {
     const all = this.#disk.list(this.#dir);
-    // Received databases that raft did not need take the most space, and no restart will use them.
+    // Regardless of `keep`, remove stores that were received from the leader but never installed, if they are older
+    // than the newest recorded snapshot. They take the most space, and no restart will use them.
     const isUnused = (n: string): boolean =>
       databaseName.test(n) &&
       parseFileIndex(n) < this.#recorded &&

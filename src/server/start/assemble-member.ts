@@ -69,8 +69,9 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   cluster.forceOut(findUnappliedForcedRemovals(parts.markers, state.raftInitial));
   const { entries, snapshotIndex, snapshotTerm } = state.raftInitial;
   const lastIndex = entries.at(-1)?.Index ?? 0;
-  // Forget revision times left over from data that was replaced. If no leader has written to the raft log (a new or
-  // restored member), no saved time is valid. Otherwise, each unapplied entry accounts for at most one more revision.
+  // Discard saved write times of revisions that this data cannot contain; they are left over from replaced data. If no
+  // leader has written to the raft log (a new or restored member), discard all of them. Otherwise keep them up to the
+  // store's revision, plus one revision for each unapplied entry.
   const isUnused = (entries.at(-1)?.Term ?? snapshotTerm) <= 1;
   times.forgetAfter(isUnused ? 0 : kv.currentRev + Math.max(0, lastIndex - backend.consistentIndex));
   times.opened(kv.currentRev);
@@ -80,14 +81,15 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   const peerNetwork = createPeerNetwork(parts);
   undo.push(() => peerNetwork?.close());
   const transport = server.transport ?? peerNetwork?.transport ?? nullPeerTransport;
-  // A joining member has no data to compare: it gets everything from its peers.
+  // Decide whether to compare this member's data with its peers' before it first serves clients. A joining member has
+  // an empty raft log and is exempt, since it gets all its data from its peers.
   const isCompared =
     transport.revisions !== undefined &&
     entries.length + snapshotIndex > 0 &&
     !config.skipFencing &&
     !hasServedIn(cluster.members(), memberId);
-  // A restored member starts with a raft snapshot, and may have taken further snapshots while it was not yet allowed to
-  // serve.
+  // The revision that came from a restore; 0 if none. A restored member has a raft snapshot, but not necessarily its
+  // first one: it may have taken more while it was not yet allowed to serve.
   const restoredRev = snapshotIndex > 0 ? kv.currentRev : 0;
   const member: Member = new Member({
     config,
@@ -132,7 +134,8 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
     onSlice: (ms) => turns?.note('apply', ms),
     onApplied: (request, result, ms) => {
       metrics.applied(request, result, ms);
-      // Once the log that existed at startup has been applied, any saved time for a later revision is stale.
+      // Once the raft log that existed at startup has been applied, discard saved write times of later revisions. They
+      // are left over from replaced data.
       if (member.appliedIndex >= lastIndex) times.forgetAfter();
       times.applied(kv.currentRev, request, member);
     },

@@ -3,8 +3,8 @@ import { isIndexNearlyComplete } from '../../store/revlog/checkpoint/index-copy.
 import { indexReceivedStore, type IndexReceivedStoreOptions } from './index-received-store.ts';
 
 /**
- * Does nothing if the index came with the store and is not very large: the member indexes the last rows when it opens
- * the store. Starting a thread for that would take longer than all other steps after the transfer.
+ * Completes or builds the key index of a received store. Does nothing if the store came with an almost complete index:
+ * the member indexes the remaining rows when it opens the store, which is faster than starting a thread.
  *
  * @throws like `indexReceivedStore`
  */

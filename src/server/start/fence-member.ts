@@ -1,4 +1,7 @@
-/** Sets up fencing for a member: selects the checks that apply to it, and the error with which each check stops it. */
+/**
+ * Sets up fencing: the checks that stop a member which must not take part in the cluster, for example because it has
+ * lost its data. Selects the checks that apply to this member, and the error with which each one stops it.
+ */
 import { UnusableDataError } from '../bootstrap/data-dir.ts';
 import type { Member } from '../consensus/member.ts';
 import { hasServedIn } from '../fencing/decide.ts';
@@ -23,7 +26,7 @@ export function fenceMember(options: FenceMemberOptions, member: Member, transpo
   const stopError = (): Error =>
     isNew ? refuseKnownMember(state) : new UnusableDataError(rebootstrappedMessage(config.dataDir));
   const past = isNew ? 'new' : hasServedIn(member.cluster.members(), state.memberId) ? 'served' : 'restored';
-  // Any other member that has not served is joining.
+  // `past` is also 'restored' for a member that is merely joining the cluster. Skip the check for such a member.
   const isChecked = !config.skipFencing && (past !== 'restored' || wasRestored(state.raftInitial));
   const admission: PeerFenceOptions['admission'] = {
     past,
@@ -36,9 +39,9 @@ export function fenceMember(options: FenceMemberOptions, member: Member, transpo
 }
 
 /**
- * Returns the error for a member that its peers know to have served clients, although its own log does not show that.
- * Also marks the log as having lost entries, unless the member was restored from a backup: a restored member may start
- * once its peers have been stopped or restored, too.
+ * Returns the startup error for a member that has served clients according to its peers, but not according to its own
+ * log. Also marks the WAL as having lost entries, which blocks later starts. A member restored from a backup is not
+ * marked, since it may start once its peers have been stopped or restored, too.
  */
 export function refuseKnownMember(state: {
   readonly raftInitial: Pick<BootstrapResult['raftInitial'], 'snapshotTerm'>;

@@ -2,11 +2,14 @@
 import { openSegmentsMin } from '../../store/revlog/segment-readers.ts';
 import { defaultWireLimits } from '../../wire/limits.ts';
 
-/** File descriptors reserved for Node itself (about 35), the log, `openSegmentsMin` segments, and connections to and from six peers. */
+/**
+ * File descriptors that clients may not use. They are reserved for Node itself (about 35), the log, `openSegmentsMin`
+ * segment files of the store, and connections to and from six peers.
+ */
 const reservedDescriptors = 300;
 /**
- * A process with a lower descriptor limit than `descriptors` reserves only as many as etcd does, and keeps fewer
- * segment files open.
+ * Settings for a process that may open fewer than `descriptors` files. It reserves only as many descriptors as etcd
+ * does (`reserved`), and keeps fewer of the store's segment files open (`openSegments`).
  */
 const lowFdLimit = { descriptors: 2048, reserved: 150, openSegments: 16 };
 /** Maximum number of open segment files: enough for a store of 256 GiB. */

@@ -81,8 +81,8 @@ function processConnections(
 }
 
 /**
- * Registers a member of this process. The descriptor reserve covers the files of one member, so those of additional
- * members are counted as connections.
+ * Counts another listening member in this process. The reserved file descriptors suffice for only one member, so each
+ * further member's descriptors are charged to the shared connection limit.
  */
 function addMember(shared: ProcessConnections, undo: CleanupStack): void {
   if (++shared.members > 1) shared.open += fdsPerExtraMember;

@@ -31,8 +31,8 @@ export async function prepareDataDir(
   if (!initialized) await checkInitialCluster(config, peerUrls);
   const lock = openDataDir(disk, paths, log);
   undo.push(() => lock.release());
-  // Refuse a placeholder without a store only if there is no WAL either. With a WAL, bootstrap decides whether the
-  // store can be rebuilt.
+  // Refuse a directory that has only the placeholder file `member/snap/db`, but neither a store nor a WAL. If there is
+  // a WAL, bootstrap decides whether the store can be rebuilt.
   if (!initialized && isPlaceholderWithoutStore(disk, paths.snapDir))
     throw new UnusableDataError(
       `${paths.databaseFile} is only a placeholder, and the store ${paths.backendDir} and the WAL are missing: ` +

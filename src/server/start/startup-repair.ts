@@ -76,8 +76,8 @@ export async function repairStartupRowsFromPeers(
   });
   const missing = new Set(rows);
   /**
-   * Row copies received from peers. They are written further down in this function, so that a disk error aborts
-   * startup.
+   * Rows received from peers. They are collected here and written by the loop below, not in the network callback, so
+   * that a disk error aborts startup.
    */
   const copies: Parameters<RepairableStore['repairRow']>[] = [];
   const store: RepairableStore = { lostRows: () => [], repairRow: (...copy) => void copies.push(copy) };

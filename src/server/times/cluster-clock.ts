@@ -43,8 +43,8 @@ export class ClusterClock {
 }
 
 /**
- * Returns the first of these times that is close to a majority of the clocks. If there are fewer than `countMin` times,
- * the missing ones count as disagreeing.
+ * Returns the first time in `clocksMs` that agrees with a majority of the clocks, within the skew tolerance. The
+ * majority is taken of at least `countMin` clocks; missing ones count as disagreeing.
  */
 function findMajorityClock(clocksMs: readonly number[], countMin = 0): number | undefined {
   const count = Math.max(clocksMs.length, countMin);

@@ -18,7 +18,9 @@ const fileBytesMax = 64 * 1024;
 /** A run of revisions whose times came from the same clock: from `first` up to the next run. */
 interface ClockStretch {
   readonly first: number;
-  /** Identifies a boot of the machine; `many` if the times were not confirmed. */
+  /**
+   * Identifies the boot of the machine during which the times were recorded. The value `many` marks them unreliable.
+   */
   readonly boot: string;
   /** The wall clock time at boot, ms since the epoch. It changes when the clock is set. */
   readonly offsetMs: number;
@@ -41,8 +43,9 @@ export function clearDoubtfulTimes(
 }
 
 /**
- * Whether the times of a run of revisions are unreliable. The latest setting of a clock is assumed to be correct. A
- * clock that only jumped forward does not make earlier times unreliable, since a paused virtual machine looks the same.
+ * Whether the times of a range of revisions are unreliable, because the clock was corrected later in the same boot. The
+ * clock's latest setting is assumed to be right. A clock that only jumped forward is not treated as corrected, since
+ * resuming a paused virtual machine looks the same.
  */
 function isDoubtful({ first, boot, offsetMs }: ClockStretch, all: readonly ClockStretch[]): boolean {
   if (boot === 'many') return true;

@@ -1,7 +1,7 @@
 /**
- * Maintains the times of revisions while the member runs. It asks other members for times that are
- * unknown here, usually because the revisions came with a snapshot, and removes the times of
- * compacted revisions. Both run in slices, and nothing waits for them.
+ * Maintains the table of when each revision was written, while the member runs. It asks other members for times that
+ * are unknown here, usually because the revisions came with a snapshot. It also removes the times of compacted
+ * revisions. Both tasks run in the background, in short time slices.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { MemberId } from '../../raft/types.ts';
@@ -18,8 +18,8 @@ const checkIntervalMs = 2000;
 const sliceMs = 1;
 const pauseMs = 5;
 /**
- * How much the table of revision times must have grown before the times of compacted revisions are removed, in bytes.
- * This is enough for about 30,000 seconds in which writes occurred.
+ * The times of compacted revisions are removed only after the table has grown by this many bytes. The table grows that
+ * much in about 30,000 seconds of continuous writes.
  */
 const growthBytes = 64 * 1024;
 /**
@@ -129,7 +129,9 @@ export class RevisionTimesSync {
     );
   }
 
-  /** Runs `steps`, and replaces `table` by the result, unless it was replaced meanwhile. */
+  /**
+   * Runs `steps` in time slices, and installs the resulting table. Gives up if `table` is no longer the current table.
+   */
   #run(
     steps: Generator<void, RevisionTimesTable, void>,
     table: RevisionTimesTable,

@@ -21,9 +21,7 @@ import { clearDoubtfulTimes, legacyClocksFileName } from './legacy-clocks.ts';
 
 /** The file's name in the `member` directory. */
 export const revisionTimesFileName = 'revision-times';
-/**
- * Number of runs of revisions in the table that one `findMissing` call examines, which takes less than a millisecond.
- */
+/** Maximum number of revision ranges in the table that one `findMissing` call examines. That takes less than 1 ms. */
 const runsSearched = 1000;
 /**
  * If an entry's timestamp is this many seconds before the previous one, the cause is a wrong clock rather than a
@@ -76,7 +74,9 @@ export class RevisionTimes {
    * Revision 1 is the empty store.
    */
   missingFrom: number | undefined = 2;
-  /** Incremented whenever more times go missing. */
+  /**
+   * Incremented whenever revisions are added without a write time, so that the background sync asks the peers again.
+   */
   gaps = 0;
   /** The store's revision after the newest entry. */
   #revision = 0;
@@ -84,14 +84,20 @@ export class RevisionTimes {
   #appliedMs = 0;
   /** When the store was opened, monotonic ms. */
   #openedMs = 0;
-  /** A revision whose write time may be unknown, and a time at which it is known to have existed, monotonic ms. */
+  /**
+   * A revision, and a monotonic time (ms) at which it already existed. Serves lookups by time when the revision's own
+   * write time is unknown.
+   */
   #existed = { revision: 0, atMs: 0 };
   /** The time for which `#warnIfSetBack` has last logged, seconds since 1970. */
   #warnedTime = 0;
 
-  /** Returns the timestamp in the newest request ID, Unix ms. Set when the member is created. */
+  /**
+   * Returns the timestamp in this member's newest request ID, Unix ms, to be saved along with the revision times. Set
+   * when the member is created.
+   */
   idMs: () => number = () => this.#file.idMs;
-  /** See `MemberOptions.newestIdMs`. */
+  /** The timestamp in the newest request ID that this member issued before startup, Unix ms. */
   readonly newestIdMs: number | undefined;
 
   constructor(options: RevisionTimesOptions) {
@@ -154,8 +160,8 @@ export class RevisionTimes {
   }
 
   /**
-   * Logs a warning if the clock was set back. New revisions then keep the previous revision's time, which the stored
-   * times do not reveal, so this warning is the only record.
+   * Logs a warning if the clock was set back. Until the clock catches up, new revisions get the same time as the
+   * previous one. The stored times do not show that this happened, so the warning is the only record.
    */
   #warnIfSetBack(revision: number, time: number): void {
     const { newestTime } = this.table;
@@ -191,8 +197,8 @@ export class RevisionTimes {
   }
 
   /**
-   * Encodes the times of the revisions from `from` on, for another member. Earlier tsetcd versions may send `from`
-   * negated.
+   * Encodes the write times of the revisions from `from` on, for another member. The sign of `from` is ignored, since
+   * earlier tsetcd versions may send it negated.
    */
   encoded(from: number): Generator<Uint8Array, void, void> {
     return encodeRevisionTimes(this.table, Math.abs(from));
@@ -252,8 +258,8 @@ export class RevisionTimes {
     const atMs = ago === undefined ? (at === undefined ? undefined : at * 1000) : nowMs - ago * 1000;
     if (atMs === undefined) return undefined;
     const since = Math.min(this.table.oldest * 1000, nowMs - (clock.mono() - this.#openedMs));
-    // Return no revision for a time well in the future: if the local clock is behind, that time may in fact have passed
-    // already.
+    // For a time that is well in the future, return 0 rather than the newest revision. If the local clock is behind,
+    // that time may already have passed, and the newest revision would be wrong.
     const revision = atMs > nowMs + clockSkewToleranceMs ? 0 : (this.at(atMs) ?? 0);
     const inDoubt = revision === 0 && atMs >= since ? true : undefined;
     const isApart = inDoubt && this.clock.isSkewed ? true : undefined;
@@ -278,8 +284,8 @@ export class RevisionTimes {
 const isoTime = (ms: number): string => new Date(ms).toISOString();
 
 /**
- * The user who made a request. Leaders, including etcd's, revoke expired leases as root, so that name does not mean
- * that a user revoked the lease.
+ * The user who made a request; empty for a lease revocation by root. Leaders, including etcd's, revoke expired leases
+ * in root's name, so such a request need not come from a user.
  */
 function userOf({ header, leaseRevoke }: InternalRaftRequest): string {
   const user = header?.username ?? '';

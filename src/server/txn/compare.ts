@@ -14,11 +14,13 @@ import { keysPerStep, txnOpsPerStep, type TimeSliceBudget, type PausableSteps } 
 /** A source for reads: the store, or the open write transaction of one entry. */
 export interface TxnReadView {
   range(query: RangeQuery): RangeResult;
-  /** Answers most compares from the index alone, without reading the row. */
+  /**
+   * Returns a key's version, create revision and mod revision from the index. Most compares then need not read the row.
+   */
   countsOf?(key: Uint8Array): KeyVersionInfo | undefined;
 }
 
-/** Number of compares and checks that read the store, for metrics. */
+/** Counts the store reads made by a transaction's compares and precondition checks, for metrics. */
 export interface StoreReadCounter {
   reads: number;
 }

@@ -85,8 +85,8 @@ function* txnSteps(
   scope: TxnCheckContext,
   budget: TimeSliceBudget,
 ): PausableSteps<TxnOutcome> {
-  // As in etcd's metrics, the comparisons and checks of a writing transaction count as another
-  // transaction.
+  // Count the store reads of compares and checks separately. For a transaction that writes, etcd's metrics count them
+  // as an additional transaction.
   const tally = { reads: 0 };
   const branches = yield* chooseTxnBranches(view, txn, budget, [], tally);
   const checks: TxnCheckState = {
@@ -104,8 +104,8 @@ function* txnSteps(
     scope.counted(reads);
     return { error, body: emptyBytes };
   }
-  // Take the shared buffer for as long as it is in use, since other reads may run while this
-  // transaction pauses.
+  // Remove the shared response buffer from `scratch` while using it, so that a transaction that runs while this one is
+  // paused allocates its own.
   const w = scratch ?? new ProtoWriter(scratchBytes);
   scratch = undefined;
   w.reset();
@@ -269,8 +269,8 @@ function checkOp(checks: TxnCheckState, op: RequestOp): Status | undefined {
 }
 
 /**
- * In a transaction, a negative revision does not mean the newest one, unlike in a single Range. It is compared with the
- * compacted revision, which is initially −1, and counts as compacted if it is lower.
+ * Checks the revision of a range within a transaction. Unlike in a plain Range, a negative revision is not simply the
+ * newest one: it fails as compacted if it is below the compacted revision, which is initially −1.
  */
 function checkRevision(r: RangeRequest, scope: TxnCheckContext): Status | undefined {
   if (r.revision === 0) return undefined;

@@ -46,8 +46,8 @@ export function buildRangeResponse(r: RangeRequest, result: RangeResult): RangeR
 }
 
 /**
- * Like `buildRangeResponse`, over several turns: half a million rows take a second to sort, and 0.1 s to
- * filter.
+ * Like `buildRangeResponse`, but can pause and continue in a later event-loop turn. Half a million rows take a second
+ * to sort, and 0.1 s to filter.
  */
 export function* buildRangeResponseSteps(
   r: RangeRequest,

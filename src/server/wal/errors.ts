@@ -13,8 +13,8 @@ export type WalErrorCode =
    */
   | 'lost'
   /**
-   * The member's store lacks data that the other members' stores had initially, so replaying the log cannot supply it.
-   * The error's reason says what to do.
+   * This member's store lacks data that the other members started with, for example from a restored backup. That data
+   * is not in the raft log, so replaying the log cannot supply it. The error's reason says what to do.
    */
   | 'lacks-store'
   /** The log has no record of the snapshot from which it should be read. */

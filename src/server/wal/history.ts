@@ -34,7 +34,7 @@ export interface WalHistoryReaderOptions {
 
 export class WalHistoryReader {
   readonly #options: WalHistoryReaderOptions;
-  /** The entries that were read, but not returned. The first one has the index `#first`. */
+  /** Entries that were read from the WAL but not yet returned by `next`. The first one has the raft index `#first`. */
   #entries: Entry[] = [];
   #first: number;
   #commit = 0;
@@ -89,7 +89,7 @@ export class WalHistoryReader {
     }
   }
 
-  /** Opens the segment that begins at or below the first entry, or the one after `former`. */
+  /** Opens the segment after `former`; without `former`, the segment that may contain the first requested entry. */
   #open(former?: OpenSegment): OpenSegment | undefined {
     const { disk, dir, end } = this.#options;
     const names = listWalSegments(disk, dir);

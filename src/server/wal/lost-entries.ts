@@ -60,7 +60,10 @@ export function throwIfWalLostEntries(disk: Disk, dir: string): void {
   if (mark !== undefined) throw new WalError(mark.code, mark.text, { path: `${dir}/${lostEntriesFileName}` });
 }
 
-/** Removes the marker file, for a member that has no peers left that rely on its acknowledgements. */
+/**
+ * Removes the marker file, so that the member can start again. Only safe if no remaining peer relies on the entries
+ * that this member had acknowledged.
+ */
 export function clearLostEntriesMarker(disk: Disk, dir: string): void {
   const path = `${dir}/${lostEntriesFileName}`;
   if (disk.stat(path) === undefined) return;

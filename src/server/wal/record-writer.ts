@@ -1,10 +1,10 @@
 /**
- * Encodes records into the buffer that is written to the disk. format.ts describes the fields. The code is written by
- * hand, so that each entry is read once for its CRC and copied once. The CRC comes before the data, so it must be
+ * Encodes WAL records into the buffer that is written to the disk; format.ts describes the fields. The encoder is
+ * hand-written, so that each entry is read once for its CRC and copied once. The CRC precedes the data, so it must be
  * calculated first.
  *
- * The buffer is not shared memory: an unaligned copy of 300 bytes to shared memory takes 0.3 µs. The cost per entry is
- * a third of that if the disk thread copies the whole batch at once, aligned.
+ * The buffer is deliberately not shared with the disk thread. Copying each entry into shared memory is slow: 0.3 µs for
+ * 300 unaligned bytes. Copying the whole batch there at once, aligned, costs a third of that per entry.
  */
 import { writeBigVarint, writeVarint } from '../../base/varint.ts';
 import { crc32c } from '../../base/crc32c.ts';

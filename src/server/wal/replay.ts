@@ -136,8 +136,8 @@ class WalContentCollector {
   readonly #terms: { readonly index: number; readonly term: number }[] = [];
   #lastSeenIndex = 0;
   /**
-   * Index of the newest snapshot that was taken of this log's own entries. These entries are committed, since a
-   * snapshot covers only committed entries.
+   * Index of the newest snapshot whose index and term match an entry of this log. Entries up to it are committed, since
+   * a snapshot includes only committed entries.
    */
   #committedBySnapshot = 0;
 
@@ -239,8 +239,8 @@ class WalContentCollector {
     const { term, vote, commit } = this.#hardState;
     return {
       metadata: this.metadata as Uint8Array,
-      // A change of only the commit index is not synced, so a snapshot of this log may have become durable before the
-      // commit index that covers it.
+      // Raise the commit index to the newest snapshot of this log. The saved commit index may be behind the snapshot,
+      // since a hard state in which only the commit index changed is not synced.
       hardState: { term, vote, commit: Math.max(commit, this.#committedBySnapshot) },
       entries: this.#entries,
       snapshots: this.#snapshots,

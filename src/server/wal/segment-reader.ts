@@ -240,10 +240,7 @@ export class WalSegmentReader {
 interface ParsedRecord {
   type: number;
   crc: number;
-  /**
-   * The data are [from, to). `to` is the end of the record, and may be beyond the bytes that were
-   * read.
-   */
+  /** The record's data are at offsets [from, to) of the buffer. `to` may be beyond the bytes that were read. */
   from: number;
   to: number;
 }

@@ -43,11 +43,14 @@ import { WalZeroFiller } from './zero-fill.ts';
  */
 const batchBytesInitial = 1 << 16;
 /**
- * Bytes of hard states that may wait for the next synced batch; beyond that, they are written
- * without a sync.
+ * Maximum bytes of buffered hard states that need no sync. They normally wait for the next synced batch; above this
+ * limit, they are written without a sync.
  */
 const unsyncedBytesMax = 1 << 16;
-/** A batch of up to this many bytes (a few small entries) may be submitted to the disk thread as a brief job. */
+/**
+ * Maximum size of a batch (a few small entries) that the only member of a cluster may write on the event loop instead
+ * of the disk thread, in bytes. See `brief` in `DiskThread.submit`.
+ */
 const briefBytesMax = 2048;
 /** A sync that takes longer than this is logged as a warning. */
 const slowSyncMs = 1000;
@@ -91,8 +94,8 @@ type Done = () => void;
 interface Batch {
   readonly writer: WalRecordWriter;
   /**
-   * The callbacks, in the order of the saves. The first `unsyncedFirst` of them need no sync of their own, and wait
-   * only for the batch that is being written.
+   * The `done` callbacks of this batch's saves, in order. The first `unsyncedFirst` of them need no sync, so they run
+   * as soon as the previous batch is finished.
    */
   callbacks: Done[];
   unsyncedFirst: number;
@@ -125,7 +128,7 @@ export class WAL {
    */
   #deferred: Done[] = [];
   #inFlight = false;
-  /** Whether the last save came from the only member of a cluster. */
+  /** Whether this member was the only one in its cluster at the last `save`. */
   #alone = false;
   #submittedAtMs = 0;
   #state: HardState;
@@ -442,14 +445,17 @@ export class WAL {
   }
 
   /**
-   * Like `lost`, for a member whose store lacks data that the other members' stores had initially, so that replaying
-   * the log cannot supply it.
+   * Marks the log as unusable for every later startup, because the store lacks data that the other members started
+   * with. Replaying the log cannot supply that data.
    */
   markStoreDataMissing(why: string): void {
     markLostEntries(this.#options, why, 'lacks-store');
   }
 
-  /** Like `lost`, for a new or outdated log of a member that its peers know to have served before. */
+  /**
+   * Marks the log as unusable for every later startup, because it is new or outdated although the peers know that this
+   * member has served clients. Returns the error with which the member must stop.
+   */
   markAllEntriesLost(): WalError {
     return markLostEntries(
       this.#options,
@@ -476,7 +482,7 @@ export class WAL {
         return;
       }
       this.#onIdle = finish;
-      // The last commit index may still wait for a batch.
+      // Force a sync of the buffered records: the latest commit index may still be waiting for a synced batch.
       if (this.#filling.writer.length !== 0) this.#filling.mustSync = true;
       this.#pump();
     });

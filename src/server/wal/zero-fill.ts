@@ -4,7 +4,7 @@
  */
 import type { DiskFile } from '../../base/disk.ts';
 
-/** Bytes of zeros appended to one write: writing them takes about a millisecond, and they cover hundreds of entries. */
+/** Bytes of zeros appended to one write. They take about 1 ms to write, and allocate space for hundreds of entries. */
 const zerosBytes = 256 * 1024;
 /** Zero-filling starts only after this many bytes, so that short-lived logs skip it. */
 const firstBytes = 32 * 1024;

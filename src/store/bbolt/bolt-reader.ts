@@ -210,7 +210,7 @@ interface Frame {
 class TreeCursor implements BoltCursor {
   readonly #reader: BoltReader;
   readonly #stack: Frame[] = [];
-  /** Whether the values are buckets. */
+  /** Whether this tree's values are nested buckets rather than plain values. */
   readonly #ofBuckets: boolean;
   /**
    * One bit per visited page. A page appears only once in a valid tree; a repeated page could make the traversal

@@ -27,7 +27,7 @@ const sliceMinMs = 0.25;
 const sliceMaxMs = 2;
 /** Bytes processed between two clock checks: about 0.05 ms of work. */
 const bytesPerClockCheck = 16 * 1024;
-/** Rows counted between two clock checks: about the same time, or one block read from disk. */
+/** Rows counted between two clock checks: about 0.05 ms of work, or one block read from disk. */
 const rowsPerClockCheck = 128;
 /** The number of bytes read at a time from a bucket other than `key`. */
 const entriesBytesMax = 8 * 1024;
@@ -224,7 +224,7 @@ export class BoltSnapshot {
     if (this.#closed) throw new SnapshotClosedError();
   }
 
-  /** Yields wherever a time slice may end. */
+  /** Passes the pages of all buckets to `out`, or only counts them unless `copying`. Yields wherever it may pause. */
   *#write(out: BoltPageSink, copying: boolean): Generator<void, Layout> {
     const roots: [string, BoltBucketRoot][] = [];
     for (const bucket of [...bucketNames, 'key' as const].sort()) {

@@ -8,7 +8,7 @@ import { bucketNames, type BackendBuilder, type BucketName, type RevisionRow } f
 import { BoltFormatError } from './bolt-reader.ts';
 import type { StoreContent } from './bolt-store.ts';
 
-/** Time that one slice may take on the event loop. */
+/** How long the import runs by default before it yields to the event loop, ms. */
 const sliceMs = 2;
 /** Rows between two checks of the clock: about 0.2 ms. */
 const rowsPerClockCheck = 32;

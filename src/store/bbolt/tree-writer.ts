@@ -27,7 +27,7 @@ const inlineBytesMax = boltPageBytes / 4;
 
 /** Receives the pages. */
 export interface BoltPageSink {
-  /** Assigns the next page ids to `pages` consecutive pages. */
+  /** Allocates `pages` consecutive pages, and returns the id of the first one. */
   take(pages: number): number;
   /**
    * The buffer for the most recently allocated pages, which the caller must fill completely; undefined if pages are
@@ -212,7 +212,7 @@ export class BoltTreeWriter {
   }
 }
 
-/** Counts the children that still fit in the first page. */
+/** Advances `level.fit` over the pending children that still fit in the level's next branch page. */
 function countFittingChildren(level: Level): void {
   for (; level.fit < level.keys.length; level.fit++) {
     const bytes = level.bytes + boltElementHeaderBytes + (level.keys[level.fit] as Buffer).length;

@@ -1,4 +1,4 @@
-/** The fields of a leaf cell; `page-format.ts` describes them. */
+/** Reads the fields of a cell (one entry) in a leaf page of the index's B+tree. `page-format.ts` has the layout. */
 import {
   indexCellFlag,
   inlineKeyLengthOffset,

@@ -66,7 +66,7 @@ export class KeyRangeCursor implements VersionCursor {
   #key: Buffer;
   #keyBytes: number;
   version: IndexVersion = noVersion;
-  /** The revision from which the next search starts within `#key`; −1 = after the key. */
+  /** The next search starts at the newest version of `#key` at or below this revision; −1 = after all its versions. */
   #from = mainRevisionSentinel;
   #leaf = 0;
   #cell = 0;
@@ -142,7 +142,10 @@ export class KeyRangeCursor implements VersionCursor {
     this.isPaused = false;
   }
 
-  /** Ends or pauses the cursor after no version was found. `at` is positioned at the next key, if there is one. */
+  /**
+   * Handles a search that found no version: pauses the cursor if it has skipped too many keys, and otherwise ends it.
+   * `at` is positioned at the next key, if there is one.
+   */
   #endOrPause(at: IndexBTree | IndexLeafReader): void {
     this.isPaused = this.#scanBudget.left < 0;
     this.#done = !this.isPaused;
@@ -160,7 +163,8 @@ export class KeyRangeCursor implements VersionCursor {
       this.#endOrPause(at);
       return;
     }
-    // `key` must be the last version's key, but the cursor has moved past it, so fetch the same versions again.
+    // After `fill`, `key` must be the key of the last listed version, but the cursor has moved past it. Repeat the fill
+    // with the exact count, so that it stops on that key.
     this.fill(list, list.count);
     this.isPaused = true;
   }

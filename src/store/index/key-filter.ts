@@ -62,7 +62,8 @@ export class KeyBloomFilter {
   /**
    * Creates an empty filter. With more than `keysMax` keys it stays correct, but has more false positives.
    *
-   * @param partKeysMax  less than `keysMax` only if the keys will be added in order
+   * @param partKeysMax  maximum number of keys per partition. May be less than `keysMax` only if the keys will be added
+   * in order
    */
   static create(store: IndexPageStore, keysMax: number, partKeysMax = keysMax): KeyBloomFilter {
     const partKeys = keysMax <= partKeysMax ? keysMax : Math.ceil(keysMax / Math.ceil(keysMax / partKeysMax));
@@ -81,8 +82,8 @@ export class KeyBloomFilter {
   }
 
   /**
-   * Starts a new partition for `next` and greater keys. `last` is the greatest key of the tree. Does nothing if the two
-   * keys share too long a prefix for a short bound.
+   * Starts a new partition for `next` and greater keys. `last` is the greatest key so far. The partition's lower bound
+   * is a prefix of `next` of limited length; if that prefix does not sort after `last`, no partition is started.
    */
   divide(last: Uint8Array, next: Buffer): void {
     const bound = next.subarray(0, inlineKeyBytesMax);

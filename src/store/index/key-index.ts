@@ -1,10 +1,10 @@
 /**
- * The index of the revision log. It consists of trees in one page store: from keys to versions, from
- * leases to keys, and the small buckets. There is one key tree until the index is much larger than
- * its cache; `levels.ts` then has several.
+ * The index of the revision log (the segment files that hold the store's rows). It consists of B+trees that share one
+ * page store: one maps keys to their versions, one maps leases to keys, and one holds the buckets other than `key`.
+ * When the index is much larger than its cache, `levels.ts` splits the key tree into several.
  *
- * It stores where each row was first written (segment and offset). A rewrite moves rows without
- * changing the index; the log then finds them by their revision.
+ * The index stores where each row was first written (segment and offset). Rewriting a segment moves rows without
+ * updating the index; the log then finds them by their revision.
  */
 import { compareBytes, emptyBytes, equalBytes } from '../../base/bytes.ts';
 import { invariant } from '../../base/invariant.ts';
@@ -86,13 +86,13 @@ export class KeyIndex {
   #changes = 0;
   readonly #merged = new MergedCellCursor();
   /**
-   * The cursor that used `#merged` last and left it at its own last key, and the value of `#changes` at that time. That
-   * cursor can continue without a new seek.
+   * The cursor that last used the shared `#merged`, and the value of `#changes` at that time. If the trees have not
+   * changed since, `#merged` is still at that cursor's last key, so the cursor can continue without a new seek.
    */
   #mergedFor: VersionCursor | undefined;
   #mergedAt = -1;
 
-  /** @param runBytes  see `KeyIndexLevels` */
+  /** @param runBytes  for tests: the size at which a new key tree is started; see `KeyIndexLevels` */
   constructor(store: IndexPageStore, roots: IndexRoots, runBytes?: number) {
     this.#levels = new KeyIndexLevels(store, roots.keys, roots.runs, runBytes);
     this.#keys = this.#levels.youngest;
@@ -111,7 +111,7 @@ export class KeyIndex {
   enterMerged(cursor: VersionCursor, key: Uint8Array, from: number): MergedCellCursor {
     const cells = this.#merged;
     const isThere = this.#mergedFor === cursor && this.#mergedAt === this.#changes;
-    // Cleared until the cursor is done with `#merged`, in case an error interrupts it.
+    // Clear the owner of `#merged` until `leaveMerged`, so that the position is not reused after an error.
     this.#mergedFor = undefined;
     if (isThere) cells.nextKey();
     else cells.seek(this.#levels.trees, key, from, subRevisionSentinel);
@@ -243,8 +243,8 @@ export class KeyIndex {
     this.#beforeAdding(key);
     const t = this.#keys;
     /**
-     * How much the superseded version contributes to the live key count, unless that was already subtracted from its
-     * page's count.
+     * The superseded version's contribution to the live key count, which is subtracted when the new version is
+     * inserted. Stays 0 if that version is on another page, whose count is adjusted directly.
      */
     let counted = 0;
     let formerLease = 0n;
@@ -312,8 +312,8 @@ export class KeyIndex {
   }
 
   /**
-   * Marks the current cell as an older version and drops its version count, which only the newest
-   * version needs.
+   * Marks the current cell as no longer the key's newest version. Also drops its `version` and `createRevision` fields,
+   * which only the newest version needs.
    */
   #supersede(t: IndexBTree, flags: number, delta: number): void {
     const isLong = (flags & indexCellFlag.counted) !== 0 && t.payloadBytes > basePayloadBytes(flags);

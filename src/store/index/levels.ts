@@ -1,8 +1,9 @@
 /**
- * The key trees of an index, organised like an LSM tree. There is a single tree as long as it fits in the cache. In a
- * larger tree each random write dirties a different page, so the tree becomes a run and a new tree receives the writes.
- * That tree becomes a run in turn when it reaches an eighth of the cache size, and so on. Each write does a little
- * merging of runs, so that write amplification hardly grows with the store.
+ * The B+trees that map keys to versions, organised like an LSM tree. There is a single tree as long as it fits in the
+ * cache. In a larger tree, each random write would dirty a different page. So the tree is set aside, and a new tree
+ * receives the writes. Whenever the newest tree reaches an eighth of the cache size, it is set aside, too. The trees
+ * are called runs. Each write does a little work to merge runs, so that write amplification hardly grows with the
+ * store.
  */
 import { PreviousVersionCache } from './previous-version-cache.ts';
 import { BloomFilterBatchLookup, murmurHashKey, KeyBloomFilter } from './key-filter.ts';
@@ -25,8 +26,8 @@ import { IndexBTree } from './tree.ts';
  */
 const singleTreeCacheRatio = 1.5;
 /**
- * Writes count as scattered if one in this many dirties another page. With sequential keys, only one write in forty
- * does, at any index size, and a single tree is best.
+ * Writes count as scattered if at least one in this many dirties a page that was clean. With sequential keys, only one
+ * write in forty does so, at any index size, and a single key tree is best.
  */
 const writesPerPage = 4;
 /** Number of writes over which dirtied pages are counted; large enough to span a few checkpoints. */
@@ -47,14 +48,14 @@ export class KeyIndexLevels {
   readonly #store: IndexPageStore;
   /** All key trees (runs), newest first. The first one receives all new versions. */
   readonly runs: IndexRun[];
-  /** For the most recently looked-up key, caches its newest version in the older key trees. */
+  /** Caches one lookup in the older key trees: the newest version there of the key that was last looked up. */
   readonly former = new PreviousVersionCache();
   readonly #filters: BloomFilterBatchLookup;
   readonly #runBytes: number;
   readonly #sliceBytes: number;
   /**
-   * Whether to switch to several key trees as soon as the single tree reaches the run size, even if it still fits in
-   * the cache.
+   * Whether a second key tree is started as soon as the first one reaches `#runBytes`, even if it still fits in the
+   * cache. For tests.
    */
   readonly #isEager: boolean;
   #merge: IndexRunMerger | undefined;
@@ -65,8 +66,8 @@ export class KeyIndexLevels {
   #changedPages = 0;
 
   /**
-   * @param root  root page of the single tree; 0 to create an empty tree
-   * @param runBytes  size at which the newest tree becomes a run, even if the index fits in the cache; for tests
+   * @param root  root page of the single key tree; 0 to create an empty tree
+   * @param runBytes  for tests: the size at which a new key tree is started, even if the index fits in the cache
    */
   constructor(
     store: IndexPageStore,
@@ -127,7 +128,7 @@ export class KeyIndexLevels {
     return undefined;
   }
 
-  /** Called before a version is added: starts new runs and advances merges. May replace the newest tree. */
+  /** Call this before adding a version. Starts a new key tree if the newest one is full, and does some merge work. */
   maintainLevels(keyBytes: number): void {
     const top = this.#top;
     const bytes = versionBytes + Math.min(keyBytes, inlineKeyBytesMax);
@@ -148,8 +149,8 @@ export class KeyIndexLevels {
   }
 
   /**
-   * Called when the newest version of a key in a tree was removed. `live`: whether the key exists in
-   * older runs.
+   * Updates a key's flags in `tree` and all newer trees, after its newest version in `tree` was removed.
+   * @param live  whether the key exists in the trees older than `tree`
    */
   newestRemoved(tree: IndexBTree, key: Uint8Array, live: boolean): void {
     updateVersionFlags(this.runs.slice(0, 1 + this.runs.findIndex((run) => run.tree === tree)), key, live);
@@ -159,7 +160,7 @@ export class KeyIndexLevels {
     return this.runs[0] as IndexRun;
   }
 
-  /** Maximum number of keys in the newest tree, and therefore in a filter partition. */
+  /** Maximum number of keys in the newest key tree. Also the size of a Bloom filter partition, in keys. */
   get #runKeys(): number {
     return Math.ceil(this.#runBytes / versionBytes);
   }
@@ -175,7 +176,7 @@ export class KeyIndexLevels {
     );
   }
 
-  /** Turns the newest tree into a run, and starts a new tree. */
+  /** Starts a new key tree that receives all further writes. The previous one is kept as an older tree (a run). */
   #addTop(): void {
     const store = this.#store;
     store.layout = Math.max(store.layout, indexPageLayout.runs);
@@ -207,12 +208,12 @@ export class KeyIndexLevels {
     this.#beginMerge();
   }
 
-  /** The runs that are being merged into the run at this index. */
+  /** The older key trees that are being merged into `runs[at]`. */
   #mergeInputs(at: number): IndexRun[] {
     return this.runs.slice(at + 1, at + 1 + (this.runs[at]?.inputs ?? 0));
   }
 
-  /** Removes empty runs. A merge has ended when all its inputs are empty. */
+  /** Removes empty key trees. A merge has ended when all its input trees are empty. */
   dropEmpty(): void {
     const { runs } = this;
     for (let i = 1; i < runs.length;) {
@@ -246,7 +247,10 @@ export class KeyIndexLevels {
   }
 }
 
-/** Upper bound on the keys in a run. A tree counts only live keys, but a filter includes deleted ones too. */
+/**
+ * Upper bound on the number of keys in a key tree, including deleted ones. Uses the Bloom filter's count if there is
+ * one, since the tree itself counts only live keys.
+ */
 function estimateKeysMax({ filter, bytes }: IndexRun): number {
   return filter?.keys ?? Math.ceil(bytes / versionBytes);
 }

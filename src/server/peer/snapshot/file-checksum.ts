@@ -35,7 +35,7 @@ const factor = 0x9e3779b1;
  */
 class RecordChecksum implements FileChecksum {
   #sum = 1;
-  /** The beginning of a record that was split between chunks. */
+  /** Collects a record's checksum and length fields when they are split between two chunks. */
   readonly #head = new Uint8Array(headBytes);
   #headHas = 0;
   /** Bytes of the current record that are in later chunks. */

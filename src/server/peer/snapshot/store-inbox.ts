@@ -1,9 +1,9 @@
 /**
- * Receives the files of the leader's store, over one or more connections.
+ * Receives the files of the leader's store, over one or more connections. The files pass through these paths:
  *
  *   tmp-store/N.tmp      an incomplete file; N is a counter
  *   tmp-store/CRC.NAME   a complete file: synced, with a verified checksum (hexadecimal)
- *   INDEX.snap.db        all files, with an index: a store that can be opened
+ *   INDEX.snap.db        the finished store at raft index INDEX: a directory with all files and the key index
  *
  * Complete files survive a restart, so that the transfer can resume. Only the final rename turns them into a store, so
  * a store is either complete or absent.
@@ -20,7 +20,10 @@ import type { StoreTransferHeader, PeerStoreInventory } from './store-transfer-f
 
 /** How long the files of an interrupted transfer are kept for the next one, ms. */
 const partialTransferRetentionMs = 10 * 60 * 1000;
-/** Space needed for a locally built index, as a fraction of the files' size: it takes about 100 bytes per key. */
+/**
+ * Extra disk space for building the key index here, as a fraction of the received files' size. The index takes about
+ * 100 bytes per key.
+ */
 const indexShare = 0.1;
 
 export interface StoreTransferInboxOptions {
@@ -28,7 +31,7 @@ export interface StoreTransferInboxOptions {
   readonly clock: Clock;
   /** The member's snapshot directory, `member/snap`. */
   readonly dir: string;
-  /** The final path for the snapshot at an index. */
+  /** Returns the final path of the store received for the snapshot at a raft index. */
   readonly databasePath: (index: number) => string;
   /** Completes or builds the index of a store. Rejects if the store is corrupt. */
   readonly buildIndex: (dir: string) => Promise<void>;
@@ -70,7 +73,7 @@ export class StoreTransferInbox {
     try {
       this.#resume();
     } catch (error) {
-      // A disk error is harmless here: the leader resends any files that were not picked up.
+      // A disk error while resuming is harmless: the leader resends every file that this member does not report having.
       if (!(error instanceof DiskError)) throw error;
     }
   }
@@ -204,8 +207,8 @@ export class StoreTransferInbox {
       await this.#run([{ kind: 'syncDir', path: this.#path }]);
       await buildIndex(this.#path);
       const to = databasePath(index);
-      // A store with this index may already exist, from a transfer whose response was lost. It has the same content,
-      // and may be in use.
+      // A store for this raft index may already exist, from a transfer whose response was lost. Keep that one: it has
+      // the same content, and may be in use.
       if (disk.stat(to) === undefined) disk.rename(this.#path, to);
       await this.#run([{ kind: 'syncDir', path: dir }]);
     } finally {

@@ -51,7 +51,7 @@ class StoreReceiver {
   readonly #inbox: StoreTransferInbox;
   readonly #events: StoreTransferCallbacks;
   readonly #parts = new HttpBodySplitter();
-  /** Files of the store that is received. */
+  /** Names of the files that make up the incoming store. */
   readonly #names = new Set<string>();
   #delivery: StoreTransferConnection | undefined;
   #message: Message | undefined;
@@ -60,7 +60,7 @@ class StoreReceiver {
   #isLarge = false;
   #hasIndex = false;
   #unsyncedBytes = 0;
-  /** Files that have arrived, but are not durable under their names. */
+  /** Number of files that have fully arrived, but are not yet synced and renamed. */
   #unfinishedFiles = 0;
   /** The end of the body was seen. */
   #isComplete = false;
@@ -127,11 +127,12 @@ class StoreReceiver {
         return this.#fail('decode', 'not a store file');
       const { name, bytes } = head;
       this.#names.add(name);
-      // Verify the records now: if an index is sent, too, nothing else reads every row before the store is used.
+      // Verify a segment's records as they arrive. If the leader also sends its key index, no later step reads all rows
+      // before the store is used.
       const records = isSegment ? new SegmentRecordVerifier() : undefined;
       const checksum = createFileChecksum(name);
-      // The index is sent first. Without one, all segments are read again right away to build it, so keep them in the
-      // page cache.
+      // Bypass the page cache for segments only if the leader has sent its key index, which always comes first.
+      // Otherwise all segments are read again right away to build the index.
       this.#hasIndex ||= !isSegment;
       const file = (this.#file = this.#inbox.create(isSegment && this.#isLarge && this.#hasIndex, (error, synced) => {
         this.#unsyncedBytes -= synced;
@@ -219,8 +220,9 @@ class StoreReceiver {
   }
 
   /**
-   * Reports a full disk as rejection kind `room` rather than `save`. After `save`, the leader would immediately send a
-   * bbolt file, which is larger and would fill the disk again.
+   * Rejects the transfer after a disk error. A full disk gets its own rejection kind (`room`), so that the leader
+   * retries later. After a general write failure (`save`), the leader would immediately send a bbolt file, which is
+   * larger and would fill the disk again.
    */
   #failOnDisk({ code, message }: DiskError): void {
     this.#fail(code === 'ENOSPC' || code === 'EDQUOT' ? 'room' : 'save', message);

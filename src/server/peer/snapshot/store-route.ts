@@ -33,7 +33,7 @@ export interface StoreTransferHandlerOptions {
   readonly from: MemberId;
   /** Response headers. */
   readonly headers: Readonly<Record<string, string>>;
-  /** Called when the message has arrived. */
+  /** Called when the raft snapshot message has arrived, before the files that follow it. */
   readonly begins: (m: Message) => void;
   /** Answers with an error. */
   readonly refuse: (status: number, text: string) => void;

@@ -79,8 +79,8 @@ export async function writeStoreTransferBody(
   const wanted = files.files.filter(({ indexLayout = 0 }) => indexLayout <= held.index);
   const kept = wanted.filter((f) => isSame(f.sum, held.files[f.name]));
   const sent = wanted.filter((f) => !kept.includes(f));
-  // Release the files that are not sent. An unreleased index would grow until the end of the transfer, since its old
-  // pages are kept.
+  // Release the index files that the receiver cannot read. While an index file is held, its old pages cannot be reused,
+  // so it would grow until the end of the transfer.
   for (const file of files.files) if (!wanted.includes(file)) file.release?.();
   await to.write(lengthPrefixedRaftMessage(message));
   const bytes = sent.reduce((sum, f) => sum + f.bytesAbout, 0);

@@ -21,7 +21,7 @@ import type { FileSizeAndCrc } from '../../../store/backend.ts';
 export const storeTransferUrlPath = '/members/store';
 /** The last line of the response when the store can be used. */
 export const storeAcceptedLine = 'taken';
-/** Longest JSON text, in bytes: the names of a hundred thousand files. */
+/** Maximum size of one JSON part of a transfer, in bytes: enough to list a hundred thousand file names. */
 export const storeTransferJsonBytesMax = 8 * 1024 * 1024;
 
 /** The response to `GET /members/store`: the formats that a member reads, and the files that it already has. */
@@ -38,7 +38,7 @@ export interface PeerStoreInventory {
 export interface StoreTransferHeader {
   /** Approximate number of bytes that follow, within some kilobytes per file. */
   readonly bytes: number;
-  /** Files of an earlier transfer that belong to this store as well. */
+  /** Names of the files that the receiver must keep from an earlier transfer, since they are not sent again. */
   readonly kept: readonly string[];
 }
 

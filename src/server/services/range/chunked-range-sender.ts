@@ -30,7 +30,10 @@ export class ChunkedRangeSender {
     this.#context = context;
   }
 
-  /** Responds with `known`, then the rows of `unread`, then `tail`. Closes `unread`. */
+  /**
+   * Sends one response: the encoded parts in `known`, the rows of `unread` (read while they are sent), and the final
+   * fields in `tail`. Closes `unread`.
+   */
   answer(call: RangeCall, known: readonly Uint8Array[], unread: LazyRangeRows, tail: readonly Uint8Array[]): void {
     let bytes = unread.bytes;
     for (const part of known) bytes += part.length;

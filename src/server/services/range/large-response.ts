@@ -10,17 +10,14 @@ import { encodeRangeResponseParts, buildRangeResponseSteps } from '../../txn/ran
 import type { TimeSliceBudget, PausableSteps } from '../../txn/steps.ts';
 import type { ServiceContext } from '../context.ts';
 
-/**
- * Up to this many rows are sorted and encoded in the turn in which they were read, which takes
- * about 2 ms.
- */
+/** Maximum number of rows that are sorted and encoded without yielding to the event loop. That takes about 2 ms. */
 export const syncRangeRowsMax = 1024;
 
 /** A time budget that yields after every step, leaving it to `CooperativeScheduler` to decide when to pause. */
 export const pauseEveryStep: TimeSliceBudget = { isOver: () => true };
 
 /**
- * Runs all steps. Returns undefined if `isWanted` returns false in a later event-loop turn, because no caller is
+ * Runs `steps`, and yields after each one. Stops and returns undefined as soon as `isWanted` reports that no caller is
  * waiting for the result any more.
  */
 export function* runStepsUntilCancelled<T>(

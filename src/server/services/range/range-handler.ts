@@ -38,7 +38,7 @@ import type { MvccReadError } from '../../mvcc/errors.ts';
 
 /** Maximum number of `RangeRead` objects kept for reuse: about the number of reads in one event-loop turn. */
 const pooledReadsMax = 1024;
-/** A range with this limit or less does not count among the large reads of its connection. */
+/** A Range request whose `limit` is at most this is exempt from the per-connection limit on large reads. */
 const smallLimit = 500;
 /** For ranges with more rows than this, the time of the read is recorded for the slow-request log. */
 const timedRowsMin = 1024;
@@ -80,7 +80,7 @@ export class RangeRequestHandler {
     else read.run();
   }
 
-  /** Responds with the rows that were encoded during the read, followed by the unread ones. */
+  /** Responds with the rows that are already `encoded`, followed by those in `unread`, which are read while sending. */
   respondEncoded(call: RangeCall, { unread, rev, count }: RangeResult, encoded: RangeRowCollector): void {
     const { limit } = call.request;
     const rows = encoded.count + (unread?.rows ?? 0);

@@ -19,8 +19,8 @@ const largeReadsMax = 2;
 /** Time within one event-loop turn during which new reads may begin, ms. */
 const turnMs = 4;
 /**
- * Number of waiting reads that are checked in one event-loop turn, and the delay before the next check if their
- * connections accepted no data, ms.
+ * Maximum number of queued reads that are examined in one event-loop turn, and the delay before the queue is examined
+ * again while reads are blocked, ms.
  */
 const checksPerTurn = 1024;
 const blockedPollMs = 5;
@@ -108,7 +108,7 @@ export class ReadScheduler {
     if (this.#waiting.length > 0) this.#pumpSoon(parked > 0 || this.#active >= activeReadsMax ? blockedPollMs : 0);
   }
 
-  /** Schedules the next check at the end of this turn, or after some ms. */
+  /** Schedules the next attempt to start queued reads: after `ms`, or at the end of this event-loop turn if it is 0. */
   #pumpSoon(ms: number): void {
     if (this.#pumping) return;
     this.#pumping = true;

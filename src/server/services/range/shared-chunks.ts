@@ -10,11 +10,11 @@ export const sharedChunkBytesMax = 32 * 1024 * 1024;
 
 export interface SharedRangeChunk {
   readonly chunk: RangeStreamChunk;
-  /** The first key that may follow the chunk. */
+  /** The key at which reading resumes after this chunk. */
   readonly nextKey: Uint8Array;
 }
 
-/** One stream's view of the chunks, which are numbered from 0. */
+/** One stream's handle to the shared chunk cache. Chunks are numbered from 0. */
 export interface ChunkCacheHandle {
   get(number: number): SharedRangeChunk | undefined;
   offer(number: number, shared: SharedRangeChunk): void;

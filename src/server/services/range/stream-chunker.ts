@@ -12,7 +12,7 @@ import type { ChunkCacheHandle, RangeStreamChunk } from './shared-chunks.ts';
 const firstChunkKeys = 10;
 /** Maximum number of keys per chunk when the request's `limit` is negative. */
 const oneChunkKeysMax = 10_000;
-/** Number of rows between clock checks: they take 0.05 ms, or 10 ms if each has the maximum size. */
+/** Number of rows read between checks of the time budget. They take 0.05 ms, or 10 ms if each has the maximum size. */
 const rowsPerStep = 16;
 
 export interface RangeRowSource {

@@ -10,7 +10,10 @@ import type { Clock, Timer } from '../../../base/clock.ts';
 
 /** Time for all streams together in one turn of the event loop, ms. */
 const turnMs = 4;
-/** After waiting this long, a stream counts as starved and may send a chunk before streams with fewer rows left, ms. */
+/**
+ * How long a stream may wait before it counts as starved, ms. A starved stream may send one chunk ahead of the streams
+ * with fewer rows left, which normally go first.
+ */
 export const streamStarvationMs = 1000;
 /** Polling interval while streams wait for their connection, ms. */
 const blockedPollMs = 5;
@@ -77,7 +80,8 @@ export class RangeStreamScheduler {
         }
       if (stream.state === 'sending') taken.add(stream.connection);
     }
-    // Poll, since no event signals that a client has stopped reading the stream that occupies the connection.
+    // Poll while streams wait for a connection on which another stream is sending. They may go ahead if the client
+    // stops reading that other stream, but no event signals that.
     if (isAnyParked) this.#parked ??= clock.after(blockedPollMs, this.#recheck);
   };
 
