@@ -28,8 +28,8 @@ export interface AuthInfo {
 }
 
 /**
- * Called once when a proposal completes. It is an object rather than a function, so that a call object can implement it
- * without a closure.
+ * Receives the outcome of a proposal, exactly once. It is an object rather than a function, so that the object that
+ * represents an RPC can implement it without allocating a closure.
  */
 export interface ProposalCallback {
   /** The tracing span of the request, if the call is traced. */

@@ -1,10 +1,11 @@
 /**
- * Protobuf wire format: a growing writer and a checked reader.
+ * A writer and a bounds-checked reader for the protobuf wire format. The generated codecs (`gen/`) call these two
+ * classes for each field.
  *
- * Generated codecs (`gen/`) are thin lists of calls into these two classes. 64-bit fields come in
- * two kinds: ids are `bigint` and exact, counters (revisions, indexes, terms, sizes) are `number`;
- * a counter outside the safe range saturates, since clients may send any 64 bits. Source: protobuf
- * encoding reference; field numbers from `proto/`.
+ * 64-bit fields come in two kinds. Ids are `bigint` and exact. Counters (revisions, indexes, terms, sizes) are
+ * `number`, and are clamped to the safe integer range, since clients may send any 64-bit value.
+ *
+ * Source: protobuf encoding reference; field numbers from `proto/`.
  */
 import { varintSize, writeBigVarint, writeVarint } from '../base/varint.ts';
 
@@ -387,7 +388,7 @@ export class ProtoReader {
 let scratch: ProtoWriter | undefined;
 const scratchBytesMax = 1 << 20;
 
-/** Completes a codec with `encode` and `decode`. */
+/** Builds a codec from its other parts, deriving `encode` from `write` and `decode` from `read`. */
 export function createProtoCodec<T>(parts: Omit<ProtoCodec<T>, 'encode' | 'decode'>): ProtoCodec<T> {
   return {
     ...parts,

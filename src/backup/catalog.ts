@@ -54,15 +54,18 @@ export interface Manifest extends ContainmentProofFields {
   /** Public keys for which the backup is encrypted; absent with a passphrase. */
   readonly recipients?: readonly string[];
   /**
-   * Id shared by all backups of one cluster history, in which each backup continues the previous one. Absent in
-   * manifests from early releases, and in backups that continue those.
+   * Id of the cluster history: a sequence of backups of one cluster with no restore or re-creation in between. Absent
+   * in manifests from early releases, and in later backups of the same history.
    */
   readonly history?: string;
   /** For the base of a continuous backup: the id of its backup chain (`continuous/`). */
   readonly line?: string;
   /** For a differential backup: the full backup it is based on (`differential/`). Absent for full backups. */
   readonly since?: string;
-  /** Fingerprint of the store, for comparison with later backups. */
+  /**
+   * The snapshot's raft term and index, revisions and content checksum. Used to decide whether a later backup belongs
+   * to the same cluster history.
+   */
   readonly trace?: Fingerprint;
   /** The manifest was edited or is corrupt. */
   readonly isAltered?: true;
@@ -100,7 +103,7 @@ export const backupDataFileName = (backupId: string): string => `${backupId}.db`
 export const manifestFileName = (backupId: string): string => `${backupId}.json`;
 export const heartbeatFileName = (backupId: string): string => `${backupId}.run`;
 
-/** Checksum of a manifest's other fields, in order; absent in manifests from early releases. */
+/** Computes the checksum of a manifest's fields, which depends on their order. Early releases stored no checksum. */
 const manifestChecksum = (fields: object): string =>
   createHash('sha256').update(JSON.stringify(fields)).digest('hex').slice(0, checksumDigits);
 
@@ -162,7 +165,7 @@ export async function readBackupCatalog(
   const stored = new Map(all.map((f) => [f.name, f]));
   const names = all.map((f) => f.name).filter((name) => parseBackupFileName(name)?.kind === 'json');
   const found: Manifest[] = [];
-  /** Problems with backup files that have a manifest. */
+  /** By file name: why a backup file does not match its manifest. */
   const wrong = new Map<string, string>();
   const problems = (await findBackupsWithoutManifest(storage, all)).map(
     (name) =>
@@ -291,7 +294,8 @@ export async function wasBackupRemoved(storage: BackupStorage, { name }: Manifes
 
 /**
  * Removes a backup: first its manifest, then its file.
- * @param isNeeded  called once other runs can see that the backup is being removed
+ * @param isNeeded  the final check whether the backup must be kept. It is called after the removal marker is written,
+ * so that concurrent backup jobs can already see the pending removal
  * @returns false if the backup is needed and was kept
  */
 export async function removeBackup(

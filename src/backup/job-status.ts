@@ -6,8 +6,8 @@ import type { RecorderEvent } from './continuous/recorder.ts';
 import type { RecorderState } from './continuous/recorder-state.ts';
 
 /**
- * A recorder confirms an idle cluster twice a minute. After this long without a confirmation, it is considered hung,
- * ms.
+ * The continuous backup counts as hung if it has not confirmed for this long that it is up to date, ms. Even on an idle
+ * cluster, it confirms that twice a minute.
  */
 const changesLagMsMax = 2 * 60_000;
 /** Grace period after the next backup is due, ms. */

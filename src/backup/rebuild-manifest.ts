@@ -23,7 +23,7 @@ const unknown = 'unknown';
 
 export interface RebuildManifestOptions {
   readonly keys: DecryptionKeyRing;
-  /** Fallback cluster id, used if no listed backup continues this one; may be empty. */
+  /** The cluster id to use if none can be derived from related backups or chains in the location; may be empty. */
   readonly clusterId: string;
   /**
    * Reads a snapshot completely and passes its content to the fingerprinter.
@@ -44,7 +44,8 @@ export async function rebuildManifest(
   const file = withDisplayPath(await storage.open(name), name);
   try {
     const sum = await hashBackupFile(file);
-    // Replaying a chain's changes onto a different file with the base's name would mix two stores.
+    // The file is a chain's base backup only if its checksum matches too, where known. Replaying the chain's changes
+    // onto a different file of the same name would mix two stores.
     const isBase = ({ bases, sums }: BackupChainState): boolean =>
       bases?.includes(name) === true && (sums?.[name] ?? sum.sha256) === sum.sha256;
     const [chainId, chainState] = [...(await readChainStates(storage, files))].find(([, state]) => isBase(state)) ?? [];
@@ -73,7 +74,7 @@ export async function rebuildManifest(
       ...(history === undefined ? {} : { history }),
       ...(backup.differential === undefined ? {} : { since: backup.differential.since.name }),
       mark: deriveMarkerId(name),
-      // The same rule as in `identifyBackupHistory`.
+      // As in `identifyBackupHistory`, a corrupt member's backup never counts as containing a healthy member's.
       ...buildContainmentFields(
         tracer.contained().filter((e) => !corrupt || e.corrupt === true),
         entries,

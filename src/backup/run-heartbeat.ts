@@ -80,8 +80,8 @@ export class BackupRunHeartbeat {
   }
 
   /**
-   * Throws if the heartbeat was interrupted for so long that other backup jobs may consider this one dead and remove
-   * its files. They start removing only after twice this time without a heartbeat.
+   * Throws if the heartbeat was interrupted for more than half of `silenceMs`. After the full `silenceMs`, other backup
+   * jobs consider this one dead and may remove its files.
    * @throws BackupError
    */
   check(): void {
@@ -134,8 +134,8 @@ export async function cleanUpKilledBackupRuns(
       manifestFileName(backupId),
       heartbeatFileName(backupId),
     ];
-    // A file written long after the last heartbeat is not from that run: someone copied the heartbeat file, and later
-    // the backup.
+    // Keep files written long after the last heartbeat, since the killed job cannot have written them. This happens if
+    // someone copies a location's files: first the heartbeat file, and later the backup.
     const diedMs = (parts.find((f) => f.name === sign)?.changedMs ?? -Infinity) + silenceMs;
     const isLeft = (name: string): boolean => parts.some((f) => f.name === name && f.changedMs <= diedMs);
     const whole = has(manifest) || (has(data) && has(sign) && (await isBackupRunComplete(storage, sign)));

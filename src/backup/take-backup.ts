@@ -56,7 +56,7 @@ export interface MakeBackupOptions {
   /** Undefined = no encryption. */
   readonly key: BackupEncryption | undefined;
   readonly timeMs: number;
-  /** See `BackupRunHeartbeat`. */
+  /** A backup job is considered dead after this long without a heartbeat, ms; see `BackupRunHeartbeat`. */
   readonly silenceMs: number;
   /** Set if this backup is the base of a continuous backup. */
   readonly line?: ChainBaseOptions | undefined;

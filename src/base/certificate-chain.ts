@@ -107,7 +107,7 @@ export function parseChainCertificate(certificate: X509Certificate): ChainCertif
     const critical = parts[1]?.tag === booleanTag;
     const octets = parts.at(-1);
     if (parts[0]?.tag !== oidTag || octets === undefined) return undefined;
-    // Private extensions may have any content.
+    // Treat a value that is not valid DER as empty, since private extensions may have any content.
     const value = parseDerValue(der, octets.from, octets.to) ?? { ...octets, from: octets.to };
     switch (content(parts[0])) {
       case oid.basicConstraints: {

@@ -4,7 +4,8 @@
  * exception is a brief job on a fast device (see `submit`).
  *
  * Durability: file contents are durable after `sync`; created, renamed and deleted names after `syncDir` of their
- * directory. Errors are thrown as `DiskError` with the errno. A failed sync is never retried (rule F-1).
+ * directory. Errors are thrown as `DiskError` with the errno. A failed sync is never retried (rule F-1 in
+ * `docs/internals/rules.md`).
  */
 export interface Disk {
   /** Also creates missing parents, each with `mode`. */

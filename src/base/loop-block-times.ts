@@ -2,10 +2,14 @@
 import type { Clock } from './clock.ts';
 
 /**
- * `requests`: handling data from a connection. `apply`: committed entries. `raft`: consensus, including the entries
- * that it applies in the same turn. `store`: commits, checkpoints and rewrites. `mvcc`: long reads, compactions,
- * watchers. `member`: large responses and periodic tasks. `gc`: garbage collections, which also interrupt the other
- * kinds.
+ * The kinds of work that can block the event loop:
+ * - `requests`: handling data from a connection.
+ * - `apply`: applying committed entries.
+ * - `raft`: consensus, including the entries that it applies in the same turn.
+ * - `store`: commits, checkpoints and rewrites.
+ * - `mvcc`: long reads, compactions and watchers.
+ * - `member`: large responses and periodic tasks.
+ * - `gc`: garbage collections, which also interrupt the other kinds.
  */
 export type EventLoopWorkKind = 'requests' | 'apply' | 'raft' | 'store' | 'mvcc' | 'member' | 'gc';
 

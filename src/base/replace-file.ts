@@ -5,7 +5,7 @@
 import { dirname } from 'node:path';
 import type { Disk, DiskFile, DiskOp, FileOpenOptions } from './disk.ts';
 
-/** The part of `Disk` that is needed. */
+/** The `Disk` methods that `replaceFile` needs. */
 export interface ReplaceFileDisk extends Pick<Disk, 'rename' | 'syncDir'> {
   open(path: string, options: FileOpenOptions): Pick<DiskFile, 'write' | 'sync' | 'close'>;
 }

@@ -1,4 +1,7 @@
-/** Whether WebAssembly is disabled on this thread. V8 reserves 10 GiB of address space for each WebAssembly memory. */
+/**
+ * A per-thread switch that disables WebAssembly. It is used when the address space is limited, since V8 reserves 10 GiB
+ * of it for each WebAssembly memory.
+ */
 
 let isDisabled = false;
 

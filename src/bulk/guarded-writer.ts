@@ -67,7 +67,8 @@ export class GuardedChangeWriter {
     try {
       written = await this.#commit(changes);
     } catch (error) {
-      // One change may be denied because of its lease; the others are still written.
+      // Permission may be denied only because one change uses a lease that also has keys the user may not write. Find
+      // and skip that change, and write the others.
       if (findEtcdErrorName(error) !== 'permissionDenied' || !changes.some((c) => c.operations.some(hasLease)))
         throw error;
       if (changes.length === 1 && first !== undefined) {

@@ -56,7 +56,7 @@ export const etcdHistoryRevisionsMax = 10_000;
 
 /** With a `limit`, at least this many of the newest revisions are read first. */
 const windowRevisionsMin = 2000;
-/** The factor by which that window grows until it has enough changes. */
+/** If the newest revisions have too few changes to fill `limit`, this many times more revisions are read. */
 const windowGrowth = 8;
 
 /** A revision that counts as compacted even in a new store, whose compacted revision is -1. */
@@ -104,7 +104,8 @@ export async function forEachHistoryEvent(
       // A batch's header has the store's newest revision even while the watch is still catching up, so use the revision
       // of the last event.
       if ((batch.events.at(-1)?.kv?.modRevision ?? batch.revision) >= span.to) return undefined;
-      // The member responded, but its progress notifications do not prove that the watch has caught up.
+      // The progress notification was not trusted, since older etcd versions send it before the watch has caught up.
+      // Check with `hasCaughtUp` instead.
       if (batch.events.length === 0 && batch.revision < responseRevision(batch.raw))
         probe ??= hasCaughtUp(watches, watcher, span.to).then((has) => has && end('complete'));
     }
@@ -140,8 +141,8 @@ async function hasCaughtUp(watches: WatchClient, watcher: Watcher, to: number): 
       probe.onEnd = () => resolve({ next: watcher.nextRevision, origin: watcher.origin });
     });
     if (position === undefined || (probe.canceledBy?.compactRevision ?? 0) === 0) return false;
-    // The watch has caught up if its position is unchanged. A reconnect changes `origin`, and then the comparison
-    // starts over.
+    // The watch has caught up if it received nothing since the previous probe. A reconnect changes `origin`, and then
+    // the comparison starts over.
     if (position.next === before?.next && position.origin === before.origin) return true;
     before = memberRevision >= to ? position : undefined;
   }
@@ -208,8 +209,8 @@ export async function readKeyHistory(client: Client, key: Uint8Array, options: K
   const newest = responseRevision(now);
   // Clamp to the current revision, since the watch would otherwise wait for a future one.
   const to = Math.min(options.toRevision || newest, newest);
-  // An existing key has not changed since its last write. So the watch can end with that event,
-  // even if a proxy does not answer progress requests.
+  // If the key exists, its mod revision is its last change, so the watch can stop at that event. This works even
+  // through a proxy that does not answer progress requests.
   const last = Math.min(to, now.kvs[0]?.modRevision ?? to);
   let from = Math.max(1, options.fromRevision ?? 0);
   // Read the newest changes first. They may be enough, and are much cheaper to read from etcd (see
@@ -224,7 +225,7 @@ export async function readKeyHistory(client: Client, key: Uint8Array, options: K
   // Another compaction may happen meanwhile: try again.
   for (;;) {
     if (from > to && compacted !== to) return { changes: [], compacted, more: false };
-    // If everything is compacted, nothing has changed since, and no event would ever come.
+    // Skip the watch if all changes of the key are compacted, since it would never receive an event.
     const isOver = from > to || (compacted > 0 && from > last);
     const found = isOver
       ? { changes: [], more: false }

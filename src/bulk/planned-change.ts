@@ -18,7 +18,7 @@ export interface PlannedChange {
 
 /** A change that can be inverted. */
 export interface ReversibleChange extends PlannedChange {
-  /** For each operation, its key when the plan was made; undefined if it did not exist. */
+  /** For each operation, the state of its key when the plan was made; undefined if the key did not exist. */
   readonly before: readonly (KeyValue | undefined)[];
 }
 

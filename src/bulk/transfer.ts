@@ -22,8 +22,8 @@ export async function* planCopyOrMove(
     if (d?.new === undefined) continue;
     const { old, new: source } = d;
     const key = Buffer.concat([to.prefix, d.key]);
-    // The target has the same value under another lease and would be deleted with that lease. After a move, no copy
-    // would remain.
+    // Whether the target key would be deleted with a lease that the source does not have. Even with an equal value it
+    // is then not a valid copy: after a move, the value would be lost when that lease expires.
     const goes = old !== undefined && old.lease !== 0n && old.lease !== source.lease;
     const isThere = d.change === 'same' && !goes;
     if (isThere && !move) continue;

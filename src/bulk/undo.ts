@@ -18,7 +18,12 @@ import { BatchedKeyReader, findEtcdErrorName, type RpcCaller } from './txn-split
  */
 type LeaseBlocker = 'ended' | 'foreign';
 
-/** Why a key is skipped, or a note that it keeps its current lease or is deleted although its lease is live. */
+/**
+ * Why a key is skipped or needs a warning when it is restored. Besides the `LeaseBlocker` values:
+ * - `lock`: the key belongs to a lock or an election, and is skipped.
+ * - `keepsLease`: the key keeps its current lease, since its old one is unusable.
+ * - `leased`: the key is deleted although it has a live lease.
+ */
 export type RestoreNote = LeaseBlocker | 'lock' | 'keepsLease' | 'leased';
 
 /** Checks which leases can be reused, querying each only once. */
@@ -108,9 +113,8 @@ export interface PlanWrites {
 }
 
 /**
- * Inverts a plan that was applied, perhaps in part. A change that was not made yields nothing. One
- * whose keys somebody else has written since, even with the same value, or that cannot be restored,
- * yields a conflict.
+ * Yields the changes that undo a fully or partly applied plan, skipping changes that were never made. Yields a conflict
+ * instead if a key cannot be restored, or if someone else has written it since, even with the same value.
  */
 export async function* invertPlan(
   caller: RpcCaller,

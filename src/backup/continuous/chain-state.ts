@@ -24,7 +24,8 @@ export interface BackupChainState {
   /** Checksums of the last revisions (`tail-checksums.ts`). */
   readonly tail: readonly string[];
   /**
-   * Number of raft entries that did not change the store's revision. It only grows, except that a restore resets it.
+   * Number of raft entries that did not change the store's revision. Only a restore makes this count decrease, so it is
+   * used to detect restores.
    */
   readonly idle: number;
   /**
@@ -32,13 +33,15 @@ export interface BackupChainState {
    * 3.4).
    */
   readonly access?: number | undefined;
-  /** The last known compaction. It is not recorded in a segment until a change follows it. */
+  /**
+   * The last known compaction. It is kept here because a segment records a compaction only when a change follows it.
+   */
   readonly compaction?: ObservedCompaction | undefined;
   readonly keyId?: string;
   readonly recipients?: readonly string[];
   /**
-   * The chain's latest base backups, so that a rebuilt manifest can be assigned to its chain. Only in the chain state
-   * file.
+   * Names of the chain's latest base backups, so that a rebuilt manifest can be assigned to its chain. Stored only in
+   * the chain state file, not in segments.
    */
   readonly bases?: readonly string[];
   /** SHA-256 of each base backup by name, to detect a different file stored under the same name. */

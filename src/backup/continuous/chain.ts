@@ -44,7 +44,10 @@ export function contiguousSegmentsAfter(
 ): ParsedSegmentName[] {
   const found: ParsedSegmentName[] = [];
   let last = revision;
-  /** The segment after `last` that reaches furthest, and the furthest one with a plausible time. */
+  /**
+   * Candidates for the segment that follows revision `last`. `any` is the one with the highest end revision; `timed` is
+   * the same among segments with a plausible time.
+   */
   let [any, timed]: (ParsedSegmentName | undefined)[] = [];
   const goOn = (): boolean => {
     const next = timed ?? any;
@@ -143,8 +146,8 @@ export async function findChainsMissingManifest(
 }
 
 /**
- * The base backups of chains that no manifest names. A manifest that was rebuilt without the chain's state file does
- * not name its chain, but the chain's changes cannot be restored without that backup.
+ * Returns the names of the base backups of those chains whose id appears in no manifest. This happens if a manifest was
+ * rebuilt without the chain state file. Such a backup is still needed to restore the chain's changes.
  */
 export async function findUnlinkedBases(
   storage: BackupStorage,

@@ -23,9 +23,9 @@ export class BackupChainEnded extends Error {
 export class HistoryDiverged extends BackupChainEnded {}
 
 export interface ChangeStreamOptions extends Pick<AllKeysRowWatchOptions, 'clock' | 'connection' | 'dialMs'> {
-  /** The last known revisions. */
+  /** Checksums of the last recorded revisions, to verify that the watched member has the same ones. */
   readonly tail: ChainTailChecksums;
-  /** Called with the last revision that has arrived, before `take` is called for it. */
+  /** Called when a batch of changes arrives, with its last revision, before `take` is called for the batch. */
   arrive?(last: number): void;
   /** Called with each new revision. */
   take(main: number, rows: readonly WatchedRow[]): void;
@@ -39,9 +39,9 @@ export class ChangeStream {
   /** The newest revision that arrived over the current connection. */
   #seen = 0;
   #loss: EtcdError | undefined;
-  /** See `AllKeysRowWatchOptions.isDivided`. */
+  /** Whether the watch lets the member split large messages into fragments. */
   #isFragmented = true;
-  /** The last watch delivered nothing, so `#isFragmented` was set explicitly and the next watch must use that value. */
+  /** Whether the next `follow` keeps `#isFragmented` instead of resetting it to true. Set after a watch stalls. */
   #hasChosen = false;
   /** The watch was already retried without fragmentation, and no changes have arrived since. */
   #hasTried = false;
@@ -93,11 +93,13 @@ export class ChangeStream {
   }
 
   /**
-   * Ends `follow` because pending changes do not arrive. The next call requests unfragmented messages. The time etcd
-   * needs per fragment is quadratic in the number of changes: half a minute after a deletion of 100,000 keys. However,
-   * an unfragmented message can reach a gigabyte and costs etcd more memory.
-   * @returns false if this did not help last time; the watch then continues. Over a slow connection, an unfragmented
-   * message takes longer than a fragment
+   * Ends `follow` because pending changes do not arrive. The next call requests unfragmented messages.
+   *
+   * Fragments can be slow: the time etcd needs per fragment is quadratic in the number of changes, half a minute after
+   * a deletion of 100,000 keys. They are still the default, since an unfragmented message can reach a gigabyte and
+   * costs etcd more memory.
+   * @returns false, without ending the watch, if the last such retry did not help. The cause may be a slow connection,
+   * over which an unfragmented message takes even longer
    */
   retryUnfragmented(): boolean {
     if (this.#hasTried || this.#watch === undefined) return false;
@@ -171,7 +173,8 @@ export class ChangeStream {
         throw new HistoryDiverged(
           `revision ${main} differs from the recorded one: the cluster was restored or recreated`,
         );
-      // The compaction may only have removed a deletion, but no later revision is left to prove the history.
+      // A compaction may have removed deletions from this revision, so a mismatch does not prove that the cluster was
+      // restored. But this is the last recorded revision, so no later one can be compared instead: end the chain.
       if (main === tail.last && main === this.#compacted && !tail.matchesRevision(main, rows))
         throw new BackupChainEnded(`revision ${main} was compacted, and differs from the recorded one`);
     } else if (main === tail.last + 1) {

@@ -11,12 +11,16 @@ export interface ObservedCompaction {
   readonly revision: number;
 }
 
-/** The compaction revision that applies to a restore of this revision; 0 if the compaction was noticed later. */
+/**
+ * Returns the revision to which a store restored at `revision` should be compacted. Returns 0 (no compaction) unless
+ * the compaction had been observed by `revision`.
+ */
 export const compactRevisionForRestore = (compaction: ObservedCompaction | undefined, revision: number): number =>
   compaction !== undefined && compaction.revision <= revision ? compaction.compacted : 0;
 
 /**
- * Costs one single-key read, plus a binary search with such reads if there was a compaction.
+ * Checks whether the cluster was compacted beyond revision `known`. Costs one single-key read, plus a binary search
+ * with such reads if it was.
  * @param known  the last known compaction revision, at least 1
  * @returns undefined if there is no later compaction
  * @throws RpcError

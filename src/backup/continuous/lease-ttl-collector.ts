@@ -28,7 +28,7 @@ export class LeaseTtlCollector {
   readonly #clock: Clock;
   /** Leases whose TTLs are stored in the chain or will be. */
   readonly #known = new Set<bigint>();
-  /** Leases that were missing in the last list. */
+  /** Known leases that were absent from the cluster's last lease list. */
   #missing: ReadonlySet<bigint> = new Set();
   /** Leases attached to changed keys, whose TTLs have not been requested yet. */
   #wanted: bigint[] = [];
@@ -60,8 +60,8 @@ export class LeaseTtlCollector {
   }
 
   /**
-   * Lists all leases.
-   * @param inBase  the next base backup will contain them, so their TTLs need not be requested
+   * Fetches the cluster's lease list, to find new leases and those that have expired or were revoked.
+   * @param inBase  the next base backup will contain the new leases, so their TTLs need not be requested
    */
   async collect(inBase = false): Promise<void> {
     const { leases } = await this.#client.call(Lease.leaseLeases, {}, { timeoutMs: this.#timeoutMs });
@@ -82,7 +82,8 @@ export class LeaseTtlCollector {
         this.#found.push({ type: SegmentRecordType.lease, id, ttlSeconds: 0 });
       }
     this.#missing = missing;
-    // Otherwise this queue would grow without bound when the cluster responds slowly.
+    // Drop leases that no longer exist from the request queue, or it would grow without bound when the cluster responds
+    // slowly.
     this.#wanted = this.#wanted.filter((id) => this.#known.has(id));
   }
 
@@ -118,8 +119,8 @@ export class LeaseTtlCollector {
           { ID: id },
           { timeoutMs: this.#timeoutMs },
         );
-        // Omit marker leases, which backups grant to prove later that the cluster still has all data written before
-        // them. A store restored from this chain may have less data, so it must not carry that proof.
+        // Omit marker leases. A backup grants one after its snapshot, and its presence later proves that a store has
+        // all data of that backup. A store restored from this chain may have less data, so it must not have the lease.
         const isMarker = this.#keylessRequested.delete(id) && grantedTTL === markerLeaseTtlSeconds;
         // The TTL of an expired lease stays unknown, so that a restore warns that it guessed the TTL.
         if (!isMarker && grantedTTL > 0)

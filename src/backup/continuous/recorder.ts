@@ -45,9 +45,12 @@ import { sleep } from '../../base/sleep.ts';
 const tickMs = 1000;
 /** How often the cluster is probed independently of the watch, ms. */
 const probeMs = 5000;
-/** How often leases and users are checked, and a chain without changes is marked as up to date, ms. */
+/** How often the recorder checks leases and users, and records that an idle chain is still up to date, ms. */
 const heartbeatMs = 30_000;
-/** How long a new base backup or a shutdown waits for the next change, and the polling interval, ms. */
+/**
+ * How long a new base backup waits for the watch to reach its revision, and a shutdown for the cluster to report its
+ * revision, ms. `changePollMs` is the polling interval.
+ */
 const changeWaitMs = 10_000;
 const changePollMs = 20;
 /** How often a full buffer is checked for space, ms. */
@@ -75,7 +78,7 @@ export interface RecorderOptions {
   readonly stop: AbortSignal;
   /** Interval between base backups. */
   readonly everyMs: number;
-  /** Makes a backup that belongs to this chain, and prints it. */
+  /** Makes a base backup for the given chain, and reports it to the user. */
   makeBase(chain: ChainBaseOptions): Promise<Manifest>;
   /** Reports a failure that the recorder will retry. If it throws, the recorder stops. */
   report(error: unknown): void;
@@ -87,7 +90,7 @@ export interface RecorderOptions {
 export interface RecorderSession {
   readonly storage: BackupStorage;
   readonly disk: Disk;
-  /** The client for reads that the recording of changes has to wait for. */
+  /** The client for latency-sensitive reads: recording waits for their responses. */
   readonly client: Client;
   readonly leaseClient: Client;
   readonly watch: Pick<ChangeStreamOptions, 'connection' | 'dialMs'>;
@@ -160,7 +163,10 @@ interface ChainStart {
   readonly base: Manifest | undefined;
 }
 
-/** Records one chain. Each of its steps runs repeatedly until the state is `stopped`, and returns the pause before its next run. */
+/**
+ * Records one backup chain. It runs several steps concurrently, such as `#watch`, `#probe` and `#heartbeat`. Each step
+ * repeats until the state is `stopped`, and returns the delay before its next run, in ms.
+ */
 class ChainRecorder {
   readonly #options: RecorderOptions;
   readonly #session: RecorderSession;
@@ -181,9 +187,12 @@ class ChainRecorder {
   #watchRefusals = 0;
   /** Observed compactions, to be written with the next change segment. */
   readonly #compactions: ObservedCompaction[];
-  /** The last revision, and the time, at which compactions were checked. */
+  /** The chain's last revision and the monotonic time when the cluster was last checked for compactions. */
   #compactionCheck = { revision: 0, atMs: 0 };
-  /** The last heartbeat. The chain state file may still contain the error of an earlier run. */
+  /**
+   * When the last heartbeat ran, and the failure and compaction that it wrote to the chain state file. `fault` starts
+   * as '' to force a first write, since the file may still hold the failure of an earlier backup job.
+   */
   #lastHeartbeat: Pick<BackupChainState, 'fault' | 'compaction'> & { readonly atMs: number };
 
   /** Continues an existing chain of this cluster, or begins a new one. */
@@ -289,7 +298,8 @@ class ChainRecorder {
   async run(): Promise<void> {
     const { clock, stop, everyMs } = this.#options;
     const { joined, base } = this.#start;
-    // From now on, another run can continue this chain, even if this one is killed before its first segment.
+    // Write the state file of a new chain now, so that another backup job can resume the chain even if this one is
+    // killed before it writes a segment.
     if (joined === undefined) await this.#writer.cover(this.#lag.coveredMs);
     if (base !== undefined) {
       this.#options.log(`resuming the continuous backup at revision ${this.#tail.last + 1}, after ${base.name}`);
@@ -350,7 +360,10 @@ class ChainRecorder {
     return tickMs;
   }
 
-  /** Records compactions, so that a restore is no larger than the cluster was. An idle cluster is asked less often. */
+  /**
+   * Detects and records compactions, so that a restored store is no larger than the cluster's was. Checks less often
+   * while the cluster is idle.
+   */
   async #checkCompaction(): Promise<number> {
     const check = { revision: this.#tail.last, atMs: this.#options.clock.mono() };
     const last = this.#compactionCheck;
@@ -366,7 +379,7 @@ class ChainRecorder {
       );
       if (found !== undefined) this.#compactions.push((facts.compaction = found));
     } catch (error) {
-      // The other steps report an unresponsive cluster.
+      // Ignore RPC errors: the recorder's other loops report an unresponsive cluster.
       if (!(error instanceof RpcError)) throw error;
     }
     return tickMs;
@@ -386,7 +399,8 @@ class ChainRecorder {
       ]);
       if (clusterId.toString(16) !== this.#start.clusterId || hasFewerNonRevisionEntries(idle, facts.idle))
         throw new HistoryDiverged('the cluster was restored or recreated');
-      // Without a recorded change to compare, the watch would accept the changes of any cluster with this id.
+      // With no recorded change to compare, the watch would accept any cluster that has the same id. So check that the
+      // cluster still has the data of the base backup.
       if (this.#tail.isEmpty && !(await this.#containsBase()))
         throw new BackupChainEnded(
           'the cluster lacks the marker lease of its last backup, so it may have been restored or recreated',
@@ -406,7 +420,10 @@ class ChainRecorder {
     return this.#options.clock.mono() - beganMs < tickMs ? tickMs : 0;
   }
 
-  /** Reads the catalog only if the base's own marker lease is gone, since a later backup may have replaced it. */
+  /**
+   * Whether the cluster still has the data of the base backup, as proven by the lease that the backup granted (its
+   * marker lease). A later backup may have replaced that lease with its own, so the catalog is read if it is gone.
+   */
   async #containsBase(): Promise<boolean> {
     const { client, timeoutMs, storage } = this.#session;
     const base = this.#base;
@@ -461,7 +478,7 @@ class ChainRecorder {
     const { fault, coveredMs } = this.#lag;
     const nowMs = this.#options.clock.mono();
     const isDue = nowMs - this.#lastHeartbeat.atMs >= heartbeatMs;
-    // On an idle cluster, no segment follows a compaction.
+    // Write a new compaction to the chain state file at once, since an idle cluster produces no segment to record it.
     const { compaction } = facts;
     if (!isDue && this.#lastHeartbeat.fault === fault && this.#lastHeartbeat.compaction === compaction) return probeMs;
     if (isDue) this.#lastHeartbeat = { ...this.#lastHeartbeat, atMs: nowMs };
@@ -474,7 +491,7 @@ class ChainRecorder {
       // A watch does not report changes of users and roles.
       if ((await fetchAuthRevision(client, timeoutMs)) !== facts.access) this.#baseWanted.abort();
     } catch {
-      // If the cluster or the storage does not answer, the other steps report it.
+      // Ignore errors: the recorder's other loops report an unresponsive cluster or storage.
     }
     return probeMs;
   }
@@ -487,8 +504,8 @@ class ChainRecorder {
     const { joined } = this.#start;
     const beganMs = clock.mono();
     try {
-      // Check the storage first. If its disk is unmounted, the backup would be written elsewhere, and the disk would
-      // lack the new users until the next base backup.
+      // Check the storage first. If its disk is unmounted, the backup would be written elsewhere. The disk would then
+      // lack the latest changes to users and roles, which only base backups record.
       await this.#writer.checkStorage();
       const access = await fetchAuthRevision(this.#session.client, this.#session.timeoutMs);
       const base = await this.#options.makeBase({
@@ -517,7 +534,7 @@ class ChainRecorder {
       this.#baseRetryMs = Math.min(baseRetryMsMax, this.#baseRetryMs * 2);
       return pauseMs;
     }
-    // A change to users made during the base backup will be detected again.
+    // Clear the request for a base backup. If users changed during this backup, `#heartbeat` will request another.
     this.#baseWanted = new AbortController();
     this.#baseRetryMs = retryMsMax;
     // Without this pause, frequent changes of users would cause full backups all day.
@@ -538,7 +555,7 @@ class ChainRecorder {
    * @throws if the cluster was rolled back, so that the base lacks changes that the chain has
    */
   async #awaitRevision(revision: number): Promise<string> {
-    // An empty store has no changes.
+    // Do not wait if the store is empty (revision 1), since the watch has nothing to deliver.
     await this.#waitUntil(changeWaitMs, () => revision <= 1 || this.#changeStream.seen >= revision);
     if (this.#earlier.ended.has(this.#id))
       throw recorderError('no backup was made: the cluster was restored to an earlier revision in the meantime');
@@ -640,8 +657,8 @@ async function readHeader({ client, watch, timeoutMs }: RecorderSession): Promis
     if (header === undefined) throw recorderError('the cluster does not report its revision');
     return header;
   } catch (error) {
-    // The token contains a raft index. A restored etcd starts at a low index and blocks calls with this token until it
-    // reaches that index, which may take days. So log in again.
+    // A timeout may be caused by the auth token, which contains a raft index. A restored etcd starts at a low index and
+    // blocks calls with this token until it reaches the token's index, which may take days. So log in again.
     if (error instanceof RpcError && error.code === Code.DeadlineExceeded)
       for (const connection of [client.connection, watch.connection]) connection.forgetToken();
     throw toOperationError(error);

@@ -16,7 +16,7 @@ export class ReplicationLag {
   readonly #clock: Clock;
   #coveredMs: number;
   #beatMs: number;
-  /** The process was suspended, so changes may have been queued in its connection. */
+  /** Whether this process was suspended, so that changes may have been delayed in the watch's connection. */
   #hasSlept = false;
   /** A revision that the cluster had at the given time and that the chain has not reached yet. */
   #ahead: { readonly revision: number; readonly atMs: number } | undefined;
@@ -37,8 +37,8 @@ export class ReplicationLag {
 
   /** Records that the cluster was at this revision, or at a later one, at this time. */
   saw(revision: number, atMs: number): void {
-    // Under continuous writes the chain never catches up with the cluster's revision, so keep the earlier response
-    // until its revision has arrived.
+    // Do not replace a pending observation (`#ahead`) until the chain has reached its revision. Under continuous writes
+    // the chain is always behind the newest observation, so `coveredMs` would never advance.
     const { coveredMs } = this;
     if ((coveredMs < atMs || coveredMs > atMs + clockSetBackMs) && this.#ahead === undefined)
       this.#ahead = { revision, atMs };
@@ -55,10 +55,11 @@ export class ReplicationLag {
   }
 
   /**
-   * The last revision among the arriving changes that may have been delayed by a hung member; 0 if none. The arrival
-   * time of a delayed change does not show when it was made.
+   * Determines which arriving changes may have been delayed, for example by a hung member. The arrival time of such a
+   * change does not show when it was made.
    *
    * @param last  the last arriving revision
+   * @returns the last revision that may have been delayed; 0 if none
    */
   lastLateRevision(last: number): number {
     this.beat();
@@ -66,11 +67,11 @@ export class ReplicationLag {
     const nowMs = this.#clock.wall();
     if (nowMs - Math.max(this.coveredMs, this.#refusedMs) <= lagThresholdMs) return 0;
     const ahead = this.#ahead;
-    // Later changes were made after the response.
+    // If the cluster recently reported its revision (`ahead`), higher revisions were made since then and are not late.
     return ahead === undefined || nowMs - ahead.atMs > lagThresholdMs ? last : ahead.revision;
   }
 
-  /** Call this every second. */
+  /** Detects that the process was suspended, from a long gap between calls. Call this every second. */
   beat(): void {
     const nowMs = this.#clock.wall();
     this.#hasSlept ||= nowMs - this.#beatMs > lagThresholdMs;
@@ -102,8 +103,8 @@ export class ReplicationLag {
   }
 
   /**
-   * Clears the failure once all changes that it delayed have arrived.
-   * @param isOpen  whether a watch is open, which an idle cluster gives no other sign of
+   * Clears the recorded failure once all changes that it delayed have arrived.
+   * @param isOpen  whether a watch is open. On an idle cluster, no changes arrive to show that the watch works
    * @returns whether a failure was cleared
    */
   tryClearProblem(isOpen: boolean): boolean {

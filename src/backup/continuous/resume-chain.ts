@@ -35,9 +35,9 @@ export interface ResumableChain {
 }
 
 /**
- * Approximate number of raft entries that did not change the store's revision.
- * @param before  an earlier count. A partitioned member reports fewer, so all members are queried before concluding
- * that this is a different cluster
+ * Returns the approximate number of raft entries that did not change the store's revision. A decrease means that the
+ * cluster was restored or re-created.
+ * @param before  an earlier count. If one member reports fewer, all are queried, since that member may be partitioned
  */
 export async function countNonRevisionEntries(client: Client, timeoutMs: number, before = 0): Promise<number> {
   const fetchRevision = async (): Promise<number> => {
@@ -72,9 +72,9 @@ export async function fetchAuthRevision(client: Client, timeoutMs: number): Prom
 }
 
 /**
- * Whether this run encrypts with the same key as the last one. This is required because changes are decrypted with the
- * key of their base backup.
- * @param note  encryption metadata of this run
+ * Whether this backup job encrypts with the same key as the one that last wrote the chain. The keys must match because
+ * changes are decrypted with the key of their base backup.
+ * @param note  encryption metadata of this job
  */
 export async function usesSameEncryptionKey(
   { state, base, last }: ResumableChain,
@@ -117,8 +117,8 @@ export interface ResumeChainOptions {
   /** Chains that cannot be resumed, because the cluster's history has diverged from theirs. */
   readonly ended: ReadonlySet<string>;
   /**
-   * The cluster has no changes before this revision. A chain that ends earlier cannot be resumed, and trying one would
-   * waste up to a minute.
+   * The cluster's compaction revision. A chain that ends before it cannot be resumed, and trying would waste up to a
+   * minute.
    */
   readonly compacted: number;
 }
@@ -153,17 +153,18 @@ export async function findResumableChain({
   const graph = new RestoreGraph(entries, files);
   const goesFurther = (state: BackupChainState): boolean =>
     state.revision > revision || hasFewerNonRevisionEntries(idle, state.idle);
-  /** Histories of newer chains whose changes the cluster has lost. */
+  /** History ids (`backupHistoryId`) of the chains seen so far that have changes which the cluster has lost. */
   const lostHistories = new Set<string>();
   for (const [chainId, state] of states) {
     const chainBases = entries.filter((e) => e.line === chainId);
     if (goesFurther(state)) for (const one of chainBases) lostHistories.add(backupHistoryId(one));
     if (ended.has(chainId) || goesFurther(state) || state.revision < compacted) continue;
-    // Resuming this chain would record two different contents for the same revision in one history.
+    // Skip a chain if a newer chain of the same history has changes that the cluster has lost. Resuming it would record
+    // those revisions a second time, with different content.
     if (chainBases.some((e) => lostHistories.has(backupHistoryId(e)))) continue;
     const base = chainBases.find((e) => e.corrupt !== true) ?? chainBases[0];
-    // Nothing proves that the chain belongs to this cluster: another cluster with the same id may not have completed
-    // its first backup yet.
+    // Skip a chain with neither a base backup nor changes, since nothing proves that it belongs to this cluster. It may
+    // belong to another cluster with the same id, whose first backup is not complete yet.
     if (base === undefined && state.tail.length === 0) continue;
     if (!(await hasMarkerLease(client, timeoutMs, entries, base))) continue;
     const joined = {

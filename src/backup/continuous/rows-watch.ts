@@ -98,7 +98,7 @@ export class AllKeysRowWatch {
 
   /**
    * Ends the watch because its member failed. The next watch uses another endpoint, if there is one.
-   * @param hangs  see `CallLayer.streamFailed`
+   * @param hangs  the member is unresponsive although its connection is still open
    */
   fail(error?: Error, hangs = false): void {
     if (!this.#hasEnded && this.#slot !== undefined) this.#options.connection.streamFailed(this.#slot, hangs);
@@ -114,7 +114,7 @@ export class AllKeysRowWatch {
     this.#quiet = this.#options.clock.every(quietMs, () => {
       const before = bytesRead;
       ({ bytesRead } = slot.channel);
-      // Without a connection there is no byte count, and the stream ends by itself.
+      // `bytesRead` is undefined if the connection is gone. No probe is needed then, since the stream ends by itself.
       if (isRequested || bytesRead === undefined || bytesRead !== before) return;
       isRequested = true;
       void probeEndpointLiveness(slot).then((alive) => {

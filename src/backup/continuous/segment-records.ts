@@ -51,7 +51,7 @@ export type SegmentRecord = RevisionRecord | LeaseRecord | LateChangesRecord | C
 const startBytes = 64 * 1024;
 /** Bytes reserved for a length that is filled in later. */
 const lengthBytes = 5;
-/** Type, length, revision and time. */
+/** Maximum size of a revision record without its rows: type, length, revision and time. */
 const revisionBytesMax = 1 + lengthBytes + 8 + 8;
 const rowHeaderBytesMax = 8;
 

@@ -35,8 +35,9 @@ const segmentBytesMax = 8 * 1024 * 1024;
 /** A new segment's buffer is this multiple of the previous segment's size. */
 const bufferGrowthFactor = 1.25;
 /**
- * After this many segments or uncompressed bytes, a run merges its segments into one. Otherwise there would be 20,000
- * per day, and a restore from a bucket needs one request for each. The segments stay in memory until they are merged.
+ * After this many segments or uncompressed bytes, the writer merges its segments into one. Otherwise there would be
+ * 20,000 segments per day, and a restore from a bucket needs one request for each. The segments stay in memory until
+ * they are merged.
  */
 const mergeSegmentsMax = 200;
 const mergeBytesMax = 32 * 1024 * 1024;
@@ -53,8 +54,8 @@ const retryMs = 1000;
 const retryMsMax = 5000;
 
 /**
- * If the newest changes are missing from the storage, its disk may be unmounted or an older copy. The run waits this
- * long for the disk, then starts over with the storage as it is, ms.
+ * How long to wait for the last written files to reappear in the storage, ms. Its disk may be unmounted, or replaced by
+ * an older copy. After this time, the backup job starts over from the files that the storage has.
  */
 const replacedMsMax = 300_000;
 
@@ -83,9 +84,7 @@ export interface SegmentWriterOptions {
   readonly facts: ChainClusterState;
   /** Names of the chain's existing base backups. */
   readonly bases: readonly string[];
-  /**
-   * Returns records that belong to the changes but did not arrive with them: the TTLs of leases, and compactions.
-   */
+  /** Returns extra records to store in a segment, for what a watch does not report: lease TTLs and compactions. */
   beside(): Promise<readonly SegmentRecord[]>;
   /** Called when writing a segment fails. Not called again until a write has succeeded. */
   failed(error: unknown): void;
@@ -172,7 +171,7 @@ export class SegmentWriter {
    * at any time since then.
    */
   addLate(sinceMs: number, until: number): void {
-    // If no change has arrived since the last call, its earlier time is still valid.
+    // If the record of the previous call is still unwritten because no change has arrived, keep its earlier start time.
     this.#late = { type: SegmentRecordType.late, sinceMs: Math.min(sinceMs, this.#late?.sinceMs ?? Infinity), until };
   }
 
@@ -219,7 +218,7 @@ export class SegmentWriter {
     if (part === undefined) return;
     const bytes = part.records.length;
     this.#lastSegmentBytes = Math.min(bytes, segmentBytesMax);
-    // Create the state now, since `tail` changes with the next revision.
+    // Capture the chain state for this segment now, since more revisions may arrive before the segment is written.
     const note = this.#state(part.timeMs);
     this.#unwritten++;
     this.#writing = this.#writing.then(async () => {
@@ -238,19 +237,19 @@ export class SegmentWriter {
   }
 
   /**
-   * Records that the chain has all changes up to this time. If changes are still queued, records the state of the last
-   * stored segment instead.
-   * @param problem  see `BackupChainState`
+   * Writes the chain state file, recording that the chain has all changes up to `timeMs`. If changes are still queued,
+   * writes the state of the last stored segment instead.
+   * @param problem  why the recorder is not receiving newer changes
    * @throws storage errors
    */
   async cover(timeMs: number, problem?: string): Promise<void> {
     const { storage, line, tail, seal } = this.#options;
     const { bases, sums } = await this.#allBases();
-    // The last change may be newer than the cluster's last response.
+    // Use the time of the last stored change if it is later than `timeMs`, the time of the cluster's last response.
     const state = this.#written === tail.last ? this.#state(Math.max(timeMs, this.#note?.timeMs ?? 0)) : this.#note;
     if (state === undefined) return;
     await this.checkStorage();
-    // The last stored segment may be older than the newest compaction.
+    // Override the compaction, since `state` may come from a segment that predates the newest one.
     const fields = { ...state, ...seal?.note, compaction: this.facts.compaction, bases, sums, fault: problem };
     await storage.write(chainStateFileName(line), Buffer.from(`${JSON.stringify(fields)}\n`, 'utf8'));
     this.#newest ??= chainStateFileName(line);
@@ -263,14 +262,15 @@ export class SegmentWriter {
     if (this.#newest === undefined || (await storage.stat(this.#newest)) !== undefined) return;
     // Throws if the directory itself is missing.
     const files = await storage.list();
-    // Another run may have removed the segment after a later backup (`--keep`).
+    // Another backup job may have pruned the file (`--keep`) after a later backup. That is fine if another segment or a
+    // base backup of this chain reaches the last written revision.
     const covering =
       (groupSegmentsByChain(files).get(line) ?? []).find(({ to }) => to >= this.#written) ??
       (await readBackupCatalog(storage, files)).entries.find(
         (e) => e.line === line && backupRevision(e) >= this.#written,
       );
     if (covering !== undefined) {
-      // Remember this file. Otherwise, on an idle cluster, the next check would read the whole catalog again.
+      // Check for this file from now on. Otherwise, on an idle cluster, each check would read the whole catalog again.
       this.#newest = covering.name;
       return;
     }
@@ -288,7 +288,7 @@ export class SegmentWriter {
       const there = await storage.read(chainStateFileName(line));
       if (there !== undefined) others = parseChainState(there, chainStateFileName(line));
     } catch (error) {
-      // A corrupt file is replaced.
+      // Ignore an unreadable or corrupt state file, which will be overwritten. This call rethrows other errors.
       describeStorageError(error);
     }
     const names = [...new Set([...(others.bases ?? []), ...bases, ...Object.keys(this.#sums)])].sort().slice(-basesMax);

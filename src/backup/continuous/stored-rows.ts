@@ -33,7 +33,10 @@ const response: MethodDef<WatchRequest, RowWatchResponse>['response'] = {
   read: decodeRowsResponse,
 };
 
-/** In V8, an object literal is much faster than copying another object's fields. */
+/**
+ * Creates a watch response with these rows. All fields are spelled out, since in V8 an object literal is much faster
+ * than copying another object's fields.
+ */
 function message(rows: WatchedRow[]): RowWatchResponse {
   return {
     header: undefined,
@@ -96,7 +99,7 @@ function decodePlainPutEvent(b: Uint8Array, begin: number, end: number): Watched
   return at + length === end ? { tombstone: false, value: b.subarray(from, end), main, lease: 0n } : undefined;
 }
 
-/** Fields by their tags: number × 8 + wire type (`proto/rpc.proto`, `proto/kv.proto`). */
+/** Decodes a watch response. Each tag is field number × 8 + wire type (`proto/rpc.proto`, `proto/kv.proto`). */
 function decodeRowsResponse(r: ProtoReader, end: number): RowWatchResponse {
   const m = response.create();
   while (r.pos < end) {

@@ -18,8 +18,8 @@ const plainChecksumDigits = 8;
  */
 const encryptedChecksumDigits = 2;
 /**
- * Checksums of revisions smaller than this are computed lazily, since few are ever needed. Their rows stay in memory
- * until then.
+ * If a revision's rows are smaller than this many bytes, they are kept in memory and their checksum is computed on
+ * demand, since few checksums are ever needed.
  */
 const rowBytesKept = 4096;
 

@@ -32,13 +32,18 @@ export function describeOrphanedChains(files: readonly StorageFileInfo[], manife
   });
 }
 
-/** A stalled job rewrites its chain state file every 30 s. After this long without that, the job has ended, ms. */
+/**
+ * A backup job counts as ended if its chain state file is older than this, ms. Even a stalled job rewrites the file
+ * every 30 s.
+ */
 const jobSilenceMsMax = 120_000;
 
 /**
- * The stalled chains that nothing has replaced, by id. A later chain of the same cluster replaces one. So does, once
- * its job has ended, any later backup of that cluster, or of one whose backups began only afterwards, as after a restore.
- * While the job still reports its stall, other backups do not make up for the missing changes.
+ * Returns, by id, the chains whose recorder reported a failure and that have not been superseded.
+ *
+ * A later chain of the same cluster always supersedes a stalled chain. Once the stalled job has ended, so does any
+ * later backup of the same cluster, or of a cluster first backed up after the stall (as after a restore). While the job
+ * is still running, such backups do not count, since they do not make up for the missing changes.
  */
 export function findStalledChains(
   states: ReadonlyMap<string, BackupChainState>,

@@ -27,8 +27,8 @@ const tagBytes = 16;
 /** A recipient takes 100 bytes of the header, a post-quantum one 1.5 kB. */
 const headerBytesMax = 256 * 1024;
 /**
- * A manifest lists its public keys only up to this size, since the other fields need about as much. Backups can also be
- * read without the list.
+ * Size limit for the list of public keys in a manifest: half of a manifest's maximum size, leaving the rest for its
+ * other fields. A longer list is omitted, since backups can be decrypted without it.
  */
 const listedBytesMax = 32 * 1024;
 

@@ -5,7 +5,8 @@ import type { EncryptingChunkWriter } from './chunked-file.ts';
 export interface BackupEncryption {
   begin(): Promise<BackupEncryptor>;
   /**
-   * Decrypts files that were encrypted with the same method. Absent if that needs another key.
+   * Decrypts a file that was encrypted with this key. Absent if the method cannot decrypt by itself, as with public
+   * keys.
    * @throws BackupError
    */
   open?(file: DiskFile): DiskFile;

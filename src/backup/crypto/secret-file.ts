@@ -15,7 +15,10 @@ export function parsePassphrase(file: Buffer): string | undefined {
   return text.includes('\0') ? undefined : withoutLineEnd(text).replaceAll('\r\n', '\n');
 }
 
-/** All passphrases that a backup made with this text may have, the most likely first. */
+/**
+ * Returns the passphrases to try for decryption, the most likely first. They include the variants that earlier releases
+ * derived from the same text in other file encodings.
+ */
 export function passphraseCandidates(file: Buffer): string[] {
   const text = parsePassphrase(file);
   const files = [file, ...(text ? windowsEncodings(text) : [])];
@@ -30,13 +33,16 @@ export function parseEncryptionKeyFile(file: Buffer): Buffer {
   return /^[ -~\r\n]+$/.test(text) ? Buffer.from(text) : file;
 }
 
-/** All keys that a backup made with this text may have, the most likely first. */
+/**
+ * Returns the keys to try for decryption, the most likely first. They include the variants that earlier releases
+ * derived from the same text in other file encodings.
+ */
 export function encryptionKeyCandidates(file: Buffer): Buffer[] {
   const key = parseEncryptionKeyFile(file);
   return [key, file, ...windowsEncodings(withoutLineEnd(key.toString('utf8')))];
 }
 
-/** A line as Notepad and PowerShell's `>` save it. */
+/** Encodes a line as Notepad (UTF-8) and PowerShell's `>` (UTF-16) save it, each with a byte order mark. */
 const windowsEncodings = (line: string): Buffer[] => [
   Buffer.from(`\ufeff${line}`, 'utf8'),
   Buffer.from(`\ufeff${line}\r\n`, 'utf16le'),

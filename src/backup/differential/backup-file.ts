@@ -46,7 +46,10 @@ export class FullBackupCache {
     return { ...withDisplayPath(file, file.path), close: () => undefined };
   }
 
-  /** Like `verifyBackupContent`. For a differential backup, `see` is called only with its own rows. */
+  /**
+   * Reads a backup completely, like `verifyBackupContent`. For a differential backup, the visitor `see` does not
+   * receive the rows of its full backup.
+   */
   async check(
     tools: OfflineTools,
     file: DecryptedBackup,
@@ -147,7 +150,10 @@ async function openFullBackup(
   }
 }
 
-/** The content of a backup, given the content of its snapshot file. */
+/**
+ * Returns the store that a backup represents: `snapshot` itself for a full backup, or `snapshot` combined with the
+ * later changes for a differential one.
+ */
 export const mergeBackupContent = ({ differential }: DecryptedBackup, snapshot: StoreContent): StoreContent =>
   differential?.over(snapshot) ?? snapshot;
 
@@ -208,8 +214,8 @@ async function withFullBackupErrors<T>(
 }
 
 /**
- * Reads a full backup.
- * @returns its rows, packed
+ * Reads a full backup and lists the revisions of its rows.
+ * @returns the list in the compressed format of `retained-rows.ts`
  * @throws TooManyRetainedRowsError, OfflineToolError
  */
 async function readPackedRows({ offline, tool }: OfflineTools, whole: DiskFile): Promise<Uint8Array> {

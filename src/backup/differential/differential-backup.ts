@@ -32,7 +32,10 @@ export type FullBackupRef = Pick<Manifest, 'name' | 'bytes' | 'sha256' | 'revisi
 
 interface DifferentialHeader {
   readonly since: FullBackupRef;
-  /** The revision of the last compaction; 0 if none. Older rows still exist only if they are listed. */
+  /**
+   * The revision of the last compaction; 0 if none. The full backup's rows from before it still exist only if they are
+   * in the list of retained rows that follows the header.
+   */
   readonly compacted: number;
   /** Compressed length of the list of retained rows. */
   readonly keptBytes: number;

@@ -1,9 +1,10 @@
 /**
  * Chooses the full backup on which to base a differential backup, and protects it from removal in the meantime.
  *
- * Two runs can race: one bases a backup on a full backup while the other removes it. So the first names that backup in
- * its heartbeat file before checking whether it is being removed. The second writes its removal marker before checking
- * whether a heartbeat file names the backup. At least one of them sees the other and backs off.
+ * Two backup jobs can race: job A bases a backup on a full backup while job B removes it. So each announces its intent
+ * before it checks for the other. A writes the full backup's name to its heartbeat file, then checks for a removal
+ * marker. B writes the removal marker, then checks whether a heartbeat file names the backup. At least one of them sees
+ * the other and backs off.
  */
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { ageKeyId } from '../crypto/age-file.ts';
@@ -24,7 +25,10 @@ import type { BackupRunHeartbeat } from '../run-heartbeat.ts';
 import { isBackupRunComplete } from '../run-file.ts';
 import { fingerprintRevision } from '../lineage/fingerprint.ts';
 
-/** Once a differential backup exceeds this fraction of its full backup and is not small, the next backup is full. */
+/**
+ * The next backup is a full one once a differential backup reaches both this fraction of its full backup's size and
+ * `smallBytes`.
+ */
 const shareMax = 0.5;
 const smallBytes = 1024 * 1024;
 /** Tolerance for scheduled runs, which do not start at exactly the same time each day. */
@@ -61,8 +65,9 @@ export function chooseBaseFullBackup(
     nowMs - full.timeMs >= everyMs - Math.min(earlyMsMax, everyMs / 10)
   )
     return undefined;
-  // With a wrong revision in the manifest, the differential backup would lack rows; with a wrong checksum, it could not
-  // be restored. In manifests from early releases, only a wrong revision can be detected.
+  // Do not build on a full backup whose manifest was altered. With a wrong revision, the differential backup would lack
+  // rows; with a wrong checksum, it could not be restored. Manifests from early releases never have `isAltered`, so
+  // also compare the revision with the one in the fingerprint.
   if (full.isAltered === true || fingerprintRevision(full.trace) !== Math.max(1, full.revision)) return undefined;
   return last === full || last.bytes < Math.max(smallBytes, shareMax * full.bytes) ? full : undefined;
 }
@@ -84,10 +89,10 @@ export async function pinBaseFullBackup(
 }
 
 /**
- * Filters out full backups that retained backups depend on. Differential backups come first in the result, so that none
- * is left without its full backup.
+ * Returns the expired backups that can be removed: all except full backups that a retained backup depends on.
+ * Differential backups come first, so that an interrupted removal leaves none without its full backup.
  * @param expired  backups that the retention rules do not keep
- * @param report  called if backups are kept only because a file's dependency is unknown
+ * @param report  called if backups are kept only because a backup without a manifest may depend on them
  */
 export function filterRemovableBackups(
   expired: readonly Manifest[],
@@ -127,7 +132,8 @@ export async function isFullBackupNeeded(
     if ((kind !== 'run' && kind !== 'json') || before.has(file.name) || name.startsWith(backupId)) continue;
     try {
       const text = await storage.read(file.name);
-      // A run that has just ended may have written its manifest after the files were listed.
+      // The file has disappeared, so its backup job may have just finished and written a manifest that the listing
+      // lacks. To be safe, assume that the full backup is needed.
       if (text === undefined) return true;
       if (
         kind === 'run'
@@ -136,7 +142,7 @@ export async function isFullBackupNeeded(
       )
         return true;
     } catch (error) {
-      // Files that cannot be parsed were also ignored when the removal was decided.
+      // Ignore files that cannot be parsed, as the decision to remove the backup did.
       if (!(error instanceof BackupError)) describeStorageError(error);
     }
   }

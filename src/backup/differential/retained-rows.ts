@@ -23,7 +23,10 @@ const compressionLevel = 1;
 const packedBytes = 1024 * 1024;
 const bytesMax = 2 ** 30;
 const rowBytesMax = 10;
-/** Limits for a bitmap with one bit per possible row: no more memory than the rows take, and at most 256 MiB. */
+/**
+ * Limits for sorting rows with a bitmap, which has one bit per possible (main, sub) revision. The bitmap may take no
+ * more memory than the rows themselves, and at most 256 MiB.
+ */
 const bitsPerRowMax = 64;
 const bitsMax = 2 ** 31;
 

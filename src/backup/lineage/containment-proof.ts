@@ -60,7 +60,7 @@ export function deriveMarkerId(name: string): string {
 
 export const markerToLeaseId = (marker: string): bigint => BigInt(`0x${marker}`);
 
-/** The set of earlier backups whose data is fully contained in the added backups. */
+/** Collects the earlier backups whose data is fully contained in the backups passed to `addContentOf`. */
 export class ContainedBackupSet {
   readonly #ids = new Set<string>();
   readonly #listed: ReadonlyMap<string, ContainmentProofFields>;
@@ -70,7 +70,7 @@ export class ContainedBackupSet {
     this.#listed = new Map(listed.map((one) => [idOf(one), one]));
   }
 
-  /** Adds all backups that this one contains, but not this one itself. */
+  /** Adds the backups whose data `backup` contains, directly or transitively. Does not add `backup` itself. */
   addContentOf(backup: ContainmentProofFields): void {
     const open = [backup];
     for (let one = open.pop(); one !== undefined; one = open.pop())

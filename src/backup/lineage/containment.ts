@@ -47,7 +47,10 @@ export class BackupContainmentChecker<T extends Backup> {
     this.#sum = crc32c(this.#sum, this.#summed);
   }
 
-  /** Compares with the backups that end before this revision. */
+  /**
+   * Compares the running checksum with the content checksum of each earlier backup that ends before revision `main`. A
+   * match means that the snapshot contains that backup.
+   */
   #matchEarlierBackups(main: number): void {
     for (let one = this.#earlier[0]; one !== undefined && one.revision < main; one = this.#earlier[0]) {
       if (one.trace.content === this.text) this.#found.add(one);

@@ -1,6 +1,7 @@
 /**
- * Decides which history a backup belongs to; `containment-proof.ts` has the rules. The cluster id is not enough, since
- * a re-created or restored cluster may have the id of the lost one.
+ * Decides which history a backup belongs to. A history is a sequence of backups of one cluster with no restore or
+ * re-creation in between; `containment-proof.ts` has the rules. The cluster id is not enough, since a re-created or
+ * restored cluster may have the id of the lost one.
  *
  * Each backup's manifest has a fingerprint (the `trace` field) with the store's position:
  *
@@ -31,7 +32,7 @@ export interface Fingerprint {
   readonly tail: string;
 }
 
-/** A backup that a later one may continue. */
+/** The manifest fields needed to decide whether a later backup belongs to the same cluster history. */
 export interface FingerprintedBackup extends ContainmentProofFields {
   readonly clusterId: string;
   /** Id of the history, shared by all backups that continue one another. */
@@ -67,8 +68,9 @@ export const fingerprintRevision = ({ tail, compacted }: Fingerprint): number =>
   Math.max(1, compacted, parseInt(tail.split(',').at(-1) || '0', 16));
 
 /**
- * Whether a single store could have moved from the first position to the second. Like the term and the revision, the
- * number of raft entries without a revision only grows; a restore resets it.
+ * Whether one store could have moved from the first position to the second without a restore. Counters such as the raft
+ * term and the revision must not decrease. Neither must the number of raft entries that created no revision, which a
+ * restore resets.
  */
 export function canPositionPrecede(
   { trace: a, ...before }: StorePosition,
@@ -145,8 +147,9 @@ export class Fingerprinter {
   }
 
   /**
-   * Earlier backups that the snapshot provably contains; see `containment-proof.ts`. A marker lease that `run` found
-   * unreliable but failed to revoke proves nothing.
+   * Returns the earlier backups whose data the snapshot provably contains: it has their marker lease or matches their
+   * content checksum (`containment-proof.ts`). The lease of an `unmarked` backup proves nothing: it may be one that the
+   * backup job found unreliable but failed to revoke.
    */
   contained(): FingerprintedBackup[] {
     const byContent = this.#content.contained;
@@ -190,8 +193,9 @@ export class Fingerprinter {
       this.#earlier.every((one) => {
         if (backupHistoryId(one) !== backupHistoryId(proven)) return true;
         if (!isBefore(one)) return canPositionPrecede(here, one);
-        // If that backup's marker lease is missing after an election, the cluster has lost the backup's writes. Within
-        // one raft term nothing is lost, so this snapshot was simply taken just before the lease was granted.
+        // If `one` is newer than `proven`, the snapshot lacks the lease granted right after it (its marker lease). If
+        // the raft term has changed since, the cluster has lost that backup's writes. Within one term nothing is lost,
+        // so the snapshot was simply taken just before the lease was granted.
         const isLost =
           one.trace.index > proven.trace.index && one.unmarked !== true && one.trace.term !== here.trace.term;
         return canPositionPrecede(one, here) && !isLost;

@@ -19,15 +19,15 @@ export interface BackupHistoryOptions {
   readonly storage: BackupStorage;
   readonly clusterId: string;
   /**
-   * The snapshot is from a corrupt member. It can then replace only earlier backups of corrupt
-   * members.
+   * The snapshot is from a corrupt member. Such a backup never counts as containing a healthy member's backup, so it
+   * cannot cause that backup to be pruned.
    */
   readonly corrupt?: boolean;
   /** This backup's marker lease could not be granted. */
   readonly unmarked?: boolean;
   /**
-   * Backup chains whose last changes the cluster has lost. The cluster does not continue their histories, even if the
-   * snapshot contains all their backups.
+   * Ids of backup chains whose last changes the cluster has lost. The new backup never gets the history id of such a
+   * chain, even if the snapshot contains all of the chain's backups.
    */
   readonly lostChains?: ReadonlySet<string> | undefined;
   /** The snapshot has only the rows written after this full backup. */
@@ -59,7 +59,8 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
       `${storage.name} contained no backup, although this cluster was backed up before: if you expected earlier backups there, check that its disk is mounted and its name is correct`,
     );
   const proven = tracer.contained().filter((e) => !corrupt || e.corrupt === true);
-  // If this backup has no marker lease, keep the earlier ones as proof for the next backup.
+  // The marker leases of earlier backups (`markersServed`) are revoked only if this backup is from a healthy member and
+  // has its own. Otherwise the next backup needs them to prove that it contains those backups.
   const proof = {
     ...buildContainmentFields(proven, manifests, since?.name),
     markersServed: corrupt || unmarked ? [] : tracer.foundMarkerLeases,
@@ -84,7 +85,7 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
   if (from !== undefined)
     return { revision, ...(from.history === undefined ? {} : { history: from.history }), ...proof, trace };
   const [last] = known;
-  // The data of a corrupt member says nothing about the history of the cluster.
+  // Warn that the cluster seems restored or re-created, unless the mismatch may be due to a corrupt member.
   if (last !== undefined && !corrupt) {
     const unclear = !isLost && canPositionPrecede(last, { revision, trace });
     const why = unclear

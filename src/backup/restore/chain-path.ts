@@ -3,15 +3,15 @@ import type { Manifest } from '../catalog.ts';
 import { contiguousSegmentsAfter } from '../continuous/chain.ts';
 import type { ParsedSegmentName } from '../continuous/segment.ts';
 
-/** An empty store is at revision 1 and has no rows. */
+/** The store's revision in a backup. It is at least 1, the revision of an empty store, which has no rows. */
 export const backupRevision = (manifest: Pick<Manifest, 'revision'>): number => Math.max(1, manifest.revision);
 
 /** Times in segment names have a resolution of one second. */
 export const segmentNameResolutionMs = 1000;
 
 /**
- * Index of the first segment that ends after a given time; -1 if there is none. It is the one after the last segment
- * that ends before that time, so a temporarily wrong clock does not matter.
+ * Returns the index of the first segment that ends after `atMs`; -1 if there is none. The search starts after the last
+ * segment that ends by `atMs`, so earlier segments that a wrong clock dated too late are skipped.
  * @param way  consecutive segments after the backup
  */
 export function indexOfSegmentAfterTime(
@@ -52,8 +52,8 @@ export function findSegmentAfterGap(
 }
 
 /**
- * Whether `--keep` has removed the changes after a base backup. It removes the oldest first, so no segment follows the
- * base, and a later base contains the changes.
+ * Whether retention (`--keep`) has pruned the changes after a base backup. Segments are pruned oldest first, so this is
+ * the case if no segment follows the base and a later base exists.
  * @param reached  the last revision reachable from the base
  */
 export const areSegmentsPruned = (base: Manifest, reached: number, bases: readonly Manifest[]): boolean =>

@@ -64,8 +64,8 @@ function findUnreachableSegment(
 const lookaheadSegmentsMax = 3;
 
 /**
- * Maximum attempts to reread the changes from another run that recorded more exact times. Each attempt reads all
- * segments.
+ * If some changes were recorded late, their times are inexact, and the restore retries with another backup job's
+ * segments. This limits the number of retries, each of which reads all segments.
  */
 const exactAttempts = 3;
 
@@ -96,7 +96,7 @@ export class BrokenChainError extends BackupError {
   }
 }
 
-/** The changes are not in the list of files that was read. A running backup may have merged them. */
+/** The needed segments are missing from the file listing. A running backup job may have merged them meanwhile. */
 export class SegmentsNotListedError extends BrokenChainError {}
 
 export interface ReadChangesOptions {
@@ -128,7 +128,8 @@ export async function readChangesWithRelisting(
 }
 
 /**
- * Returns the changes to apply to a backup, or how much of the backup to leave out.
+ * Returns the changes to apply to a backup to reach the restore target. If the target precedes the backup, the result
+ * instead gives the revision after which the backup's rows are left out.
  * @throws BackupError if the target cannot be restored from this backup
  */
 export async function readChangesToTarget(

@@ -77,7 +77,7 @@ interface WatchGap {
   readonly to: number;
 }
 
-/** How much earlier than the preceding snapshot a change may be timestamped, ms. */
+/** A change dated more than this long before its base backup indicates a wrong clock, ms. */
 const earlyMsMax = 60_000;
 
 export interface FirstChangeAfterTarget {
@@ -89,8 +89,8 @@ export interface FirstChangeAfterTarget {
    */
   readonly sinceMs: number | undefined;
   /**
-   * The given keys cannot decrypt the segment that starts with this change and ends at `timeMs`, so some of its changes
-   * may predate the target.
+   * Set if the given encryption keys cannot decrypt the segment that starts with this change. `timeMs` is then the end
+   * of that segment, so some of its changes may predate the restore target.
    */
   readonly isSealed?: boolean;
 }
@@ -116,7 +116,7 @@ export interface BackupChangeLog {
   readonly compacted: number;
   /** Whether a put happened after the base backup, which shows that the cluster was no longer out of space. */
   readonly hasPut: boolean;
-  /** The chosen moment is before the base, so the base's newest rows are left out. */
+  /** Whether the restore target precedes the base backup, so that the base's newest rows are left out. */
   readonly isBeforeBase: boolean;
   readonly late: readonly LateRecordedChanges[];
   /** Segments with inexact times, which were replaced by others where possible. */
@@ -136,7 +136,10 @@ export async function readChangeLog(options: ChangeLogOptions): Promise<BackupCh
   /** The last revision that had arrived by the target time, even if earlier revisions have later timestamps. */
   let found: { readonly main: number; readonly timeMs: number } | undefined;
   let next: FirstChangeAfterTarget | undefined;
-  /** The first change with a later time, and the first one with an impossible time. */
+  /**
+   * The first restored revisions with a suspect time: `passed` is dated after the target time, and `untimed` is dated
+   * well before the base backup.
+   */
   let [passed, untimed]: (number | undefined)[] = [];
   let late: LateChangesRecord | undefined;
   const unfollowed: WatchGap[] = [];
@@ -148,7 +151,8 @@ export async function readChangeLog(options: ChangeLogOptions): Promise<BackupCh
     const segment = await readVerifiedSegment(storage, name);
     const file = await decryptSegment(segment, name, keys, scratch).catch((error: unknown) => {
       if (!(error instanceof BackupError)) throw error;
-      // The segment was encrypted with another key, but may begin after the target.
+      // The segment cannot be decrypted. If it ends after the restore target, it may not be needed, so stop here
+      // instead of failing.
       if (endMs > atMs) next ??= { revision: from, timeMs: endMs, sinceMs: knownMs, isSealed: true };
       if (next !== undefined) return undefined;
       throw new SegmentCorruptError(name, error);
@@ -261,7 +265,10 @@ async function openFurtherSegments({ storage, keys, scratch, further = [] }: Cha
   return files;
 }
 
-/** The recorder has to ask for lease TTLs and compactions, so they may be recorded after later changes. */
+/**
+ * Collects the lease TTLs and the compaction that apply at `revision`. Also searches past that revision, since the
+ * recorder polls for both and may store them after later changes.
+ */
 function readSideRecords(
   files: readonly DiskFile[],
   further: readonly DiskFile[],
@@ -339,7 +346,7 @@ export class ReplayedStore implements StoreContent {
     return keys.size;
   }
 
-  /** Leases of all rows. */
+  /** The ids of all leases that rows of the restored store refer to. */
   #usedLeases(): Set<bigint> {
     const used = new Set<bigint>();
     const rows = this.rows();
@@ -374,8 +381,8 @@ export class ReplayedStore implements StoreContent {
     const used = isBeforeBase ? this.#usedLeases() : new Set<bigint>();
     for (const [key, value] of this.#base.walk('lease')) {
       const { ID, TTL } = Lease.decode(value);
-      // A backup's marker lease proves that a store has everything written before it (`containment-proof.ts`). That
-      // does not hold for an earlier state, so omit the lease.
+      // When restoring a state older than the base backup, omit the marker leases that backups have granted. Such a
+      // lease would falsely prove that the store has all data of its backup (`containment-proof.ts`).
       if (!isBeforeBase || TTL !== markerLeaseTtlSeconds || used.has(ID)) leases.set(ID, [key, value]);
     }
     const guessed = new Set([...untimed, ...used].filter((id) => !leases.has(id)));

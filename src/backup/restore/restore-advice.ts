@@ -109,12 +109,15 @@ export function findHigherRevisionPlan(
     .sort((a, b) => isOther(a) - isOther(b) || b.revision - a.revision)[0];
 }
 
-/** The newest older backup that this one does not continue, with the text that introduces it to the user. */
+/**
+ * Finds the newest backup that is older than `base` but from a different history, for example from before a restore.
+ * Returns it with a message for the user.
+ */
 export function findDivergedBackup(
   base: Manifest,
   others: readonly RestorePlan[],
 ): { readonly entry: Manifest; readonly text: string } | undefined {
-  // The data of a corrupt member says nothing about the history of the cluster.
+  // If `base` is from a corrupt member, a difference from older backups does not show that the cluster was restored.
   if (base.corrupt === true) return undefined;
   const isContinued = (e: Manifest): boolean =>
     backupHistoryId(e) === backupHistoryId(base) || (canPositionPrecede(e, base) && manifestListsAsContained(base, e));

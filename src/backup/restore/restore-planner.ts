@@ -30,7 +30,7 @@ export interface RestorePlan {
    * time.
    */
   readonly revision: number;
-  /** The latest plausible time on the path. */
+  /** The latest time among the plan's base backup and segments, ignoring segments dated in the future. */
   readonly timeMs: number;
 }
 
@@ -63,7 +63,7 @@ export class RestoreGraph {
     }));
   }
 
-  /** The path from a base, up to the first segment that ends after the given time. */
+  /** The plan that restores `base` and its consecutive segments, up to the first one that ends after `atMs`. */
   pathFrom(base: Manifest, atMs = Infinity): RestorePlan {
     const segments = segmentsAfter(base, this.#segments.get(base.line ?? '') ?? []);
     const path = segments.slice(0, indexOfSegmentAfterTime(segments, base, atMs) + 1 || undefined);
@@ -74,7 +74,7 @@ export class RestoreGraph {
     return { base, revision: path.at(-1)?.to ?? backupRevision(base), timeMs };
   }
 
-  /** The longest paths of a chain, oldest first. Every moment on them can be restored. */
+  /** A chain's recovery windows, oldest first: the longest spans without a gap, in which any moment can be restored. */
   windows({ bases }: BackupChain): RestorePlan[] {
     const windows: RestorePlan[] = [];
     for (const base of bases)
@@ -157,7 +157,10 @@ export function rankRestorePlansByRevision(
     .map((base) => ({ base, revision, timeMs: base.timeMs }));
 }
 
-/** The newest backup comes first, unless the changes after another base lead further. */
+/**
+ * Ranks the plans for a target time, or for the newest state. The newest backup ranks first, unless an older base
+ * backup plus its recorded changes reaches a later state.
+ */
 function rankByTime(graph: RestoreGraph, manifests: readonly Manifest[], atMs: number | undefined): RestorePlan[] {
   const bases =
     atMs === undefined ? sortMisdatedBackupsLast(manifests, graph.nowMs) : manifests.filter((e) => e.timeMs <= atMs);
@@ -170,13 +173,14 @@ function rankByTime(graph: RestoreGraph, manifests: readonly Manifest[], atMs: n
   return [best, ...plans.filter((plan) => plan !== best)];
 }
 
-/** Whether a path through a chain is better than the best one so far, which has a newer base. */
+/** Whether `plan`, an older base backup plus its recorded changes, is better than `best`, the best plan so far. */
 function supersedes(plan: RestorePlan, best: RestorePlan, newest: Manifest, atMs: number, nowMs: number): boolean {
   const { base } = plan;
   if (base.line === undefined || base.clusterId !== newest.clusterId || isCorruptVersusSound(base, best.base))
     return false;
-  // A backup that cannot be proven to continue earlier ones starts a new history, even if a chain is recording the same
-  // cluster. Accept that chain if it has changes after the backup, which the chain of a lost cluster never has.
+  // Reject a chain whose history id differs from the newest backup's, with one exception. A backup gets a new history
+  // id whenever it cannot be proven to continue earlier ones, even if the cluster is the same. So accept the chain if
+  // it has changes dated after that backup, which the chain of a lost cluster never has.
   if (
     backupHistoryId(base) !== backupHistoryId(newest) &&
     !((canPositionPrecede(base, newest) || canPositionPrecede(newest, base)) && plan.timeMs > best.timeMs)
@@ -199,7 +203,7 @@ export const isCorruptVersusSound = (one: Manifest, than: Manifest): boolean =>
  * when another backup of the same history has a higher revision.
  */
 export function sortMisdatedBackupsLast(manifests: readonly Manifest[], nowMs = Infinity): Manifest[] {
-  // Early releases wrote no fingerprint and did not distinguish histories.
+  // Skip backups without a fingerprint (`trace`). They are from early releases, so their history is unknown.
   const past = manifests.filter((e) => e.timeMs <= nowMs && e.trace !== undefined);
   const isAhead = (one: Manifest): boolean =>
     one.timeMs > nowMs &&
@@ -207,7 +211,10 @@ export function sortMisdatedBackupsLast(manifests: readonly Manifest[], nowMs = 
       (e) => backupHistoryId(e) === backupHistoryId(one) && e.revision > one.revision && !isCorruptVersusSound(e, one),
     );
   const inOlder = new ContainedBackupSet(manifests);
-  /** Keyed by checksum: identical backups appear to contain one another, so the result for the oldest is used. */
+  /**
+   * Whether an older backup contains a given one, by SHA-256. Identical backups appear to contain one another, so all
+   * of them use the result for the oldest.
+   */
   const isContained = new Map<string, boolean>();
   for (const one of manifests.toReversed()) {
     if (!isContained.has(one.sha256)) isContained.set(one.sha256, inOlder.has(one));
@@ -233,7 +240,8 @@ function findSameIdClusterBackup(
   if (backup.corrupt === true) return undefined;
   const sound = manifests.filter((e) => e.corrupt !== true);
   const turns = new Map<string, Set<number>>();
-  // Two machines that make their first backups at the same time each start a history.
+  // Exclude backups whose data this backup's history contains: they are from the same cluster. They can still have
+  // another history id, if two machines made their first backups at the same time.
   const contained = new ContainedBackupSet(sound);
   let own = 0;
   for (const one of sound) {

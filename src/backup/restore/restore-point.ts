@@ -75,11 +75,11 @@ export async function openRestorePoint(
       announce();
       throw error;
     });
-    // Changes read after an outage are stamped with their arrival time. A backup made during the outage shows that they
-    // existed earlier.
+    // Changes recorded after an outage carry their arrival time, so they may seem to be after the target time. Prefer a
+    // backup made during the outage if it has a later state.
     const [newer] = others;
     if (target.atMs !== undefined && isLaterState(newer, plan, found.changes)) {
-      // The chain's changes beyond this backup were made after the target, so the chain is not an alternative.
+      // Drop the plans of the original chain: its changes beyond the newly chosen backup were made after the target.
       const { line } = plan.base;
       [plan, others] = [newer, others.slice(1).filter(({ base }) => base.line !== line)];
       keys.check(plan.base);
@@ -95,7 +95,8 @@ export async function openRestorePoint(
       reporter.log(
         `changes recorded after this backup reach revision ${plan.revision}: --revision=${plan.revision} includes them`,
       );
-    // A compaction adds no revision, so it may follow the base directly. Only a backup's name alone excludes it.
+    // A compaction creates no revision, so one may apply even if no change follows the base backup. Skip it only if the
+    // user named a backup without `--revision`, which asks for exactly that backup.
     const compacted =
       named !== undefined && target.revision === undefined
         ? 0
@@ -123,7 +124,8 @@ function highestSeenRevision(
 }
 
 /**
- * Extends an error about a broken chain or a missing key with a backup that avoids it. Returns other errors unchanged.
+ * Adds a suggestion to an error about a broken chain or a missing encryption key: another backup that avoids the
+ * problem. Returns other errors unchanged.
  */
 function suggestOtherBase(
   error: unknown,
@@ -133,7 +135,7 @@ function suggestOtherBase(
 ): unknown {
   const isBroken = error instanceof BrokenChainError;
   if (!(error instanceof BackupError) || !(isBroken || !keys.fits(plan.base))) return error;
-  // For a target time, the best backup that needs none of these changes is the newest.
+  // Without a target revision, aim for the revision of the next best plan's backup, the newest alternative.
   const revision = target.revision ?? backupRevision(next?.base ?? plan.base);
   const isUsable = (e: Manifest): boolean =>
     e.revision >= revision && (isBroken ? revision > error.reached : keys.fits(e) && e.timeMs > plan.base.timeMs);
@@ -190,8 +192,9 @@ async function describeChanges(
   if (entry.line === undefined || next !== undefined || revision !== undefined) return lines;
   const missing = await warnOfMissingChainEnd(storage, files, entry.line, state);
   if (missing !== undefined || state === undefined) return [...lines, missing ?? ''];
-  // Ignore the time in the chain's state file if these changes end at an earlier revision, as after pruning by
-  // `--keep`. Also, a killed job may have last written that file before it made the backup.
+  // Find the time up to which the restore is complete. The time in the chain state file does not apply if that state
+  // has a later revision than these changes, as after pruning by `--keep`. It may also be earlier than the backup, if
+  // the job was killed before it updated the file.
   const untilMs = Math.max(entry.timeMs, state.revision > changes.revision ? (timeMs ?? 0) : state.timeMs);
   if (atMs !== undefined && atMs > untilMs)
     lines.push(`the backup covers changes up to ${time(untilMs)}: later changes are not in it`);

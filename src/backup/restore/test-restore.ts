@@ -17,7 +17,10 @@ import type { RestoreSelection } from './restore-point.ts';
 export interface TestRestoreOptions {
   /** The quota of the member; 0 for that of the cluster that was backed up. */
   readonly quotaBytes: number;
-  /** Called when decrypted data is about to be written, so that an interruption can remove it before exiting. */
+  /**
+   * Returns a signal that fires on an interruption. Called just before decrypted data is written to disk, since from
+   * then on the data must be removed before the process exits.
+   */
   createStopSignal(): AbortSignal;
 }
 

@@ -52,9 +52,9 @@ export async function withVerifiedRestorePoint(
 }
 
 /**
- * Verifies the entire backup before creating anything that would conflict with another attempt.
+ * Verifies the entire backup. Call it before the restore creates any files, which would block a retry after a failure.
  * @param revision  revision to restore from the backup and its changes
- * @param last  given when reading several backups that may share a full backup
+ * @param last  a cache, for verifying several backups that may share a full backup
  * @throws BackupError
  */
 export async function verifyBeforeRestore(

@@ -3,9 +3,10 @@
  * window: the last 24 hours with `24h,7d,4w`, the last seven days with `7d,4w`. A chain keeps the changes in that
  * window, the last base backup before them, and all later bases.
  *
- * A wrong clock must not cause any removal. So a day that is far ahead of all others is ignored until another day near
- * it appears. ("Far" means more than the window, and more than two days.) The last base of each chain and the changes
- * after it are always kept, since nothing else has the chain's newest state.
+ * The window ends at the newest file time, but a wrong clock must not cause any removal. So the files of a day that is
+ * far ahead of all others are ignored until files of a nearby day appear. ("Far" means more than the window, and more
+ * than two days.) The last base of each chain and the changes after it are always kept, since nothing else has the
+ * chain's newest state.
  */
 import type { Manifest } from '../catalog.ts';
 import type { RetentionRule } from './retention.ts';
@@ -64,8 +65,8 @@ export function planChainRetention(
 }
 
 /**
- * Returns the last base backup that precedes everything newer than `fromMs`. Uses revision order, so a single base with
- * a wrong time does no harm.
+ * Returns the base backup needed to restore any moment after `fromMs`: the last one before all segments and bases newer
+ * than that time. Orders them by revision, so a single base with a wrong time does no harm.
  * @param bases  sorted by revision
  */
 function findOldestNeededBase(
@@ -80,7 +81,7 @@ function findOldestNeededBase(
   let isRecent = true;
   let first = steps.length;
   for (const [i, { timeMs }] of [...steps.entries()].reverse()) {
-    // Ignore an implausible time and use the next one.
+    // A file dated after `newestMs` has a wrong time, so treat it like the next file in revision order.
     if (timeMs <= newestMs) isRecent = timeMs > fromMs;
     if (isRecent) first = i;
   }

@@ -72,7 +72,7 @@ export async function removeExpiredFiles(
   { report, stop }: Pick<PruneOptions, 'report' | 'stop'>,
 ): Promise<RemovalResult> {
   let removed = 0;
-  /** Backups that could not be removed still need their full backups. */
+  /** Expired backups that could not be removed. The full backups that they depend on must be kept too. */
   const left = new Set<Manifest>();
   for (const manifest of expired.entries) {
     stop?.throwIfAborted();

@@ -21,9 +21,7 @@ export interface DatedBackup {
   readonly timeMs: number;
 }
 
-/**
- * A backup with its position in a history. Within a history, revision and raft index only increase.
- */
+/** A backup with its revision and raft index, which order the backups of a cluster independently of clocks. */
 export interface PositionedBackup extends DatedBackup {
   readonly revision?: number;
   readonly trace?: Fingerprint;
@@ -158,8 +156,9 @@ export const expiredButUncoveredBackups = <T extends BackupWithHistory>(
 ): readonly T[] => applyRetention(backups, rules).unproven;
 
 /**
- * Backups from early releases have no marker lease to prove that a later backup contains them. So they are judged by
- * their order, where that is unambiguous. The last such backup is kept unless a later one provably contains it.
+ * Whether a backup from an early release is superseded by another such backup that is being kept. These backups have no
+ * marker lease to prove that a later one contains their data, so their order decides, where it is unambiguous. The last
+ * of them is never superseded this way.
  * @param history  sorted from newest to oldest
  */
 function isSupersededLegacyBackup<T extends BackupWithHistory>(
@@ -182,9 +181,9 @@ const hasStorePosition = (one: PositionedBackup): one is PositionedBackup & Stor
   one.trace !== undefined && one.revision !== undefined;
 
 /**
- * Detects a possible break between two backups from early releases, which did not record histories. If the next backup
- * has a lower revision, either a clock was wrong, or the cluster was re-created and the earlier backup may be the lost
- * cluster's last. Both are kept, since the break could not be detected without the later one.
+ * Whether the cluster may have been re-created between two backups from early releases, which recorded no history id.
+ * If the next backup has a lower revision, either a clock was wrong, or the earlier backup may be a lost cluster's
+ * last. Both backups are then kept, since a later prune needs both to detect this again.
  */
 function divergesFrom(earlier: PositionedBackup | undefined, next: PositionedBackup | undefined): boolean {
   return (

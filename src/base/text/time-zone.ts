@@ -39,11 +39,11 @@ const abbreviations: readonly (readonly [hours: number, names: string])[] = [
 ];
 
 /**
- * Parses an offset (`+01:00`, `-08`, `GMT+0100`, `+0100 CET`), an abbreviation or a name such as
- * `Europe/Berlin`. An abbreviation of several zones (`CST`) is accepted only if one of them is the
- * local one. Undefined for anything else.
+ * Parses a time zone: an offset (`+01:00`, `-08`, `GMT+0100`, `+0100 CET`), an abbreviation, or a name such as
+ * `Europe/Berlin`. An ambiguous abbreviation (`CST`) is accepted only if one of its meanings is the local zone. Returns
+ * undefined for anything else.
  *
- * @param nearMs  the approximate instant, for the local offset
+ * @param nearMs  the approximate time being parsed, used to look up the local zone's offset
  */
 export function parseTimeZone(text: string, nearMs: number): TimeZone | undefined {
   if (text === '') return localTimeZone;

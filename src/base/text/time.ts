@@ -10,7 +10,10 @@ import { wallTimeToInstants, parseTimeZone, type TimeZone } from './time-zone.ts
 
 export interface PointInTime {
   readonly epochMs: number;
-  /** Set if the text was a duration, which does not depend on this machine's clock. */
+  /**
+   * Set if the text was a duration, such as `10m`: how long ago, in ms. Unlike `epochMs`, it does not depend on this
+   * machine's clock.
+   */
   readonly agoMs?: number;
 }
 
@@ -185,6 +188,6 @@ function candidateDays({ year, month, day, daysAgo }: DateFields, zone: TimeZone
   if (month === undefined) return (daysAgo === undefined ? [0, 1, 2] : [daysAgo]).map((n) => today - n * dayMs);
   const thisYear = new Date(today).getUTCFullYear();
   const years = year === undefined ? Array.from({ length: yearsBackMax + 1 }, (_, n) => thisYear - n) : [year];
-  // `Date` rolls 31 February over to 3 March.
+  // Drop days that do not exist, which `Date` rolls over into the next month (31 February to 3 March).
   return years.map((y) => Date.UTC(y, month - 1, day)).filter((ms) => new Date(ms).getUTCMonth() === month - 1);
 }

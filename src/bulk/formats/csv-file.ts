@@ -42,8 +42,9 @@ function parseHeaderCells({ text }: InputLine, separator: string): string[] {
 }
 
 /**
- * Whether two cells look like the headers of a key column and a value column. A qualifier such as `config` in
- * `config_value` must also start the key header, since a row like `hostname,default value` may be data.
+ * Whether two cells look like the headers of a key column and a value column. If the value header has a prefix
+ * (`config_value`), the key header must have the same one (`config_key`). Otherwise a data row like
+ * `hostname,default value` would be taken for a header.
  */
 function areHeaders(key: string, value: string): boolean {
   const [title, word = ''] = valueTitle.exec(value.toLowerCase()) ?? [];
@@ -197,8 +198,8 @@ export async function* readCsvKeyValues(
   name: string,
   shape: CsvLayout,
 ): AsyncGenerator<PositionedKeyValue, void> {
-  // A header line between data rows comes from concatenated files, or follows a title line that was mistaken for a row.
-  // As the first or last row, such a line can only be data.
+  // A row that looks like a header but lies between data rows is ambiguous, and is rejected: files may have been
+  // concatenated, or a title above the real header was read as data. As the first or last row, it counts as data.
   let titles: Row | undefined;
   let isFirst = true;
   const placed = ({ cells, number: line, at }: Row): PositionedKeyValue => ({

@@ -12,7 +12,7 @@ import { type PositionedKeyValue, keyValueFromStrings } from './records.ts';
  */
 const assignment =
   /^\s*(?:export\s+)?(\/?[\w\u00c0-\u1fff\u3040-\ud7ff][^\s="'#,;]*)(?<![+:?])(?:=|[ \t]+=(?!=)[ \t]*)(.*)$/s;
-/** What may follow a quoted value. */
+/** Matches what may follow the closing quote of a value: whitespace or a comment. */
 const rest = /^(?:[ \t\r]*|[ \t]+#.*)$/;
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$' };
 
@@ -33,7 +33,7 @@ function closingQuote(text: string): number {
 }
 
 /**
- * The content of double quotes, with the escapes `\n`, `\r`, `\t`, `\"`, `\\` and `\$`.
+ * Returns the content of a quoted value. In double quotes, decodes the escapes `\n`, `\r`, `\t`, `\"`, `\\` and `\$`.
  * @throws OperationError
  */
 function quotedValue(text: string, end: number, where: string): string {

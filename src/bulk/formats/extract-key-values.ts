@@ -49,10 +49,10 @@ const isMisspelt = (name: string): boolean => {
 };
 
 /**
- * Whether an object is a single key-value record rather than a map of keys. A map may contain keys named like record
- * fields, such as `version`, or one of `key` and `value`.
- * @param alone  the object is the only one in the file; otherwise an object with such a field is always a record
- * @throws OperationError when both are possible
+ * Whether an object is a single record (`{"key": "a", "value": "1"}`) rather than a map from keys to values
+ * (`{"a": "1"}`). This can be unclear, since a map may have keys named `key`, `value` or `version`.
+ * @param alone  the object is the only one in the file. If false, any object with a `key` or `value` field is a record
+ * @throws OperationError if both readings are possible
  */
 function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean {
   const { names, line } = o;

@@ -56,7 +56,8 @@ export function detectKeyValueFileFormat(name: string, lines: readonly InputLine
     case 'yaml':
       return /^[[{]/.test(text) || blockStyle.test(text) ? named : (detectFormatFromLines(lines) ?? named);
     case undefined:
-      // For example, `/env=prod/port: 80` is a YAML map, while `MESSAGE=Error: none` is an environment variable.
+      // A line that starts with a path and a colon is YAML, even if it contains `=`, as in `/env=prod/port: 80`. In
+      // contrast, `MESSAGE=Error: none` is an environment variable.
       return /^[\w.-]*\/[^\s"',;]*:(\s|$)/.test(text) ? 'yaml' : (detectFormatFromLines(lines) ?? 'yaml');
   }
 }

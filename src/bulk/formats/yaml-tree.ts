@@ -6,11 +6,11 @@ import { documentDepthMax, DocumentMap, type DocumentTree } from './document-tre
 /** Per-value overhead, in addition to its content, when measuring a document with its aliases expanded. */
 const valueBytes = 64;
 /**
- * Matches unquoted names that YAML reads as data, but that were probably meant as comments or start with typographic
- * quotes.
+ * Matches unquoted map keys that are valid YAML but probably mistakes: they start like a comment in another language,
+ * or with a typographic quote.
  */
 const notAName = /^(\/\/|\/\*|;|[“„‘])/;
-/** Like `notAName`, for any unquoted text inside brackets, where the file was probably meant as JSON. */
+/** Matches comments and typographic quotes in unquoted text inside `[]` or `{}`, which was probably meant as JSON. */
 const notInBrackets = /(^|\s)(\/\/|\/\*)|^[“„‘]/;
 /** Tags of values that become text or bytes here. */
 const plainTags = /^(!|tag:yaml\.org,2002:(str|int|float|bool|null|timestamp|binary|map|seq))$/;

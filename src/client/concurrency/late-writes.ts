@@ -43,8 +43,8 @@ async function deleteIfWrittenLate(session: Session, key: Uint8Array): Promise<v
   try {
     for await (const { events } of client.watch(key, { noDelete: true, signal }))
       for (const { kv } of events) {
-        // Check that the key still exists: most of these events come from later lock holders, which soon delete the key
-        // themselves.
+        // Skip the event if its key no longer exists. Most puts come from this session acquiring the lock again, and it
+        // soon deletes the key itself.
         if (
           kv === undefined ||
           (await client.getOne(key, { keysOnly: true, signal }))?.createRevision !== kv.createRevision

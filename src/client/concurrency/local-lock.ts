@@ -74,9 +74,9 @@ export async function acquireLocalLock(
 }
 
 /**
- * Acquires the local lock in order to delete a key that was created at `revision` by a late write (one applied after
- * its caller gave up). Returns false if an owner with this session now holds the lock through that key, since that
- * owner will delete the key itself.
+ * Acquires the in-process lock in order to delete a stray key, which a write created at `revision` after its caller had
+ * given up. Returns false if an owner with this session has since acquired the distributed lock with that key, since
+ * that owner will delete the key itself.
  * @throws the signal's reason
  */
 export async function acquireLocalLockForCleanup(
@@ -97,7 +97,7 @@ export async function acquireLocalLockForCleanup(
   return true;
 }
 
-/** Records the key with which the holder of the local lock acquired the cluster's lock. */
+/** Records that the holder of the in-process lock has also acquired the distributed lock, and wakes the waiters. */
 export function setLocalLockKey(session: Session, key: Uint8Array, held: LockKeyMonitor): void {
   const turn = sessionLocalLocks(session).get(localLockName(key));
   if (turn === undefined || turn.held === held) return;

@@ -123,7 +123,7 @@ export class LockKeyMonitor {
         if (kvs[0]?.createRevision !== this.revision) this.#end(new LeaseExpiredError("the lock's key was deleted"));
         from = responseRevision({ header }) + 1;
       } catch {
-        // No response. The watch retries, and the session's own timeout still applies.
+        // Ignore a failed read: the loop retries, and the session's timeout still reports the lock as lost.
       }
     }
   }

@@ -37,11 +37,11 @@ const ownerOp = (prefix: Uint8Array): MessageInit<RequestOp> => ({
 });
 
 /**
- * Writes the session's own key under the prefix unless it exists, and reads the owner in the same transaction. The
- * resulting revision is unique in the queue.
+ * Writes the session's own key under the prefix unless it exists, and reads the lock's owner in the same transaction.
+ * Returns the key's create revision, which no other key in the queue has.
  *
- * Keys that were restored or copied in one transaction share a create revision, so each would count as the oldest. A
- * session whose key shares its revision therefore moves to the end of the queue.
+ * Keys that were restored or copied in one transaction share a create revision, so each would count as the oldest. If
+ * the session's key is one of them, it is moved to the end of the queue.
  */
 export async function joinLockQueue(
   session: Pick<Session, 'client' | 'lease'>,
@@ -141,10 +141,7 @@ export function leaveLockQueue(session: Session, key: Uint8Array): Promise<boole
 }
 
 export interface LockQueueOptions extends WaitOptions {
-  /**
-   * Matches what follows the prefix in this queue's keys, when unrelated keys may have the same
-   * prefix.
-   */
+  /** Matches the part of a waiter's key after the prefix. Set it if unrelated keys may share the prefix. */
   readonly waiterKeyPattern?: RegExp | undefined;
 }
 

@@ -105,7 +105,7 @@ interface AttemptResult {
   readonly error?: unknown;
 }
 
-/** The first authentication failure. It is final unless a reload yields different credentials. */
+/** A request's first authentication failure. The request is retried only if reloading yields different credentials. */
 interface AuthRefusal extends AttemptResult {
   readonly credentials: S3Credentials;
   readonly answer: S3Response;

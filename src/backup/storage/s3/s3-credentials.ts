@@ -48,7 +48,8 @@ export function chooseCredentialSource(env: AwsEnvironment, profile: AwsProfile)
   const { name, settings, files, problem } = profile;
   if (problem !== undefined) throw problem;
   const setting = (key: string): string => settings.get(key) ?? '';
-  // Exported variables cannot be refreshed, so recommend `credential_process`.
+  // Advice for unsupported profiles. It recommends `credential_process`, since credentials in environment variables
+  // cannot be refreshed.
   const viaAws = `set AWS_PROFILE to another profile with \`credential_process = aws configure export-credentials --profile ${name}\``;
   const sessionName = variable('AWS_ROLE_SESSION_NAME') || setting('role_session_name') || 'tsetcd-backup';
   if (setting('role_arn') !== '') {

@@ -91,7 +91,7 @@ function readSections(file: string): ReadonlyMap<string, AwsConfigSection> {
 export function parseAwsConfigSections(text: string, file: string): ReadonlyMap<string, AwsConfigSection> {
   const sections = new Map<string, Map<string, string>>();
   let section: Map<string, string> | undefined;
-  /** The last setting that can have nested settings. */
+  /** The last top-level setting. `isOpen` means that its value is empty, so indented nested settings may follow. */
   let above = { name: '', indent: 0, isOpen: false };
   for (const [i, line] of text
     .replace(/^\uFEFF/, '')

@@ -114,8 +114,8 @@ export class S3Storage implements BackupStorage {
   }
 
   /**
-   * The name below the prefix. Undefined for other files, since some services compare only part of
-   * the prefix.
+   * Returns the name of a listed object without the location's prefix. Returns undefined for unrelated objects, which
+   * some services list because they match only part of the requested prefix.
    */
   #parseName(page: string, xml: string): string | undefined {
     const name = this.#decodeListedKey(page, xmlElementText(xml, 'Key'));
