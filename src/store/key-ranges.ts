@@ -18,7 +18,7 @@ export function toStoreKeyRange(key: Uint8Array, rangeEnd: Uint8Array): KeyRange
   return { key, end: toStoreRangeEnd(rangeEnd) };
 }
 
-/** The range of a watch; an empty key means the lowest one. */
+/** Converts a watch request's `key` and `range_end` to a key range. An empty `key` means the lowest possible key. */
 export function toWatchKeyRange(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
   return toStoreKeyRange(key.length === 0 ? lowestKey : key, rangeEnd);
 }

@@ -1,6 +1,6 @@
 /**
- * A disk that reports how long the synced jobs of its threads took, including the time in the
- * queue. Used for the backend's commits, of which there are a few per second.
+ * Wraps a `Disk` to report the latency of each disk thread job that includes a sync, including its time in the queue.
+ * Used for the backend's commits, of which there are a few per second.
  */
 import type { Clock } from '../base/clock.ts';
 import type { Disk, DiskFile, DiskLock, DiskStat, DiskThread, FileOpenOptions } from '../base/disk.ts';

@@ -64,9 +64,7 @@ export class RangeRowCollector {
     this.count += rows;
   }
 
-  /**
-   * Removes the last row, unless `take` has already returned it. At most once for each added row.
-   */
+  /** Removes the last added row. Call this at most once per added row, and only before `take` has returned that row. */
   dropLast(): void {
     this.count--;
     this.bytes -= this.#lastBytes;
@@ -78,7 +76,7 @@ export class RangeRowCollector {
       left -= here;
       const before = left === 0 ? undefined : this.#full.pop();
       if (before === undefined) return;
-      // The row began in the previous buffer, so make that buffer the current one again, limited to its content.
+      // The row began in the previous buffer, so make the filled part of that buffer the current buffer again.
       this.#part = Buffer.from(before.buffer, before.byteOffset, before.length);
       this.#taken = 0;
       this.#used = before.length;

@@ -1,7 +1,7 @@
 /**
- * Forwards calls to the current backend, even after a received snapshot has replaced it. Used by
- * leases, users, members and alarms. Hot paths (mvcc, consensus) use the backend directly, and are
- * notified when it changes.
+ * A stable handle that forwards calls to the current backend, which changes when a raft snapshot is received. The code
+ * for leases, users, members and alarms uses it. Hot paths (mvcc, consensus) use the backend directly, and are notified
+ * when it changes.
  */
 import type { Backend, BucketName, BucketValueVisitor } from './backend.ts';
 

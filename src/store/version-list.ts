@@ -8,7 +8,10 @@ export const versionBatchMax = 256;
 export class VersionList {
   readonly main = new Float64Array(versionBatchMax);
   readonly sub = new Uint32Array(versionBatchMax);
-  /** The row's storage location; opaque outside the backend. Valid as long as `StoredVersion.position`. */
+  /**
+   * Each row's storage location; opaque outside the backend. Valid in the event loop turn in which it was looked up,
+   * and afterwards only if no compaction can remove the row.
+   */
   readonly segment = new Uint32Array(versionBatchMax);
   readonly position = new Uint32Array(versionBatchMax);
   /** The size of the row's whole log record, including its header. */

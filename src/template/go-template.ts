@@ -17,7 +17,8 @@ import { OperationError } from '../base/operation-error.ts';
 
 interface Operand {
   /**
-   * `.` or a variable with its `$`; a literal; a function's name; or an expression in parentheses.
+   * The value to which `fields` are applied: `.` or a variable (named with its `$`), a literal, a function call, or a
+   * pipeline in parentheses.
    */
   readonly of: { readonly name: string } | { readonly literal: TemplateValue } | { readonly call: string } | Pipeline;
   readonly fields: readonly string[];
@@ -169,7 +170,7 @@ class Parser extends ExpressionScanner {
 }
 
 class Evaluation {
-  /** The newest variable is last; those of a block are removed at its end. */
+  /** The stack of variables in scope, newest last. A block's variables are removed when the block ends. */
   readonly #variables: { readonly name: string; value: TemplateValue }[];
 
   constructor(root: JsonTree) {

@@ -1,4 +1,4 @@
-/** A scanner for expressions given by a flag. */
+/** The lexer shared by the parsers of the `--template` and `--jsonpath` flags. */
 import { OperationError } from '../base/operation-error.ts';
 
 export class ExpressionScanner {

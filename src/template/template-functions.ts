@@ -9,7 +9,7 @@ export function templateError(text: string): OperationError {
   return new OperationError('failed', `--template: ${text}`);
 }
 
-/** A missing field is `undefined`. */
+/** A value in a template: JSON, or `undefined` for a missing field. */
 export type TemplateValue = JsonTree | undefined;
 
 /** As in Go: missing, zero and empty values are false. */

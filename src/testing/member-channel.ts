@@ -1,4 +1,7 @@
-/** A client's connection to one member of a test cluster. Like a real one, it can break, and is opened again when the member is back. */
+/**
+ * A client's connection to one member of a test cluster. Like a real one, it can break, and is opened again when the
+ * member is back.
+ */
 import type { MethodDef } from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../api/status.ts';

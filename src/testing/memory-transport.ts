@@ -145,7 +145,10 @@ export class MemoryTransport implements PeerTransport {
     return this.#deliver(message);
   }
 
-  /** Calls `handle` in a later turn, with the member if it can be reached then. */
+  /**
+   * Calls `handle` in a later event loop turn with the peer's server, or with undefined if the peer is unreachable
+   * then. Does nothing if the sender has stopped.
+   */
   #callPeer(id: MemberId, handle: (server: RunningServer | undefined) => void): void {
     this.#options.clock.defer(() => {
       if (this.#options.own() !== undefined) handle(this.#options.reach(id)?.server);

@@ -53,7 +53,10 @@ export function startCluster(options: ClusterOptions = {}): Promise<TestCluster>
   return TestCluster.start(options);
 }
 
-/** A cluster for tests. Members are named `m1`, `m2` and so on. Each action resolves when the cluster has settled after it. */
+/**
+ * A cluster for tests. Members are named `m1`, `m2` and so on. Each action resolves when the cluster has settled after
+ * it.
+ */
 export class TestCluster {
   /** An in-process client for the whole cluster. It cannot reach isolated members. */
   readonly client: Client;
@@ -71,8 +74,8 @@ export class TestCluster {
   /** Actions run one after another. */
   #queue: Promise<unknown> = Promise.resolve();
   /**
-   * The commit index when the last action ended. Settling waits only for this index, since the test's own writes may
-   * continue meanwhile.
+   * The raft commit index when the last action (such as `stop` or `isolate`) ended. The action waits only for this
+   * index to be applied, not for later ones, since the test's own writes may continue meanwhile.
    */
   #committed = 0;
   #closing: Promise<void> | undefined;

@@ -47,7 +47,7 @@ interface CallBase {
   readonly method: MethodDef;
   readonly metadata: CallMetadata;
   readonly peer: CallPeerInfo;
-  /** On the monotonic clock, in ms; Infinity when the call has no deadline. */
+  /** The call's deadline, in ms on the monotonic clock; Infinity if it has none. */
   readonly deadline: number;
   readonly cancelled: boolean;
   /** The span of a traced call. */
@@ -134,7 +134,8 @@ export interface StreamCall<Req = unknown, Res = unknown> extends CallBase {
   /** Bytes that wait to be handed to the socket. */
   readonly bufferedBytes: number;
   /**
-   * Whether the buffered bytes are waiting only for the connection: this stream's own flow-control window has space.
+   * Whether this stream's buffered bytes are held up only by the shared connection, not by the stream's own
+   * flow-control window.
    */
   readonly waitsForConnection?: boolean;
   /** Shared by all calls of one connection; undefined without a connection. */

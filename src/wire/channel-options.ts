@@ -106,8 +106,8 @@ export function authorityHeader(target: ChannelTarget): string {
 }
 
 /**
- * The name that the server's certificate must have, unless another one is given. A socket path may
- * contain one: `…/name:port`.
+ * The default name to verify in the server's certificate: the target's host. For a unix socket, it is `name` if the
+ * path ends in `name:port`, and `localhost` otherwise.
  */
 export function expectedServerName(target: ChannelTarget): string {
   if (!target.unix) return splitTcpAddress(target.address).host;

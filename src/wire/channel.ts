@@ -19,7 +19,7 @@ export interface CallOptions {
 /** A connection to one endpoint. It is opened when first needed, and again after it was lost. */
 export interface Channel {
   readonly endpoint: string;
-  /** Whether a call would find an open connection. */
+  /** Whether the connection is open now, so that a call would not have to wait for it. */
   readonly ready: boolean;
   /**
    * Bytes received from the server on the open connection. While this increases, the server is alive: responses to

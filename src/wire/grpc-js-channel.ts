@@ -68,8 +68,8 @@ const backoffMaxMs = 3_000;
  */
 const waitMs = 200;
 /**
- * How long to wait for grpc-js's error from its last attempt to connect, ms; shorter if the
- * caller's timeout ends before.
+ * After connecting has failed, how long to wait for grpc-js to report the reason, in ms. The shorter
+ * `connectErrorLateMs` applies if the call's own deadline ends before the connect timeout.
  */
 const connectErrorWaitMs = 250;
 const connectErrorLateMs = 20;
@@ -572,7 +572,10 @@ function wasNotProcessed(error: Pick<StatusObject, 'code' | 'details'>): boolean
   );
 }
 
-/** grpc-js's texts for streams that the server has reset. It names other codes by number. */
+/**
+ * Maps grpc-js's error texts for streams reset by the server to HTTP/2 error codes. For all other codes, its text
+ * contains the number.
+ */
 const resetMessages: Readonly<Record<string, Http2ErrorCode>> = {
   'Stream refused by server': Http2ErrorCode.refusedStream,
   'Call cancelled': Http2ErrorCode.cancel,

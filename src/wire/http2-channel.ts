@@ -48,8 +48,8 @@ export function connectHttp2(target: ChannelTarget, options: ChannelOptions): Ch
 const backoffMinMs = 50;
 const backoffMaxMs = 1_000;
 /**
- * The minimum time allowed for connecting to each address of a host name, in ms. Node's default of 250 ms is too short
- * for a distant member, so we allow half of the connect timeout if that is longer.
+ * The minimum time allowed for connecting to each IP address of a host name, in ms. This is Node's default, which is
+ * too short for a distant member, so half of the connect timeout is used if that is longer.
  */
 const familyMsMin = 250;
 /** Receive windows in bytes, per stream and per connection. */

@@ -22,7 +22,7 @@ export interface InProcessOptions extends Omit<GrpcServerOptions, 'limits'> {
 
 export interface InProcessCallOptions extends Omit<CallOptions, 'metadata'> {
   readonly metadata?: CallOptions['metadata'] | CallMetadata;
-  /** The caller of this call, if not the channel's. */
+  /** Overrides the channel's `peer` (the caller as handlers see it) for this call. */
   readonly peer?: CallPeerInfo | undefined;
   /** The load of this call's client, for handlers that limit it. */
   readonly load?: ConnectionLoad | undefined;
@@ -234,8 +234,8 @@ class StreamEnd<Req, Res> extends ClientEnd implements ClientStream<Req, Res> {
   }
 
   /**
-   * This may be set after the stream has already ended, by a client that receives the stream through a promise. The
-   * callback still runs.
+   * Sets the callback for the end of the stream. It runs even if the stream has already ended, which can happen when a
+   * client receives the stream through a promise.
    */
   set onEnd(onEnd: ((status: Status) => void) | undefined) {
     this.#onEnd = onEnd;

@@ -15,8 +15,8 @@ export class KeepalivePolicy {
   #lastPingMs = -Infinity;
   #strikes = 0;
   /**
-   * Set when we send headers or data: clients ping around real traffic to measure bandwidth, which
-   * is allowed.
+   * Whether we have sent headers or data since the client's last ping. If so, its next ping is allowed however soon it
+   * comes, since clients ping alongside real traffic to measure bandwidth.
    */
   #reset = false;
   #lastActivityMs: number;
@@ -56,7 +56,10 @@ export class KeepalivePolicy {
     return this.#strikes <= strikesMax;
   }
 
-  /** Decides what to do at a periodic check. After `ping`, the caller sends one, and reports the ack as activity. */
+  /**
+   * Decides what to do at a periodic check. On `'ping'`, the caller must send a ping, and call `activity` when the ack
+   * arrives.
+   */
   tick(nowMs: number): 'nothing' | 'ping' | 'dead' {
     if (this.#pingSentMs !== Infinity)
       return nowMs - this.#pingSentMs >= this.#limits.keepaliveTimeoutMs ? 'dead' : 'nothing';

@@ -37,8 +37,8 @@ export interface WireLimits {
   readonly headerListBytesMax: number;
   readonly headerCountMax: number;
   /**
-   * CONTINUATION frames per header block. The largest allowed block fits in five frames, so many
-   * more of them are an attack.
+   * The maximum number of CONTINUATION frames per header block. The largest allowed block fits in five frames, so a
+   * client that sends many more is attacking the server.
    */
   readonly continuationsMax: number;
   /** Size of the HPACK decoding table that the client may use, in bytes. */
@@ -94,7 +94,7 @@ export interface WireLimits {
   readonly resetsPerSecond: number;
   /**
    * The allowed burst and rate of WINDOW_UPDATE frames, and of RST_STREAM frames for streams that have ended. Each DATA
-   * frame that we send allows four more.
+   * frame that we send allows the client four more of these frames.
    */
   readonly windowUpdatesBurst: number;
   readonly windowUpdatesPerSecond: number;

@@ -59,7 +59,10 @@ export interface ClientListenerOptions {
    * its own ports).
    */
   readonly grpcOnly?: boolean | undefined;
-  /** Listeners that get the same object share `connectionsMax`, since they share the process's descriptors. */
+  /**
+   * A connection count shared with other listeners. `connectionsMax` then applies to all of them together, since they
+   * share the process's file descriptors.
+   */
   readonly shared?: SharedConnectionCount | undefined;
   /** Connections reserved for this port, which it accepts even if other ports have used up the shared limit. */
   readonly ownConnections?: number | undefined;
@@ -429,7 +432,10 @@ const drainPollMs = 10;
 /** Time for a refused client to read the reason, ms. */
 const alertMs = 1_000;
 
-/** The keys for sending an alert after the handshake, kept until the certificate was checked. */
+/**
+ * Each socket's TLS traffic secret, kept until the client's certificate has been checked. It is needed to encrypt an
+ * alert if the certificate is rejected.
+ */
 const alertSecrets = new WeakMap<TLSSocket, Buffer>();
 
 /**

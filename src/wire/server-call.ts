@@ -53,7 +53,7 @@ export interface CallTransport {
   /** Sends the trailers; together with the headers if nothing was sent before. */
   sendStatus(status: Status): void;
   readonly bufferedBytes: number;
-  /** Whether the stream itself could send its buffered bytes, if the connection allowed it. */
+  /** Whether the stream has buffered bytes that its own flow-control window allows it to send. */
   readonly sendable?: boolean;
   /** Whether too much output waits on the connection. */
   readonly congested?: boolean;
@@ -84,11 +84,11 @@ export interface GrpcMethodEntry {
  */
 export class GrpcRequestHead {
   readonly entry: GrpcMethodEntry | undefined;
-  /** The status with which the request is refused, if there is no entry. */
+  /** The status with which the request is refused; set when `entry` (the method's handler) is undefined. */
   readonly refusal: Status | undefined;
   readonly httpStatus: number;
   readonly metadata: CallMetadata;
-  /** Infinity without a timeout. */
+  /** The request's `grpc-timeout` in ms; Infinity if it has none. */
   readonly timeoutMs: number;
   /** Whether the client uses gzip; responses may then be compressed, too, as in grpc-go. */
   readonly gzip: boolean;
@@ -735,8 +735,8 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     const entry = this.#entry;
     const first = this.#messages++ === 0;
     if (!first && !entry.method.requestStream) {
-      // For a unary call, grpc-go reads only the first message; for a server stream, two messages
-      // are an error.
+      // The method takes only one request message. As in grpc-go, a unary call ignores further ones, and a
+      // server-streaming call fails.
       if (entry.unary === undefined) this.refuse(manyRequests);
       return;
     }

@@ -8,10 +8,11 @@
 import type { OnReadOpts, Socket } from 'node:net';
 
 /**
- * The socket is paused until about this many bytes are expected to have arrived. The minimum is smaller than any TCP
- * receive window, so that a pause does not slow down a fast sender. Receive windows grow, but their size cannot be
- * queried, so the amount adapts: it is raised after a pause that yields the expected bytes, and otherwise cut to half
- * of what arrived.
+ * Bounds for the number of bytes that may accumulate in the kernel while the socket is paused. A pause must not fill
+ * the TCP receive window, or it would slow down a fast sender. The minimum is smaller than any such window.
+ *
+ * Windows grow, but their size cannot be queried, so the amount adapts. It is raised after a pause that yields the
+ * expected bytes, and otherwise cut to half of what arrived.
  */
 const pauseBytesMin = 32 * 1024;
 const pauseBytesMax = 192 * 1024;
@@ -42,7 +43,7 @@ export class SocketReadBatcher {
   #from = 0;
   #used = 0;
   #full: Buffer[] = [];
-  /** Bytes read since the last check. */
+  /** The number of bytes read since the batcher last checked whether to process its batch. */
   #newBytes = 0;
   #pauseBytes = pauseBytesMin;
   /** Bytes expected to arrive during the current pause. */
@@ -62,7 +63,8 @@ export class SocketReadBatcher {
   begin(socket: Socket, take: (bytes: Buffer) => void): void {
     this.#socket = socket;
     this.#take = take;
-    // Over TLS, the end may be reported in the same turn as the last bytes.
+    // Process the pending batch when the socket ends. Over TLS, the end may be reported in the same event loop turn as
+    // the last bytes.
     for (const event of ['end', 'error', 'close']) socket.on(event, () => this.#process());
     this.#scheduleCheck();
   }

@@ -19,8 +19,8 @@ const applicationData = 23;
 const tagBytes = 16;
 const nonceBytes = 12;
 /**
- * Session tickets follow the handshake, one record each: OpenSSL sends two, or one in a resumed
- * session.
+ * The number of TLS records that a server has already sent after the handshake, which determines the alert's sequence
+ * number. They are session tickets: OpenSSL sends two, or one in a resumed session.
  */
 const ticketRecords = 2;
 const ticketRecordsResumed = 1;
@@ -38,8 +38,8 @@ const suites: ReadonlyMap<string, Suite> = new Map([
 ]);
 
 /**
- * One side's first application secret from a line of a key log (NSS format); undefined for other
- * lines.
+ * Extracts the client's or the server's first application traffic secret from a line of a TLS key log (NSS format).
+ * Returns undefined for any other line.
  */
 export function parseKeyLogSecret(line: Buffer, side: 'CLIENT' | 'SERVER'): Buffer | undefined {
   const m = /^(CLIENT|SERVER)_TRAFFIC_SECRET_0 [0-9a-f]+ ([0-9a-f]+)/.exec(line.toString('latin1'));
@@ -47,8 +47,8 @@ export function parseKeyLogSecret(line: Buffer, side: 'CLIENT' | 'SERVER'): Buff
 }
 
 /**
- * The alert for a client, from a server that has sent nothing after its handshake. Undefined
- * without TLS 1.3.
+ * Builds the encrypted alert with which a server rejects a client's certificate. The server must not have sent any data
+ * since the handshake. Returns undefined unless the connection uses TLS 1.3.
  */
 export function buildServerTlsAlert(socket: TLSSocket, secret: Uint8Array): Buffer | undefined {
   return alertAfterHandshake(
@@ -60,14 +60,14 @@ export function buildServerTlsAlert(socket: TLSSocket, secret: Uint8Array): Buff
 }
 
 /**
- * The alert for a server whose certificate is refused, from a client that has sent nothing after
- * its handshake.
+ * Builds the encrypted alert with which a client rejects a server's certificate. The client must not have sent any data
+ * since the handshake.
  */
 export function buildClientTlsAlert(socket: TLSSocket, secret: Uint8Array): Buffer | undefined {
   return alertAfterHandshake(socket, secret, badCertificate, 0);
 }
 
-/** A record with a fatal alert, after `sequence` other records with the same key. */
+/** Encrypts a fatal alert as a TLS 1.3 record. `sequence` is the number of records already sent with this secret. */
 function alertAfterHandshake(
   socket: TLSSocket,
   secret: Uint8Array,

@@ -10,7 +10,7 @@ export interface TlsFileNames {
 }
 
 /**
- * Reads the files now, and again for each new connection. This takes less time than the handshake.
+ * Reads the certificate files now, and again for each new connection. Rereading takes less time than the handshake.
  * @param check  may throw to refuse certificates; if renewed ones are refused, the previous ones
  * stay in use
  * @throws Node's error for unreadable files; errors of `check`

@@ -15,7 +15,7 @@ const tooBigCodes = new Set([
 export interface FrameListener {
   message(payload: Buffer): void;
   ping(payload: Buffer): void;
-  /** Nothing is read after this. */
+  /** Called when the client closes the WebSocket or sends invalid or oversized data. Nothing is read after this. */
   close(reason: 'normal' | 'protocol' | 'tooBig'): void;
 }
 

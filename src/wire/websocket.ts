@@ -1,7 +1,7 @@
 /**
- * HTTP calls over WebSocket (RFC 6455), for browsers, which cannot read a streamed response, or open only six
- * connections to a server. Each message from the client is one JSON request, each message to the client one line of the
- * response. The token is sent as an `Authorization` header or, from browsers, as the second of two subprotocols:
+ * HTTP calls over WebSocket (RFC 6455), for browsers that cannot read a streamed HTTP response or that allow only six
+ * HTTP connections per server. Each message from the client is one JSON request, each message to the client one line of
+ * the response. The token is sent as an `Authorization` header or, from browsers, as the second of two subprotocols:
  * `Bearer, TOKEN`.
  */
 import { createHash } from 'node:crypto';
@@ -132,8 +132,8 @@ class WebSocketCall {
 
   #takeMessage(payload: Buffer): void {
     if (!this.#open) return;
-    // Messages of a stream are separated by line breaks. A single message gets none, since it would
-    // count as part of it.
+    // In a streaming request, end each message with a line break to separate it from the next. Add none to a
+    // single-message request, where it would count as part of the message.
     this.#request.onData?.(this.#single ? payload : Buffer.concat([payload, Buffer.from('\n')]));
     if (!this.#single) return;
     const end = this.#request.onEnd;

@@ -54,7 +54,8 @@ async function build({ from, to, unsafeNoFsync, memory }: StoreBuildJob): Promis
     toleratesCorruption: true,
     ...(memory ?? { startSegmentHelper }),
   });
-  // Do not checkpoint this index: the member would open the store without reading every row, and miss the corruption.
+  // If rows are corrupt, discard the index checkpoint. With it, the member would open the store without reading every
+  // row, and miss the corruption.
   if (store.corruptAtOpen.length > 0) {
     store.abandon();
     tryUnlink(disk, `${to}/${checkpointFileName}`);

@@ -12,7 +12,7 @@ import { indexCellFlag } from './page-format.ts';
 import { IndexLeafReader } from './leaf-reader.ts';
 import type { IndexBTree } from './tree.ts';
 
-/** Number of keys that a cursor may still examine; −1 once it had to stop. */
+/** The number of keys that a search may still examine. Set to −1 when the search stops because none are left. */
 export interface KeyScanBudget {
   left: number;
 }
@@ -22,7 +22,7 @@ export class MergedCellCursor {
   readonly #readers: IndexLeafReader[] = [];
   /** The readers that are not exhausted, sorted by key; for equal keys, newest tree first. */
   readonly #order: IndexLeafReader[] = [];
-  /** Number of trees with the current key. Their readers come first in the order. */
+  /** The number of trees that contain the current key. Their readers come first in `#order`. */
   #ties = 0;
   /** Whether the current cell is the first one of its key since the search began. */
   isFirst = false;
@@ -98,7 +98,7 @@ export class MergedCellCursor {
     return false;
   }
 
-  /** Restores the order of the readers after the first one has moved past the current key. */
+  /** Re-sorts `#order` after its first reader has moved past the current key. */
   #leaveKey(reader: IndexLeafReader): void {
     this.#ties--;
     if (reader.isAtEnd) this.#order.shift();
@@ -113,7 +113,7 @@ export class MergedCellCursor {
    */
   #sink(reader: IndexLeafReader): void {
     const order = this.#order;
-    /** Length of the prefix shared with the previous reader's key; −1 = unknown. */
+    /** The length of the prefix that this reader's key shares with the key before it in `order`; −1 = unknown. */
     let { common } = reader;
     let isTied = false;
     let at = 0;

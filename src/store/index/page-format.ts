@@ -1,6 +1,7 @@
 /**
- * The format of the index files. Everything in them can be rebuilt from the revision log. All
- * numbers are little-endian.
+ * The format of the index files. The index maps each version of a key to its row in the revision log. It consists of
+ * B+trees, whose entries are called cells. Everything in the files can be rebuilt from the revision log. All numbers
+ * are little-endian.
  *
  * `index.pages` is an array of slots with 4096 bytes each. Pages have logical numbers; the page
  * table (in `index.ckpt`) contains the slot and the CRC-32 of each page. (`zlib.crc32` over all
@@ -52,20 +53,20 @@
  * The child contains the cells from the branch cell's key and revision up to those of the next
  * branch cell. The first branch cell has no lower bound.
  *
- * Payload of the key tree: u32 segment, u32 offset and u32 size of the row in the revision log
- * (where it was first written), [8 bytes lease], [u32 version, u16 and u32 create revision, high
- * and low part]. With flag 32 but without the last field, the row created its key, so its version
- * is 1. Only the newest version of a key has the last field, so that the next put need not read the
- * row. A program that does not know this field reads everything else correctly, and does not set
- * the flag, so this is not a separate layout.
+ * Payload of the key tree: u32 segment, u32 offset and u32 size of the row in the revision log (where it was first
+ * written), [8 bytes lease], [u32 version, u16 and u32 create revision, high and low part]. Only the newest version of
+ * a key has the last field, which saves the next put from reading the row. If flag 32 is set but the field is absent,
+ * the row created its key, so its version is 1. The field needs no layout version of its own: a release that does not
+ * know it reads everything else correctly, and never sets the flag.
  *
- * A large index has several key trees (`run.ts`), and a filter for most of them (`key-filter.ts`).
+ * A large index has several key trees (`run.ts`), and a Bloom filter for most of them (`key-filter.ts`).
  *
  * Lease tree: key = lease id (8 bytes, big-endian) + key, no payload. Bucket tree: key = bucket
  * number (1 byte) + key, payload = value.
  *
- * Bitmap page: bits from byte 16 on. Bit i is set when the row that starts in the i-th 32 bytes of
- * a stretch of a log file is dead. Filters of key trees consist of pages of this type as well.
+ * Bitmap page: bits from byte 16 on. Each page describes one region of a log file. Bit i is set when the row that
+ * starts in the i-th 32 bytes of that region is dead (removed by a compaction). The Bloom filters of key trees consist
+ * of pages of this type as well.
  */
 export const indexPageBytes = 4096;
 export const indexPageHeaderBytes = 16;
@@ -86,7 +87,10 @@ export const overflowUsedOffset = 6;
 export const overflowRefCountOffset = 8;
 export const overflowNextOffset = 12;
 
-/** The offsets of a cell's fields. Each of the last three exists only in leaf cells or only in branch cells. */
+/**
+ * The byte offsets of a cell's fields. Only leaf cells have a payload length; only branch cells have a child page and a
+ * live key count.
+ */
 export const inlineKeyLengthOffset = 1;
 export const mainRevHighOffset = 3;
 export const mainRevLowOffset = 5;
@@ -111,18 +115,23 @@ export const branchCellHeaderBytes = 21;
 /** Longer keys use overflow pages, so that at least eight cells fit in a page. */
 export const inlineKeyBytesMax = 400;
 /**
- * The number of bytes of a long key that a cell stores inline if it shares the key's overflow pages with another
- * version. This keeps the size of a version independent of the key length. A page with such cells has a common prefix
- * of at most `sharedPrefixMax` bytes, because each slot stores the four key bytes that follow the prefix.
+ * The number of bytes of a long key that a cell stores inline when it shares the key's overflow pages with another
+ * version. The size of such a cell therefore does not depend on the key length.
+ *
+ * In a page with such cells, the recorded common key prefix is at most `sharedPrefixMax` bytes. That leaves four inline
+ * bytes after the prefix, which the page's slot array needs for searches.
  */
 export const sharedKeyInlineBytes = 64;
 export const sharedPrefixMax = sharedKeyInlineBytes - 4;
 export const inlinePayloadBytesMax = 512;
 
 /**
- * The page layout versions; the number is the last digit of the checkpoint's magic. Each layout is a superset of the
- * previous one. A release that does not know a layout rebuilds the index, so a store uses the first layout until it has
- * long keys shared between versions, or several key trees. Layout 5 had different filters; such an index is rebuilt.
+ * The versions of the page layout, each a superset of the previous one. The version is stored as the last digit of the
+ * checkpoint file's magic.
+ *
+ * A release that does not know a layout has to rebuild the index. To avoid that, a store stays on `plain` until
+ * versions share a long key (`sharedKeys`) or it has several key trees (`runs`). Layout 5 had different Bloom filters;
+ * an index in that layout is rebuilt.
  */
 export const indexPageLayout = { plain: 3, sharedKeys: 4, runs: 6 } as const;
 

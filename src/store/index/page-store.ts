@@ -1,11 +1,11 @@
 /**
- * Stores the pages of the index: a cache of frames outside the JS heap, above a file of slots, with
- * copy-on-write checkpoints.
+ * Stores the pages of the index in a file, with a page cache outside the JS heap and copy-on-write checkpoints. A frame
+ * is a page buffer in the cache; a slot is a page-sized position in the file.
  *
- * A frame is clean (may be evicted), dirty (must be in the next checkpoint), pending (belongs to
- * the current checkpoint and is not copied yet) or held (copied, but not yet written to the file).
- * A pending page is copied before it changes. So a checkpoint shows the state of one moment,
- * although it is written in slices.
+ * A frame is clean (may be evicted), dirty (must be in the next checkpoint), pending (belongs to the running
+ * checkpoint, and is not copied to a write buffer yet) or held (copied, but not yet written to the file). A pending
+ * page is copied before it changes. A checkpoint therefore shows the state of one moment, although it is written
+ * incrementally.
  */
 import { crc32 } from 'node:zlib';
 import { type Disk, DiskError, type DiskFile, type DiskOp } from '../../base/disk.ts';
@@ -40,7 +40,7 @@ const sweepMax = 512;
 const movedPagesMax = 256;
 /** The file is truncated only if it has more free slots than this (1 MiB). */
 const freeSlotsKept = 256;
-/** Number of new pages that a checkpoint writes in the order of their allocation. */
+/** A checkpoint writes up to this many newly allocated pages in allocation order, to keep them adjacent on disk. */
 const orderedNewPagesMax = 64 * 1024;
 /** Smallest cache: with fewer frames one tree operation could need all of them. */
 const framesMin = 64;
@@ -74,7 +74,7 @@ interface RunningCheckpoint {
   /** The number of this checkpoint's pages that have been written to the file. */
   written: number;
   readonly table: { pageCount: number; slots: Uint32Array; crcs: Uint32Array; layout: number };
-  /** Slots that are free when this checkpoint is durable. */
+  /** The file slots that become free once this checkpoint is durable. */
   readonly released: number[];
   ops: DiskOp[];
   opsBytes: number;
@@ -87,8 +87,8 @@ export class IndexPageStore {
   readonly #file: DiskFile;
   readonly #framesMax: number;
   /**
-   * Whether dirty pages may be written immediately to free memory. True during a build or rebuild,
-   * when no checkpoint on disk depends on free slots.
+   * Whether the cache may write dirty pages to the file outside a checkpoint, to free memory. True while the index is
+   * being built or rebuilt, when there is no checkpoint on disk that such a write could overwrite.
    */
   spill: boolean;
   /**
@@ -103,7 +103,7 @@ export class IndexPageStore {
   /** Whether the file contains a checkpoint that is durable. */
   isCheckpointed = false;
   #pins = 0;
-  /** File slots that are used only by pinned checkpoints, and become free after `unpin`. */
+  /** File slots that are kept only for a reader of an earlier checkpoint (see `pin`). They are freed after `unpin`. */
   #pinnedSlots: number[] = [];
 
   #frameOf = new Int32Array(1024).fill(-1);
@@ -131,7 +131,7 @@ export class IndexPageStore {
   #slotUsed = new Uint8Array(1024);
   #slotCount = 0;
   #slotsFree = 0;
-  /** Length of the file in slots since it was last truncated. */
+  /** The length of the file, in slots: the highest slot count since the file was last truncated. */
   #slotsWritten = 0;
   #slotHand = 0;
   #releaseNext: number[] = [];
@@ -238,7 +238,7 @@ export class IndexPageStore {
   get frames(): number {
     return this.#frames;
   }
-  /** Memory above the cache limit that cannot be freed until its changes are written. */
+  /** The number of bytes by which unwritten pages exceed the cache limit. Only writing them frees this memory. */
   get excessBytes(): number {
     const c = this.#checkpoint;
     const bound = this.#dirtyCount + (c === undefined ? 0 : c.frames.length - c.written);
@@ -274,7 +274,7 @@ export class IndexPageStore {
     }
   }
 
-  /** Like `fetch`, for a page that will be changed. */
+  /** Like `fetch`, but also marks the page as dirty. Call this before changing a page. */
   touch(id: number): number {
     const f = this.fetch(id);
     const s = this.#state[f] as number;
@@ -395,8 +395,8 @@ export class IndexPageStore {
   }
 
   /**
-   * Call this when these buffers were written. Their pages can then be read from the file, and the
-   * memory can be reused.
+   * Call this when the write buffers from `takeCheckpointOps` have been written. Their pages can then be read from the
+   * file, and the buffers can be reused.
    */
   giveBack(buffers: readonly Buffer[]): void {
     for (const b of buffers) {
@@ -443,7 +443,7 @@ export class IndexPageStore {
     for (; this.#slotCount > 0 && this.#slotUsed[this.#slotCount - 1] === 0; this.#slotCount--) this.#slotsFree--;
   }
 
-  /** Keeps the last durable checkpoint, and later ones, in the file until `unpin`. */
+  /** Prevents the pages of the last durable checkpoint, and of later ones, from being overwritten until `unpin`. */
   pin(): void {
     this.#pins++;
   }
@@ -465,8 +465,8 @@ export class IndexPageStore {
   }
 
   /**
-   * Marks pages at the end of a mostly empty file as dirty. The checkpoint then writes them to the
-   * lowest free slots.
+   * Relocates pages from the end of a mostly empty file, so that the file can shrink. It marks them as dirty, which
+   * makes the checkpoint write them to the lowest free slots.
    */
   #moveFromEnd(): void {
     const live = this.#slotCount - this.#slotsFree;
@@ -498,7 +498,7 @@ export class IndexPageStore {
     for (const f of c.frames) {
       const s = this.#state[f] as number;
       if ((s & (pending | held)) === 0) continue;
-      // The page's copy may not have reached the file, so nothing may refer to its slot.
+      // This page may not have been written yet, so forget the file slot that the abandoned checkpoint assigned to it.
       const id = this.#pageOf[f] as number;
       const slot = this.#slotOf[id] as number;
       if (s & held && !named && slot !== 0) {

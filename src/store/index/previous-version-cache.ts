@@ -14,7 +14,7 @@ const none: Revision = { main: -1, sub: 0 };
 export class PreviousVersionCache {
   readonly #key = Buffer.allocUnsafeSlow(keyBytesMax);
   #keyBytes = -1;
-  /** Revision of the newest version in older runs; main −1 = there is none. */
+  /** The revision of the cached key's newest version in the older key trees; `main` is −1 if there is none. */
   revision: Revision = none;
   isLive = false;
   lease = 0n;

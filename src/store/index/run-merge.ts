@@ -1,10 +1,11 @@
 /**
- * Merges adjacent runs into a new run in front of them, incrementally and in key order. Each step also removes the
- * moved cells from their old run. So each version is in exactly one run at any time, and searches, compactions and
- * checkpoints need not know about merges.
+ * Merges adjacent runs (the key trees of a large index, see `run.ts`) into a new run that is placed just before them.
+ * The merge proceeds in small steps, in key order. Each step also removes the moved cells from their old run, so each
+ * version is in exactly one run at any time. Searches, compactions and checkpoints therefore need not know about
+ * merges.
  *
- * A step may end within a key's versions. The new run then has the newest versions of that key, as the ordering
- * invariant of runs requires.
+ * A step may end in the middle of a key's versions. The new run then has the newest versions of that key, which
+ * preserves the rule that earlier runs hold newer versions.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import {
@@ -29,7 +30,7 @@ const cellBytesMin = leafCellHeaderBytes + 12;
 /** A key whose versions are split across two merge steps. */
 interface SplitKey {
   readonly key: Uint8Array;
-  /** Whether the key exists in runs that are older than the merged ones. */
+  /** Whether the key exists (is not deleted) in the key trees that are older than those being merged. */
   readonly live: boolean;
 }
 
@@ -99,7 +100,7 @@ export class IndexRunMerger {
     }
     if (more && !cells.isFirst) split.push({ key: cells.current.key(), live });
 
-    // Only the Bloom filter has been modified so far. The trees change from here on.
+    // Apply the step to the trees. Up to here, it has modified only the output's Bloom filter.
     output.tree.appendCells(this.#staged, this.#sizes, count);
     output.bytes += bytes;
     for (const [i, tree] of trees.entries()) tree.removeFirst(taken[i] as number);
@@ -116,8 +117,8 @@ export class IndexRunMerger {
   }
 
   /**
-   * Stages a copy of the cell as a superseded version. Its version count is dropped, since only a key's newest version
-   * stores one.
+   * Copies a cell into the merge's output buffer as a non-newest version of its key. Drops the field with the key's
+   * `version` and `create_revision`, since only the newest version stores it.
    */
   #stageOlder(cell: IndexLeafReader, at: number): number {
     const size = this.#copy(cell, at);
@@ -142,7 +143,7 @@ export class IndexRunMerger {
   }
 }
 
-/** Whether the key exists in runs that are older than the one with this cell. */
+/** Whether the cell's key exists (is not deleted) in the key trees that are older than the cell's own tree. */
 function isLive(cell: IndexLeafReader): boolean {
   return (cell.flags & indexCellFlag.olderLive) !== 0;
 }

@@ -1,7 +1,10 @@
 /**
- * Decides which runs to merge: three or more adjacent runs, each not much larger than the newer ones combined. So the
- * number of runs, and how often a cell is moved, grow logarithmically with the index size. At 100 times the size of the
- * newest tree, there are 8 runs on average and a cell is moved 3 times; at 500 times, 10 runs and 4 moves.
+ * Decides which runs (the key trees of a large index, see `run.ts`) to merge: three or more adjacent runs, each not
+ * much larger than the newer ones combined.
+ *
+ * With this rule, both the number of runs and the number of times that a cell is moved grow logarithmically with the
+ * index size. An index 100 times the size of its newest tree has 8 runs on average, and moves each cell 3 times. At 500
+ * times, it has 10 runs and moves each cell 4 times.
  */
 import type { IndexRun } from './run.ts';
 
@@ -17,13 +20,13 @@ const runsMin = 3;
 const sizeRatioMax = 1.5;
 
 export interface RunMergePlan {
-  /** Index of the newest run to merge. */
+  /** The position, in the list of key trees, of the newest tree to merge. */
   readonly from: number;
   readonly count: number;
 }
 
 /**
- * Plans the next merge, of the newest runs that are worth merging. Merges of other runs may be in progress.
+ * Chooses the newest group of runs (key trees) that is worth merging. Skips runs that are already being merged.
  *
  * @param runs  newest first; the first run receives new versions and is never merged
  */
@@ -35,14 +38,14 @@ export function planRunMerge(runs: readonly Pick<IndexRun, 'bytes' | 'filter' | 
       continue;
     }
     const count = countSimilarRuns(runs, from + 1, bytes) + 1;
-    // The tree from before the index was split has no Bloom filter, so every lookup must search it. Merge it as soon as
-    // possible.
+    // An index starts as a single tree without a Bloom filter. Every lookup must search that tree, so merge it as soon
+    // as possible.
     if (count >= runsMin || filter === undefined) return { from, count };
   }
   return undefined;
 }
 
-/** Counts the runs, starting at `from`, that should be merged with newer runs of this total size. */
+/** Counts the key trees, starting at `from`, that are small enough to join a merge of newer trees totalling `bytes`. */
 function countSimilarRuns(runs: readonly Pick<IndexRun, 'bytes' | 'inputs'>[], from: number, bytes: number): number {
   let sum = bytes;
   let to = from;

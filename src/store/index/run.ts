@@ -1,10 +1,10 @@
 /**
- * A run: one of the key trees of a large index. For each key, the versions in a run are newer than those in the runs
- * after it.
+ * A large index is split into several key trees, called runs as in an LSM tree. Runs are ordered newest first: for each
+ * key, the versions in a run are newer than those in the runs after it.
  *
- * In each tree the first cell of a key has the flag `newest`, and `olderLive` if the key would exist without this run
- * and the newer ones. So the counts of all trees add up to the number of live keys: the key `a`, live in three runs,
- * counts 1 in the oldest one and 0 in the others.
+ * In each run, the first cell of a key has the flag `newest`. It also has `olderLive` if the key exists according to
+ * the older runs alone. With these flags, the key counts of all runs add up to the number of live keys: a key that is
+ * live in three runs counts 1 in the oldest one and 0 in the others.
  */
 import { indexCellFlag, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
 import { type BloomFilterState, murmurHashKey, type KeyBloomFilter } from './key-filter.ts';
@@ -12,7 +12,7 @@ import { type IndexBTree, liveKeyDelta } from './tree.ts';
 
 export interface IndexRun {
   readonly tree: IndexBTree;
-  /** The tree's Bloom filter. The original tree from before the index was split has none. */
+  /** The tree's Bloom filter. The first tree of an index, created before there were several, has none. */
   readonly filter: KeyBloomFilter | undefined;
   /** Approximate size of the run's cells. */
   bytes: number;
@@ -20,7 +20,7 @@ export interface IndexRun {
   inputs: number;
 }
 
-/** A run in a checkpoint. */
+/** What an index checkpoint stores about one run (key tree). */
 export interface IndexRunState {
   readonly root: number;
   readonly filter: BloomFilterState | undefined;
@@ -38,8 +38,8 @@ export function seekKeyInRun({ tree, filter }: IndexRun, key: Uint8Array, hash: 
 }
 
 /**
- * Recomputes the flags of a key after versions were removed or moved. `live`: whether the key exists in runs older than
- * these.
+ * Recomputes a key's `newest` and `olderLive` flags in these runs (key trees), after versions were removed or moved.
+ * @param live  whether the key exists in the runs that are older than these
  */
 export function updateVersionFlags(runs: readonly IndexRun[], key: Uint8Array, live: boolean): void {
   const hash = murmurHashKey(key);

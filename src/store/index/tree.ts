@@ -1,8 +1,9 @@
 /**
- * A B+tree in a `IndexPageStore`: ordered cells of (key, revision) with a small payload. Every branch
- * cell contains the number of live keys below it. `page-format.ts` describes cells and pages. Used
- * by one thread without locks; every public call is one operation of the page store. The inherited
- * position is valid until the next one.
+ * A B+tree in an `IndexPageStore`. Its entries, called cells, are ordered by (key, revision) and have a small payload.
+ * Every branch cell contains the number of live keys below it. `page-format.ts` describes cells and pages. The tree is
+ * used by one thread, without locks. It is also a cursor: the base class's fields describe the current cell. Every
+ * public call starts a new page store operation, which may evict pages, so those fields are valid only until the next
+ * operation.
  *
  * Worked example, versions of key `a` written at revisions 5 and 9, key `b` at 7:
  *
@@ -84,15 +85,14 @@ export class IndexBTree extends LeafCellView {
   /** Value of `mutations` at the last descent. */
   #positionMutations = -1;
   /**
-   * Whether the last descent searched for a key's newest version. If it did not, its position cannot be reused to
-   * insert a newer version before the first cell of a page, since that version may belong at the end of the previous
-   * page.
+   * Whether the last seek searched for a key's newest version. If not, and it stopped at the first cell of a page, its
+   * position cannot be reused to insert a newer version: that version may belong at the end of the previous page.
    */
   #fromNewest = false;
 
   /**
-   * The overflow chain of the long key that was compared last, and the result. All versions of a key share one chain,
-   * so the result can be reused.
+   * Caches the last comparison with a long key: the key's first overflow page, and the result. All versions of a key
+   * share their overflow pages, so the result applies to each of them.
    */
   #comparedChain = 0;
   #comparedOrder = 0;
@@ -192,8 +192,9 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Goes to the first cell of the leaf after the one to which a saved path leads. Only valid if
-   * nothing has changed since. @returns false when there is none
+   * Goes to the first cell of the next leaf, starting from a path saved by `savePath`. The tree must not have changed
+   * since the path was saved.
+   * @returns false if there is no next leaf
    */
   seekLeafAfter(path: Int32Array, depth: number): boolean {
     this.#positionMutations = -1;
@@ -275,8 +276,8 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Shortens the payload of the current cell, whose page has just been changed. Not for payloads in
-   * overflow pages.
+   * Shortens the current cell's payload by `bytes`. The cell's page must already be marked as dirty, and the payload
+   * must not be in overflow pages.
    */
   shortenPayload(bytes: number): void {
     const v = this.view;
@@ -286,9 +287,9 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Prepares the insertion of a new version of `key` if the last `seek` has already found its
-   * newest version. A put first looks up its key, so this saves a second descent. @returns false if
-   * the current position is a different one
+   * Tries to reuse the position of the last `seek` for inserting a new version of `key`. A put first looks up its key,
+   * so this saves a second descent.
+   * @returns false if the tree is not positioned at the key's newest version
    */
   reuseSeekForInsert(key: Uint8Array, main: number, sub: number): boolean {
     if (
@@ -316,9 +317,10 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Inserts a cell at the position that `seekInsert` found for the same key and revision. `delta`:
-   * the resulting change in the page's number of live keys, including changed flags of a neighbour
-   * that were not counted yet. A payload longer than 512 bytes goes to overflow pages.
+   * Inserts a cell at the position that `seekInsert` found for the same key and revision. A payload longer than 512
+   * bytes goes to overflow pages.
+   * @param delta  the resulting change in the page's number of live keys. It must include the effect of any change to a
+   * neighbouring cell's flags that has not been counted yet
    */
   insertHere(
     key: Uint8Array,
@@ -475,8 +477,8 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Called when a cell has switched to another overflow chain with the same key, so that all versions of the key share
-   * one chain.
+   * Updates reference counts after a cell with a long key has switched from the overflow pages `former` to `shared`.
+   * Both hold the same key; the switch lets all versions of the key share one copy.
    */
   exchangeKeyPages({ former, shared }: { readonly former: number; readonly shared: number }): void {
     this.#store.beginOp();
@@ -535,7 +537,7 @@ export class IndexBTree extends LeafCellView {
   verify(each?: () => void, owners?: Map<number, number>): number {
     let pages = 0;
     let before: CellPosition | undefined;
-    /** The next cell must not be lower than this. */
+    /** A lower bound for the key and revision of the next cell visited. */
     let bound: CellPosition | undefined;
     const chains = owners ?? new Map<number, number>();
     const walk = (id: number): number => {
@@ -651,9 +653,10 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Descends to the leaf for (key, main, sub), and to the first cell at or after it. If a prefix of
-   * the wanted key is shared by both bounds of a subtree, all keys in it have that prefix.
-   * Comparisons start after it, so keys with long common prefixes cost no more than others.
+   * Descends to the leaf for (key, main, sub), and to the first cell at or after that target.
+   *
+   * If both bounds of a subtree share a prefix with the target key, all keys in the subtree have that prefix.
+   * Comparisons skip it, so keys with long common prefixes cost no more than others.
    */
   #descend(key: Uint8Array, main: number, sub: number): void {
     const store = this.#store;
@@ -904,8 +907,8 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * The overflow pages of this long key, if a neighbouring cell in the page has the same key;
-   * otherwise 0.
+   * Returns the first overflow page of a long key if a cell next to the current position has the same key, so that a
+   * new cell can share it. Otherwise returns 0.
    */
   #neighboursChain(key: Uint8Array): number {
     for (const i of [this.index, this.index - 1]) {
@@ -1036,8 +1039,8 @@ export class IndexBTree extends LeafCellView {
     const right = store.allocate(indexPageType.leaf);
     let split = at === n ? n : this.#splitIndex(this.bytes, this.view, this.#base, true);
     if (at < split) {
-      // No cell is ever inserted between older versions of a key. If they fill more than half of
-      // the page, keep them together in a page that stays full.
+      // If the older versions of the inserted key fill the rest of the page, split just before them. No cell is ever
+      // inserted between them, so their page can stay full.
       const end = cellAt(this.view, this.#base, n - 1);
       if (this.#compareKey(this.bytes, this.view, end, leafCellHeaderBytes, key) === 0) split = at;
     }
@@ -1079,8 +1082,9 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Adds `right` after `left` at a level of the path; level −1 creates a new root. `chain`:
-   * overflow pages that contain the key, 0 = none.
+   * Inserts a branch cell for the new page `right` after the one for `left`, at a level of the current path. Level −1
+   * creates a new root.
+   * @param chain  the first overflow page of the separator `key`; 0 = none
    */
   #insertBranch(
     level: number,
@@ -1290,8 +1294,8 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Copies the parent's separator key into the first cell of a branch page. As the first cell it had no lower bound, so
-   * its key was not maintained.
+   * Copies the parent's separator key into the first cell of a branch page. Searches ignore the key of a branch's first
+   * cell, so that key is not kept up to date.
    */
   #takeSeparator(b: Buffer, v: DataView, base: number, pb: Buffer, pv: DataView, separator: number): void {
     const c = cellAt(v, base, 0);
@@ -1455,7 +1459,10 @@ function headAt(b: Buffer, k: number, prefix: number, inline: number): number {
   return head >>> 0;
 }
 
-/** Computes the common prefix of the keys in a page and writes their heads. */
+/**
+ * Recomputes the common prefix of a page's keys, and each key's head: the four bytes after that prefix, which are
+ * stored in the page's slot array to speed up searches.
+ */
 function setHeads(b: Buffer, v: DataView, base: number): void {
   const n = v.getUint16(base + cellCountOffset, true);
   const leaf = b[base + pageTypeOffset] === indexPageType.leaf;
@@ -1468,7 +1475,7 @@ function setHeads(b: Buffer, v: DataView, base: number): void {
     const y = cellAt(v, base, n - 1);
     const m = Math.min(v.getUint16(x + inlineKeyLengthOffset, true), v.getUint16(y + inlineKeyLengthOffset, true));
     while (prefix < m && b[x + header + prefix] === b[y + header + prefix]) prefix++;
-    // A long key in between may store fewer bytes inline than that prefix, so cap the prefix.
+    // Cap the prefix if any cell stores only a short part of its long key inline: the prefix must fit in that part.
     for (let i = first; i < n && prefix > sharedPrefixMax; i++)
       if (isShortened(b, v, cellAt(v, base, i))) prefix = sharedPrefixMax;
   }
@@ -1515,7 +1522,8 @@ function keyOverflowPage(b: Buffer, v: DataView, c: number, header: number): num
 }
 
 /**
- * Whether the cell has only the short inline part of a long key, because versions share the rest.
+ * Whether the cell stores only `sharedKeyInlineBytes` of a long key inline, which it does when it shares the key's
+ * overflow pages with another version.
  */
 function isShortened(b: Buffer, v: DataView, c: number): boolean {
   return (

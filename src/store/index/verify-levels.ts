@@ -47,7 +47,7 @@ function verifyRun(
 function verifyLinks(runs: readonly IndexRun[], each: IndexVersionVisitor): number {
   let live = 0;
   let previous: { readonly key: Buffer; readonly main: number; readonly sub: number } | undefined;
-  /** Whether the previous tree that contains the current key flagged it as live in older trees (`olderLive`). */
+  /** Whether the current key should be live in the next older tree, according to the last `olderLive` flag seen. */
   let isExpected = false;
   const cells = new MergedCellCursor();
   const trees = runs.map((run) => run.tree);

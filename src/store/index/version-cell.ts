@@ -21,7 +21,7 @@ export interface IndexVersion extends StoredVersion {
 /** Size of the payload field with version and create revision, in bytes. */
 export const versionFieldBytes = 10;
 
-/** Size of a payload without its last field. */
+/** The size of a payload in bytes, without the optional field for version and create revision. */
 export function basePayloadBytes(flags: number): number {
   return (flags & indexCellFlag.lease) !== 0 ? 20 : 12;
 }
@@ -29,7 +29,7 @@ export function basePayloadBytes(flags: number): number {
 /** Size of the largest payload, in bytes. */
 export const versionPayloadBytesMax = 20 + versionFieldBytes;
 
-/** The largest version count that a cell can store; a larger one is recorded as unknown. */
+/** The largest key `version` that a cell can store; a larger one is recorded as unknown. */
 const versionCountMax = 0xffffffff;
 
 /** Writes a payload. `lease`: 0n = none; `version`: 0 = unknown. @returns its size */
@@ -64,7 +64,7 @@ export function writeVersionPayload(
   return end + versionFieldBytes;
 }
 
-/** The flags of a cell with such a payload. */
+/** Returns the cell flags for a version, matching the payload that `writeVersionPayload` writes for it. */
 export function versionCellFlags(tombstone: boolean, lease: bigint, version: number): number {
   const isCounted = version > 0 && version <= versionCountMax;
   return (

@@ -1,18 +1,17 @@
 /**
- * Computes the size that etcd's Status would report for its bbolt file with the same content. Users
- * set quotas by these numbers, so they must be like etcd's. The real size on disk is a different
- * figure.
+ * Computes the size that etcd's Status would report for its bbolt file with the same content. Users set quotas by this
+ * size, so it must be close to etcd's. It is not this store's real size on disk.
  *
- * bbolt keeps rows in leaf pages of 4096 bytes, filled to 90 % by appending. An element takes 16
- * bytes in addition to key and value. A page contains at least two elements, so large ones are
- * stored in pairs in runs of several pages. A commit writes the changed pages to other places
- * before the old ones are free. So the file is as large as the highest number of pages that were in
- * use at any commit, until it is defragmented. Compared with etcd 3.7.1.
+ * bbolt keeps rows in leaf pages of 4096 bytes, filled to 90 % by appending. An element takes 16 bytes in addition to
+ * key and value. A page contains at least two elements, so large ones are stored in pairs, in leaves of several
+ * consecutive pages. A commit writes new copies of the changed pages before it frees the old ones. Until it is
+ * defragmented, the file is therefore as large as the highest number of pages in use at any commit. This model was
+ * compared with etcd 3.7.1.
  */
 import { bucketCount, recordHeaderBytes } from './format.ts';
 
 const pageSize = 4096;
-/** Bytes of elements in a page of the key bucket. */
+/** The number of bytes of elements in a filled bbolt leaf page of the `key` bucket (about 90 % of the page). */
 const filledPageBytes = 3690;
 /** bbolt stores elements larger than this two at a time, in a run of consecutive pages. */
 const pairedElementBytesMin = 1835;
@@ -31,7 +30,7 @@ export function boltRowPageBytes(elementBytes: number): number {
   return (Math.ceil((2 * elementBytes + 16) / pageSize) * filledPageBytes) / 2;
 }
 
-/** Bytes that an entry of a small bucket takes in bbolt. */
+/** The number of bytes that an entry of a bucket other than `key` takes in bbolt. */
 export function boltBucketEntryBytes(key: Uint8Array, value: Uint8Array): number {
   return 16 + key.length + value.length;
 }
@@ -46,8 +45,8 @@ export class BoltSizeEstimator {
   readonly buckets: number[];
   #highWater: number;
   /**
-   * The last leaf of the key bucket, which each commit with rows writes again: size and number of
-   * its elements, and the size of the last two.
+   * Models the last leaf of bbolt's `key` bucket, which every commit that adds rows rewrites: the total size and the
+   * number of its elements, and the sizes of the last two.
    */
   #tailBytes = 0;
   #tailCount = 0;
@@ -79,7 +78,7 @@ export class BoltSizeEstimator {
     this.#tailBytes += elementBytes;
     this.#tailCount++;
     if (this.#tailCount >= 4 && this.#tailBytes > pageSize) {
-      // The leaf is split; at least two elements remain in the new last one.
+      // Model a bbolt leaf split: the last two elements move to a new last leaf.
       const left = this.#last + elementBytes;
       const pages = Math.ceil((this.#tailBytes - left) / pageSize);
       if (pages > 1) this.#freshRuns += pages;
@@ -94,7 +93,7 @@ export class BoltSizeEstimator {
     this.#rows -= boltRowPageBytes(elementBytes);
   }
 
-  /** Call this when an entry of a small bucket was added (positive size) or removed (negative). */
+  /** Call this when an entry of a bucket other than `key` was added (positive `bytes`) or removed (negative). */
   changeEntry(bucket: number, bytes: number): void {
     this.buckets[bucket] = (this.buckets[bucket] ?? 0) + bytes;
   }

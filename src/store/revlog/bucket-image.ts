@@ -10,10 +10,10 @@ import { encodeBucketImage } from './format.ts';
 const sliceBytes = 48 * 1024;
 
 export class BucketImageWriter {
-  /** The key with which the next slice begins; undefined when no image is being written. */
+  /** The key at which the next part of the bucket copy begins; undefined when no copy is being written. */
   #from: Uint8Array | undefined;
   #isFirst = false;
-  /** The segment in which the image began. */
+  /** The log segment in which the current copy of the buckets began. */
   #segment = 0;
 
   get isInProgress(): boolean {
@@ -27,8 +27,9 @@ export class BucketImageWriter {
   }
 
   /**
-   * @returns the next slice as a record, and with the last slice the segment in which the image
-   * began; undefined if no image is being written
+   * Encodes the next part of the image (the full copy of the buckets other than `key`) as a log record.
+   * @returns undefined if no image is being written. With the last part, `whole` is the segment in which the image
+   * began
    */
   next(
     index: Pick<KeyIndex, 'bucketSlice'>,

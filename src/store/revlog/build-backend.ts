@@ -5,11 +5,12 @@ import { LogBackend } from './log-backend.ts';
 import type { LogBackendOptions } from './log-backend-options.ts';
 
 /**
- * Creates a builder for an empty or missing directory. It writes on the calling thread, so it
- * belongs in a worker or an offline tool. With `inSlices`, no call takes long, so that the event
- * loop can do other work. Otherwise, index entries are collected, sorted and added together, which
- * is cheaper. A crash before `finish` leaves a directory that must be removed; the caller renames
- * it afterwards.
+ * Creates a builder that writes a new store into an empty or missing directory. It writes on the calling thread, so it
+ * belongs in a worker or an offline tool. A crash before `finish` leaves an incomplete directory that must be removed.
+ * The caller renames the directory after `finish`.
+ *
+ * With `inSlices`, every call is short, so that the event loop can do other work. Without it, the index entries are
+ * collected, sorted and added all at once, which is cheaper overall.
  */
 export function buildBackend(
   options: LogBackendOptions,

@@ -63,7 +63,7 @@ export class StoreBuildWriter {
     // Append one more commit record. Only a later commit proves that the previous one was durable; without it, recovery
     // would mistake corrupt data for an unfinished write.
     const commit = commits.encode();
-    // No record may follow the commit record that the checkpoint refers to.
+    // Write and sync that commit record. It must be the last record in the log, since the checkpoint refers to it.
     this.#write();
     log.tail.file.sync();
     disk.syncDir(dir);

@@ -54,8 +54,8 @@ export class DeadRowTracker {
         offset = this.#log.findIn(file, v.main, v.sub)?.offset;
       } catch (error) {
         const corrupt = this.skipCorruptRow(error).offset;
-        // Mark the corrupt record as dead only if it is certainly this row. Marking another row would hide it if it
-        // became readable again.
+        // The search hit a corrupt record. Mark it as dead only if it is certainly the removed row: if it is a live row
+        // and becomes readable again, the mark would hide it.
         offset = corruptRecordMatchesRow((from, to) => this.#log.readByteRange(file, from, to), corrupt, file.end, v)
           ? corrupt
           : undefined;
@@ -69,8 +69,8 @@ export class DeadRowTracker {
   }
 
   /**
-   * Handles a corrupt row that should be marked as dead. The row is no longer needed, so processing continues. If the
-   * row cannot be identified, its segment is not rewritten for now.
+   * Logs corruption found while looking up a compacted row. That row is no longer needed, so the error is not thrown.
+   * If the row cannot be identified, its segment is not rewritten for now.
    * @returns the error, which has the row's key if that is still readable
    */
   skipCorruptRow(error: unknown): StoreCorruptError {

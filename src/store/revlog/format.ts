@@ -1,13 +1,13 @@
 /**
- * The format of the revision log on disk. All numbers are little-endian, except in revision keys,
- * which are etcd's.
+ * The format of the revision log on disk. All numbers are little-endian, except in revision keys, which are etcd's. A
+ * row is the record of one put or delete; it is dead once a compaction has removed it. The small buckets are all of
+ * etcd's buckets other than `key`, and an image is a full copy of them.
  *
- * A segment is one file of records, `FFFFFFFFF-LLLLLLLLL-GGGG.seg` (hexadecimal: the first and last
- * segment number that it contains, and its generation). It is written once, from beginning to end.
- * A rewrite omits what is dead, and joins one or more neighbouring segments into one file of the
- * next generation. That file is synced before it gets its name, and counts as soon as it has it. If
- * two files contain the same segments, the one with more segments counts, or else the one with the
- * higher generation; the other one is a leftover. `*.tmp` is always a leftover.
+ * A segment is one file of records, `FFFFFFFFF-LLLLLLLLL-GGGG.seg` (hexadecimal: the first and last segment number that
+ * it contains, and its generation). It is written once, from beginning to end. A rewrite omits dead rows, and joins one
+ * or more neighbouring segments into one file of the next generation. That file is synced before it gets its name, and
+ * takes effect as soon as it is renamed. If two files contain the same segments, the one with more segments is used, or
+ * else the one with the higher generation; the other one is a leftover. `*.tmp` is always a leftover.
  *
  * Record, header of 12 bytes:
  *
@@ -98,7 +98,7 @@ export function compareLogPositions(a: LogPosition, b: LogPosition): number {
   return a.segment !== b.segment ? a.segment - b.segment : a.offset - b.offset;
 }
 
-/** The state that a commit record stores, besides making the records before it durable. */
+/** The content of a commit record, which makes the records before it take effect and stores the store's state. */
 export interface CommitRecord {
   readonly number: number;
   /** Start of the commit record. */
@@ -231,8 +231,9 @@ export function encodeCommitRecord(state: CommitRecord): Buffer {
 }
 
 /**
- * @returns undefined if the body is not a commit. A valid checksum does not prove that it is one, since a value may
- * contain bytes that look like a record
+ * Decodes the commit record at `b[at]`.
+ * @returns undefined if it is not a commit record. A valid checksum alone does not prove that it is one, since a stored
+ * value may contain bytes that look like a record
  */
 export function decodeCommitRecord(b: Buffer, at: number): CommitRecord | undefined {
   const length = b.readUInt32LE(at + 4);

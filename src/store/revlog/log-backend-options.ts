@@ -14,8 +14,8 @@ export interface LogBackendOptions extends BackendOptions {
   /** Verifies the whole index on open, at checkpoints and on close. Slow. */
   readonly verify?: boolean;
   /**
-   * Called after the disk has failed (rule F-1) and the error was logged. Nothing is durable any
-   * more, and the member must stop.
+   * Called after a disk write or sync has failed and the error was logged. No further write can become durable, so the
+   * member must stop (rule F-1 in `docs/internals/rules.md`).
    */
   readonly onError?: (error: DiskError) => void;
   /**
@@ -26,12 +26,12 @@ export interface LogBackendOptions extends BackendOptions {
   /**
    * Opens the store even if the log is corrupt. If the revision and key of a corrupt row are still readable, the row is
    * in the index, and reading it throws `StoreCorruptError`. Rows that cannot be identified are missing.
-   * `damagedAtOpen` lists all of them. Without this option, opening a corrupt log throws an error.
+   * `LogBackend.corruptAtOpen` lists all of them. Without this option, opening a corrupt log throws an error.
    */
   readonly toleratesCorruption?: boolean;
   /**
-   * With `toleratesCorruption`: also opens the store if a rewritten segment is truncated, and reports that here. There is no
-   * way to tell which rows were lost.
+   * With `toleratesCorruption`: lets the store open even if a rewritten segment file is truncated, and is called with
+   * that error. There is no way to tell which rows were lost.
    */
   readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
   /** Starts a helper thread for scanning the whole log when the index has to be rebuilt. */

@@ -142,7 +142,7 @@ export class LogBackend implements Backend {
       });
   }
 
-  /** Rows that were corrupt when the store was opened; only with `opensDamaged`. */
+  /** Rows that were found corrupt when the store was opened; only with `toleratesCorruption`. */
   get corruptAtOpen(): readonly StoreCorruptError[] {
     return this.#parts.replayed.corruptions;
   }
@@ -153,8 +153,8 @@ export class LogBackend implements Backend {
   }
 
   /**
-   * The part of the log that was truncated as a torn write. Corruption of the last commit before a crash looks the
-   * same.
+   * The end of the log that was cut off as a torn write when the store was opened. It may instead have been a corrupt
+   * last commit, since after a crash the two look the same.
    */
   get tornAtOpen(): TornTail | undefined {
     return this.#parts.replayed.torn;
@@ -381,8 +381,8 @@ export class LogBackend implements Backend {
   }
 
   /**
-   * Entries of a bucket other than meta, beginning with a key, about `bytesMax` in size. `next`:
-   * the key with which to continue; undefined at the end.
+   * Returns about `bytesMax` of a bucket's entries, starting at the key `from`. Not for the `meta` bucket. `next` is
+   * the key at which to continue; undefined at the end of the bucket.
    */
   entriesFrom(
     bucket: BucketName,
@@ -496,7 +496,7 @@ export class LogBackend implements Backend {
     await this.#defragmentation.ended;
     await parts.rewrites.ended;
     parts.isClosed = true;
-    // Never commit an entry that was only partly applied. The raft log contains all of it.
+    // Skip the final commit if a raft entry is only partly applied. The raft log still has that entry.
     if (parts.failure === undefined && !parts.isEntryOpen) {
       parts.isClosing = true;
       await this.#commits.committed().catch(() => undefined);

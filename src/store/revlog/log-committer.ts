@@ -15,8 +15,8 @@ import { KillRecordBuffer } from './pending-kills.ts';
 import type { StoreContext } from './store-context.ts';
 
 /**
- * When this many bytes are waiting, a commit starts immediately. That limits the memory, and what
- * the WAL has to replay after a crash.
+ * A commit starts immediately once this many bytes are uncommitted. This limits both memory use and the amount of WAL
+ * to replay after a crash.
  */
 export const commitBatchBytesMax = 4 * 1024 * 1024;
 /**
@@ -25,16 +25,19 @@ export const commitBatchBytesMax = 4 * 1024 * 1024;
  */
 const earlyWriteBytes = 1024 * 1024;
 /**
- * With more queued jobs than this, the disk thread is behind. Nothing is then written ahead of the commit, since queued
- * records are held in memory twice.
+ * Records are written ahead of their commit record only while the disk thread has fewer jobs queued than this. A longer
+ * queue means that the disk is behind, and queued records are held in memory twice.
  */
 const earlyJobsMax = 4;
 /**
- * Size of written records that stay in memory, so that new rows can be read without the disk. At
- * most an eighth of the cache.
+ * The number of bytes of already written records that stay in memory, so that recent rows can be read without disk I/O.
+ * Capped at an eighth of the cache size.
  */
 const recentBytesMax = 4 * 1024 * 1024;
-/** Unwritten bytes at which apply starts to wait for the disk: a second or two at the highest write rate. */
+/**
+ * The default number of unwritten bytes at which applying raft entries starts to wait for the disk: a second or two of
+ * data at the highest write rate.
+ */
 const unwrittenBytesDefault = 64 * 1024 * 1024;
 /** The fraction of the unwritten-bytes limit at which background work pauses, well before apply has to wait. */
 const busyShare = 0.25;
@@ -255,15 +258,18 @@ export class LogCommitter {
   }
 
   /**
-   * Forces the next commit even if nothing has changed, and calls the callback at the moment when that commit's content
-   * is fixed.
+   * Forces the next commit even if nothing has changed. Calls `fixed` when that commit's content is determined, before
+   * it is durable.
    */
   onNext(fixed: (commit: CommitRecord) => void): void {
     this.#onCommitFixed.push(fixed);
     this.noteState();
   }
 
-  /** Commits at the end of the turn, when the current entry is complete (rule D-4). */
+  /**
+   * Schedules a commit for the end of this event loop turn. A commit never includes a partly applied raft entry (rule
+   * D-4 in `docs/internals/rules.md`).
+   */
   defer(): void {
     if (this.#deferred) return;
     this.#deferred = true;
@@ -392,7 +398,10 @@ export class LogCommitter {
     return { ops, chunks: this.#takeWrites(ops), sealing };
   }
 
-  /** @returns the chunks that `ops` write, which must be updated when the writes complete */
+  /**
+   * Adds write operations to `ops` for all log bytes that have not been submitted yet.
+   * @returns the chunks being written; the caller must decrement their `underWay` when the writes complete
+   */
   #takeWrites(ops: DiskOp[]): LogChunk[] {
     this.#bytesUnsubmitted = 0;
     const chunks: LogChunk[] = [];

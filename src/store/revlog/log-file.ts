@@ -71,7 +71,7 @@ export class RowDirectory {
   sub(i: number): number {
     return this.#subs[i] ?? 0;
   }
-  /** Offset of entry i; `end` for the position after the last entry. */
+  /** The file offset stored in directory entry `i`; returns `end` if `i` is past the last entry. */
   offset(i: number, end: number): number {
     return i < this.count ? (this.#offsets[i] ?? end) : end;
   }
@@ -174,14 +174,17 @@ export class LogSegmentFile {
   lastSub = 0;
   /** Size of the dead rows that are still in the file. */
   deadBytes = 0;
-  /** Index pages with the dead-row bitmaps, one per region of the file; 0 = no dead rows in that region. */
+  /**
+   * The numbers of the index pages whose bitmaps mark this file's compacted (dead) rows, one page per region of the
+   * file; 0 = no dead rows in that region.
+   */
   bitmaps: number[] = [];
   /** Dead rows that are not in the bitmaps; undefined if there are none. */
   unplacedDead: UnmarkedDeadRows | undefined;
   #directory: RowDirectory | undefined;
   /**
-   * A sample of the row directory that stays in memory after the directory is dropped: some revisions, each with the
-   * index of its entry.
+   * A sample of the row directory (the sparse revision-to-offset index) that stays in memory after the directory is
+   * evicted. It maps some revisions to their entry numbers in the full directory.
    */
   #outline: RowDirectory | undefined;
   #entries = 0;
@@ -242,7 +245,7 @@ export class LogSegmentFile {
   /** The last bad sector that was found. */
   badSector: DiskError | undefined;
 
-  /** Runs a walk over a finished file, bypassing the kernel's page cache. */
+  /** Calls `walk`, and makes its reads of this finished file bypass the kernel's page cache where that is supported. */
   uncached(walk: () => void): void {
     if (this.file.onePass === undefined) return walk();
     this.file.onePass((read) => {
@@ -421,8 +424,8 @@ export type CorruptRecordHandler = (b: Buffer, at: number, offset: number) => nu
  *
  * @param copier  verifies checksums several times faster, in its own memory. The buffers passed to `each` and
  * `onCorruptRecord` are then valid only during the call
- * @throws StoreCorruptError if a checksum is wrong (with `check`) or a length is invalid, unless `onCorruptRecord` handles
- * it
+ * @throws StoreCorruptError if a checksum is wrong (with `check`) or a length is invalid, unless `onCorruptRecord`
+ * handles it
  */
 export function walkSegmentRecords(
   f: LogSegmentFile,

@@ -34,7 +34,7 @@ export class LogCommitState {
   /** The segment in which the last complete image (full copy) of the buckets other than `key` begins. */
   imageSegment = 0;
 
-  /** The commit number, consistent index and `imageSegment` of the last durable commit. */
+  /** Values from the last durable commit: its number, its consistent index, and its `imageSegment`. */
   durableCommit = 0;
   durableIndex = 0;
   imageDurable = 0;

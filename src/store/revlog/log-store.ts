@@ -34,7 +34,10 @@ const chunkBytes = 256 * 1024;
  * Maximum number of row directories of finished segments kept in memory. Each takes up to 0.4 % of a segment's size.
  */
 export const cachedRowDirectoriesMax = 48;
-/** Large enough for the bytes between two row directory entries, unless a row is larger. */
+/**
+ * The size of the reusable read buffer. It holds the part of a file between two entries of its sparse row index, unless
+ * a row there is larger.
+ */
 const scratchBytes = 16 * 1024;
 /**
  * Number of bytes that are read ahead when rows are read in the order of the log, for example by a
@@ -50,8 +53,8 @@ const readAheadGapBytes = 4 * 1024;
 const bitShift = 5;
 
 /**
- * The newest records. They stay in memory until written, and for a while afterwards as a cache.
- * Bytes below `used` never change.
+ * A buffer with some of the log's newest records. It stays in memory until written, and for a while afterwards as a
+ * cache. Bytes below `used` never change.
  */
 export interface LogChunk {
   readonly file: LogSegmentFile;
@@ -458,7 +461,10 @@ export class SegmentStore {
       : this.#findBetween(file, directory.offset(i, file.end), directory.offset(i + 1, file.end), main, sub);
   }
 
-  /** Whether the last search proved the row absent: it found an earlier row directly followed by a later one. */
+  /**
+   * Whether the last search proved that the wanted row does not exist, by finding an earlier row directly followed by a
+   * later one.
+   */
   #isAbsent = false;
 
   #findBetween(file: LogSegmentFile, from: number, to: number, main: number, sub: number): RowLookupResult | undefined {
@@ -596,7 +602,10 @@ export class SegmentStore {
     if (this.#loaded.length > cachedRowDirectoriesMax) this.#loaded.shift()?.dropDirectory();
   }
 
-  /** See `LogSegmentFile.finished`. The row directory is in the file's footer now, so it need not stay in memory. */
+  /**
+   * Call this when a segment file is completely written (see `LogSegmentFile.finished`). Its row directory can then be
+   * evicted from memory, since the file's footer has a copy.
+   */
   finished(file: LogSegmentFile, readers: SegmentReaderPool): void {
     file.finished(readers);
     this.#countDirectory(file);

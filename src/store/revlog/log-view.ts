@@ -16,8 +16,8 @@ export interface BucketEntrySource extends Pick<
   'consistentIndex' | 'consistentTerm' | 'confState' | 'entries'
 > {
   /**
-   * Entries of a bucket other than meta, beginning with a key, about `bytesMax` in size. `next`:
-   * the key with which to continue; undefined at the end.
+   * Returns about `bytesMax` of a bucket's entries, starting at the key `from`. Not for the `meta` bucket. `next` is
+   * the key at which to continue; undefined at the end of the bucket.
    */
   entriesFrom(
     bucket: BucketName,
@@ -26,7 +26,7 @@ export interface BucketEntrySource extends Pick<
   ): { entries: [Uint8Array, Uint8Array][]; next: Uint8Array | undefined };
 }
 
-/** Adds the meta keys that the commit record stores. */
+/** Adds the `meta` bucket entries that are stored in commit records: `confState`, `consistent_index` and `term`. */
 export function withCommitMetaKeys(
   list: [Uint8Array, Uint8Array][],
   state: {

@@ -1,7 +1,7 @@
 /**
- * Lists the rows that a finished compaction left below its revision. A disk thread reads an index checkpoint in file
- * order. That is several times faster than a cursor, which reads page by page on the event loop, merges the key trees,
- * and evicts other pages from the cache.
+ * Lists the rows that survived a finished compaction although they are older than its revision. It scans the pages of
+ * an index checkpoint, which a disk thread reads in file order. That is several times faster than using a cursor, which
+ * reads page by page on the event loop, merges the key trees, and evicts other pages from the cache.
  */
 import type { Timer } from '../../base/clock.ts';
 import type { DiskThread } from '../../base/disk.ts';
@@ -25,7 +25,7 @@ import {
 } from './checkpoint/pinned-checkpoint.ts';
 import type { StoreComponents } from './store-components.ts';
 
-/** Maximum time for which a reader may keep the index from reusing its old pages, ms. */
+/** The longest time, in ms, that a reader may pin an index checkpoint, which keeps its file slots from being reused. */
 export const pinnedMsMax = 10 * 60_000;
 
 type OldRowsDependencies = Pick<
@@ -98,16 +98,19 @@ class IndexedRows extends LeafCellView implements OldRevisionScan {
     return new Promise((resolve) => this.#thread.submit([read], (error) => resolve(error === undefined)));
   }
 
-  /** @returns false if the leaf shows a row that the compaction should have removed */
+  /**
+   * Passes each revision in a leaf page that is below the compaction revision to `take`.
+   * @returns false if the page has a row that the compaction should have removed
+   */
   #list(page: number, take: RevisionVisitor): boolean {
     const { view } = this;
     const end = page + indexPageHeaderBytes + cellSlotBytes * view.getUint16(page + cellCountOffset, true);
-    /** Whether the key has another row below the revision: a newer one, or one in an older tree. */
+    /** Whether the current key has another row below the compaction revision: a newer one, or one in an older tree. */
     let hasOther = false;
     for (let slot = page + indexPageHeaderBytes; slot < end; slot += cellSlotBytes) {
       this.cell = page + view.getUint16(slot, true);
       const { flags, main } = this;
-      // The trees of leases and small buckets have no revisions.
+      // Skip the pages of the lease and bucket trees, whose cells have revision 0.
       if (main === 0) return true;
       if (flags & indexCellFlag.newest) hasOther = (flags & indexCellFlag.olderLive) !== 0;
       if (main >= this.#below) continue;

@@ -1,10 +1,10 @@
 /**
- * Buffers the revisions removed by compaction since the last commit, so that many of them share one kill record in the
- * log.
+ * Buffers the revisions removed by compaction since the last commit, so that many of them can be written as one kill
+ * record (a log record that lists removed revisions).
  */
 import { encodeKillRecord, killEntryBytes, writeKillEntry } from './format.ts';
 
-/** Maximum bytes of entries in one record. */
+/** The maximum size of the revision list in one log record, in bytes. */
 const bytesMax = 4000 * killEntryBytes;
 
 export class KillRecordBuffer {
@@ -20,7 +20,7 @@ export class KillRecordBuffer {
     this.#used += killEntryBytes;
   }
 
-  /** Returns all buffered revisions as one kill record; undefined if there are none. */
+  /** Empties the buffer, and returns its compacted revisions as one log record; undefined if there are none. */
   take(): Buffer | undefined {
     if (this.#used === 0) return undefined;
     const record = encodeKillRecord(this.#bytes, this.#used);

@@ -3,7 +3,7 @@
  * after insertions sorts the elements again.
  */
 
-/** The main revisions of one group differ only in their low 16 bits. */
+/** The set is stored in groups of this many consecutive main revisions, which differ only in their low 16 bits. */
 const groupMains = 0x10000;
 const two32 = 4294967296;
 const countMin = 64;

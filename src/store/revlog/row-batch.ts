@@ -71,7 +71,7 @@ const fetchedRows = 32;
 const cacheLineBytes = 64;
 /** Below this size, a loop copies faster than a native call. */
 const shortCopy = 96;
-/** The same threshold for a loop that copies four bytes at a time. */
+/** Below this size in bytes, a loop that copies four bytes at a time is faster than a native call. */
 const wordCopy = 256;
 
 export class IndexEntryBatch implements SortedEntryRun {
@@ -244,15 +244,18 @@ export class IndexEntryBatch implements SortedEntryRun {
       const word = Math.floor((words[i] as number) / two24);
       let end = i + 1;
       while (end < to && Math.floor((words[end] as number) / two24) === word) end++;
-      // Recurse only into ties whose keys continue. Keys that ended within this step are equal, and are already ordered
-      // by their entry indexes.
+      // Sort a group of tied entries further only if their keys have more bytes. Keys that ended within this step are
+      // equal, and are already ordered by their entry indexes.
       if (end - i > 1 && word % (sortStepBytes + 1) === sortStepBytes)
         this.#sortPart(i, end, common + sortStepBytes, steps - 1);
       i = end;
     }
   }
 
-  /** Builds a sort word from the next bytes of a key, their count, and the entry's index (newest first). */
+  /**
+   * Builds an entry's numeric sort key. From most to least significant, it packs up to three key bytes starting at
+   * `depth`, the number of those bytes, and the entry's index, inverted so that the newest entry sorts first.
+   */
   #wordAt(row: number, depth: number): number {
     const bytes = this.bytes;
     const start = this.#starts[row] as number;
@@ -327,7 +330,10 @@ function firstDifference(a: DataView, aAt: number, b: DataView, bAt: number, fro
   return i;
 }
 
-/** The six bytes of a run's current key after the `common` prefix, as a number that sorts the same way. */
+/**
+ * Returns the six bytes of the current entry's key that follow the first `common` bytes, as a number that sorts like
+ * those bytes.
+ */
 export function entryKeySortPrefix({ bytes, view, at }: SortedEntryRun, common: number): number {
   const from = at + entryKeyOffset + common;
   const left = view.getUint32(at, true) - common;

@@ -53,7 +53,7 @@ export class SegmentReaderPool {
     if (at >= 0) this.#open.splice(at, 1);
   }
 
-  /** Closes a file that was not read since the last round (the clock algorithm). */
+  /** Closes one file that has not been read recently, chosen by the second-chance (clock) algorithm. */
   #closeOne(): void {
     for (;;) {
       this.#hand = this.#hand >= this.#open.length ? 0 : this.#hand;
@@ -91,7 +91,7 @@ class SegmentReader implements DiskFile {
   onePass<T>(pass: (read: DiskFile['read']) => T): T {
     const file = this.#use('read');
     if (file.onePass === undefined) return pass((into, position) => this.read(into, position));
-    // The pool may close the descriptor in the middle of the pass. In that case, fall back to a normal read, which
+    // The pool may close the file descriptor while `pass` is running. In that case, fall back to a normal read, which
     // reopens the file.
     return file.onePass((read) =>
       pass((into, position) => (this.#file === file ? read(into, position) : this.read(into, position))),

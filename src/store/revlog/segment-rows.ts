@@ -17,15 +17,17 @@ export const workerSortBatchBytes = 32 * 1024 * 1024;
 export interface SegmentScanJob {
   readonly path: string;
   readonly header: SegmentHeader;
-  /** End of the records. */
+  /** The file offset at which the segment's records end. */
   readonly end: number;
   /** Whether to bypass the OS page cache (see `uncachedBytesMin`). */
   readonly uncached: boolean;
 }
 
-/** What a segment contains up to an offset. */
+/** What a worker found in a segment, up to the offset `readTo`. */
 export interface SegmentScanResult {
-  /** The calling thread continues reading here; the end of the segment if everything was read. */
+  /**
+   * The offset at which the worker stopped and the calling thread continues; the segment's end if it read everything.
+   */
   readonly readTo: number;
   readonly rows: number;
   /** The revision of the last row; 0 if there are no rows. */

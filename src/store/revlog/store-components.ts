@@ -90,7 +90,8 @@ export class StoreComponents {
     this.readers = new SegmentReaderPool(disk, options.openSegmentsMax);
     const { toleratesCorruption = false, onTruncated } = options;
     const opened = openLogFiles({ disk, dir, log, readers: this.readers, toleratesCorruption, onTruncated });
-    // Check this before creating any file, so that the next start finds the same state and reports the same error.
+    // An index without a log means that the log was lost. Check this before creating any file, so that the next start
+    // finds the same state and reports the same error.
     if (opened.fresh && disk.stat(`${dir}/${checkpointFileName}`) !== undefined)
       throw new StoreCorruptError({ path: dir, offset: 0, what: 'there is an index, but no revision log' });
     const files = opened.fresh ? [createFirstSegment(disk, dir)] : opened.files;
@@ -141,8 +142,8 @@ export class StoreComponents {
   }
 
   /**
-   * After a failed sync: copies the last two segments, the only ones with writes since the last
-   * successful sync.
+   * Copies the last two segments to new files after a failed sync, since some of their data may exist only in memory.
+   * No other segment has been written since the last successful sync.
    */
   #recopyLastSegments(): void {
     const { disk, dir, log, readers } = this;
@@ -173,7 +174,10 @@ export class StoreComponents {
     return this.isClosed && !this.isClosing;
   }
 
-  /** The disk failed: nothing is durable any more, and the member must stop (rule F-1). */
+  /**
+   * Handles a disk failure. No further write can become durable, so the member must stop (rule F-1 in
+   * `docs/internals/rules.md`).
+   */
   readonly fail = (error: DiskError): void => {
     if (this.failure instanceof DiskError || this.isDisposed) return;
     this.options.log.error('the backend cannot be written', { path: error.path, op: error.op, code: error.code });

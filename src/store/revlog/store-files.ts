@@ -6,8 +6,8 @@
  * It is listed first, which also shortens the time for which its pages are pinned.
  *
  * The files stay on disk until `release`, even if a rewrite replaces them meanwhile. They must all be from the same
- * moment: a segment that was rewritten later may have dropped the kill records of rows that an earlier version of
- * another segment still has.
+ * moment: a later rewrite of one segment may drop the record that a row was compacted, while an earlier version of
+ * another segment still contains that row.
  */
 import { basename } from 'node:path';
 import type { Disk, DiskFile } from '../../base/disk.ts';
@@ -32,8 +32,8 @@ type FilesDependencies = Pick<
 >;
 
 /**
- * Commits, and resolves when the commit's files can be read. Calls `fixed` in the event loop turn that fixes the
- * commit's content.
+ * Commits, and resolves with the store's files as of that commit once they can be read. Calls `fixed` with the commit's
+ * consistent index and term, in the event loop turn in which the commit's content is determined.
  * @throws StoreClosedError, DiskError
  */
 export async function commitAndPinFiles(

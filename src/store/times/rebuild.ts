@@ -53,8 +53,8 @@ function* rebuildTimesTable(from: RevisionTimesTable, enter: RunTransform): Gene
 }
 
 /**
- * Fills in unknown revision times from another member's table. The times of later revisions are raised to at least the
- * filled-in ones, to match the members that had those times all along.
+ * Fills in unknown revision times from another member's table. A later revision whose own time is earlier than a
+ * filled-in one is raised to that time, so that the result matches the members that never lost those times.
  */
 export function fillUnknownTimes(
   from: RevisionTimesTable,
@@ -92,7 +92,7 @@ export function clearTimes(
 
 /**
  * Drops the times of compacted revisions for which the store no longer has any rows.
- * @throws the scan's errors, if the store was replaced
+ * @throws the error of the backend's row scan, if the store is replaced meanwhile
  */
 export function* trimCompactedTimes(
   from: RevisionTimesTable,
@@ -113,7 +113,7 @@ export function* trimCompactedTimes(
   }
 }
 
-/** Number of rows between two pauses. */
+/** The number of rows that are scanned before the generator yields. */
 const rowsPerStep = 16;
 
 class LiveRevisions {

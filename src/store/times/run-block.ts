@@ -37,11 +37,11 @@ export interface RevisionTimeRun {
 export class TimeRunBlock {
   /** Sequence number of the block in its table. */
   readonly number: number;
-  /** The first revision. */
+  /** The first revision in the block. */
   readonly first: number;
-  /** The earliest known time; Infinity if there is none. */
+  /** The earliest known time in the block, in seconds since 1970; Infinity if there is none. */
   oldest = Infinity;
-  /** The latest known time; 0 if there is none. */
+  /** The latest known time in the block, in seconds since 1970; 0 if there is none. */
   newest = 0;
   #bytes = Buffer.allocUnsafeSlow(revisionTimesBlockBytes);
   #used = 0;

@@ -1,6 +1,6 @@
 /**
- * The file of a `RevisionTimesTable`. If it is lost, only the times are unknown. So no failure here reaches
- * the caller.
+ * Stores a `RevisionTimesTable` (when each revision was written, and by whom) in a file. Losing the file loses only
+ * those times, so no failure here is passed on to the caller.
  *
  *     header   magic 'tsetcd-times', version (1 byte), 3 zeros; covered revision (f64), time in the
  *              newest request id (f64, ms since 1970), end of the frames that the header covers
@@ -8,10 +8,9 @@
  *     frame    length of the content (u16; highest bit: begins a block), CRC-32C of both (u32),
  *              content: the bytes that were added to the block
  *
- * Frames are appended, and the header is overwritten with each of them. It contains the revision up
- * to which the file is complete. Later revisions in the store were written by a program that does
- * not store times, or their times were lost. These are then unknown, rather than equal to those of
- * the last run.
+ * Frames are appended, and each append also overwrites the header. The header records the revision up to which the file
+ * is complete. If the store has later revisions, they were written by a program that does not store times, or their
+ * times were lost. Their times count as unknown, rather than as equal to the last recorded time.
  */
 import { crc32c } from '../../base/crc32c.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -36,8 +35,9 @@ const slackBytes = 64 * 1024;
 /** Larger files are not read. This is twice the largest table, plus slack. */
 export const timesFileBytesMax = 65 * 1024 * 1024;
 /**
- * The file is synced whenever the timestamp in this member's request ids has advanced by this many ms. This bounds how
- * far the recorded timestamp can fall behind after a power failure.
+ * The file also records the timestamp in this member's newest request id, so that ids are not reused after a restart.
+ * It is synced whenever that timestamp has advanced by this many ms, which bounds how stale the recorded value can be
+ * after a power failure.
  */
 const idStepMs = 1000;
 /** Pause after a failed write, ms. */
@@ -257,8 +257,8 @@ function encodeFrame(content: Uint8Array, isFirst: boolean): Uint8Array {
 }
 
 /**
- * Adds a file's content to an empty table, one block at a time. @returns false if something is
- * missing
+ * Decodes a revision times file into an empty table, and yields after each block.
+ * @returns false if the file is corrupt or incomplete
  */
 export function* decodeRevisionTimes(b: Buffer, table: RevisionTimesTable): Generator<void, boolean, void> {
   if (b.length < headerBytes || !b.subarray(0, magic.length).equals(magic)) return false;
@@ -285,8 +285,8 @@ export function* decodeRevisionTimes(b: Buffer, table: RevisionTimesTable): Gene
   }
   addRuns(block.subarray(0, used), table);
   const isWhole = isSound && at >= end;
-  // Extend the last run up to the header's revision only if the file is complete. Otherwise only its first revision is
-  // known to belong to it.
+  // The last entry's time applies up to the revision in the header only if the file is complete. Otherwise, it is known
+  // to apply only to that entry's first revision.
   if (isWhole) table.last = Math.max(table.last, covered);
   return isWhole;
 }

@@ -1,5 +1,6 @@
 /**
- * An in-memory table of when each revision was written and by which user, stored as encoded runs of a few bytes each.
+ * An in-memory table of when each revision was written and by which user. It is run-length encoded: each run of
+ * consecutive revisions with the same time and user takes a few bytes.
  */
 import { type RevisionTimeRun, TimeRunBlock, TimeRunCursor } from './run-block.ts';
 
@@ -33,7 +34,7 @@ export class RevisionTimesTable {
     return this.#blocks[0]?.first ?? Infinity;
   }
 
-  /** The blocks that contain a revision or a later one. */
+  /** Returns the block that contains `revision`, and all later blocks. */
   blocksFrom(revision: number): readonly TimeRunBlock[] {
     return this.#blocks.slice(Math.max(0, lastUpTo(this.#blocks, revision)));
   }
@@ -49,7 +50,10 @@ export class RevisionTimesTable {
     this.last = revision;
   }
 
-  /** Begins a new run after `last`, which ends the previous one. */
+  /**
+   * Appends a run (consecutive revisions with the same time and user). It must begin after `last`, and it ends the
+   * previous run.
+   */
   begin(run: RevisionTimeRun): void {
     if (run.time === this.#time && run.user === this.#user && this.#blocks.length > 0) {
       this.last = run.first;
@@ -91,7 +95,7 @@ export class RevisionTimesTable {
     return copy;
   }
 
-  /** The run that contains a revision; undefined if the table does not cover it. */
+  /** Finds the entry with a revision's time and user; undefined if the revision is outside the table. */
   find(revision: number): RevisionTimeRun | undefined {
     return this.stretch(revision)?.run;
   }

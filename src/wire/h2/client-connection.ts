@@ -41,10 +41,7 @@ export type Http2HeaderFields = Readonly<Partial<Record<string, string>>>;
 
 /** Receives the response to a request. */
 export interface Http2ResponseHandler {
-  /**
-   * Called with the headers, and after the body with the trailers; once for both when there is no
-   * body.
-   */
+  /** Called with the response headers, and again with the trailers. A response without a body has both in one call. */
   onFields(fields: Http2HeaderFields): void;
   onData(chunk: Uint8Array): void;
   /** Called at the end of the response. `lost`: the connection broke, so the response may be incomplete. */

@@ -57,7 +57,8 @@ export interface Http2ConnectionHost {
 }
 
 /**
- * Maximum number of rounds of writing in one turn; each writes up to the socket's high-water mark.
+ * The maximum number of write rounds in one `flush` before it yields to other connections. Each round fills the
+ * socket's buffer up to its high-water mark.
  */
 const flushRoundsMax = 8;
 /**
@@ -91,20 +92,17 @@ const fragmentBytesMin = 8;
  */
 const deadlineEarlyMs = 50;
 /**
- * Cancelling a call after its deadline is not counted as abuse, except with deadlines shorter than
- * this, in ms: such calls could come as fast as the connection allows.
+ * A call that the client cancels at its deadline does not count towards the stream reset rate limit, provided that it
+ * ran for at least this many ms. With shorter deadlines, a client could reset streams as fast as it can send.
  */
 const legitimateDeadlineMsMin = 100;
-/**
- * A call without a deadline that is cancelled after at least this long, in ms, is not counted as
- * abuse.
- */
+/** A call that the client cancels after at least this many ms never counts towards the stream reset rate limit. */
 const legitimateCancelMsMin = 1_000;
 /** A request with oversized headers counts as this many stream resets towards the reset rate limit. */
 const oversizedHeadersCost = 20;
 /**
- * Reading stops when the output not yet accepted by the kernel exceeds this multiple of the high-water mark. Only
- * replies to control frames can grow that far.
+ * The connection stops reading when the socket's unsent output exceeds this multiple of its high-water mark. Only
+ * replies to control frames can fill the socket that far.
  */
 const readStopFactor = 4;
 
@@ -122,7 +120,7 @@ export class Http2ServerConnection implements ConnectionLoad {
   readonly peer: CallPeerInfo;
   readonly secure: boolean;
   readonly limits: WireLimits;
-  /** The monotonic time of this turn, ms. */
+  /** The monotonic clock's time in ms, cached for the current event loop turn. */
   nowMs: number;
   readonly #socket: Socket;
   readonly #streams = new IntMap<Http2Stream>();
@@ -770,9 +768,9 @@ export class Http2ServerConnection implements ConnectionLoad {
       return;
     }
     this.#peerResets.add(id);
-    // Count a cancellation as abuse only if it wastes work. That excludes calls that already have their response, and
-    // watches, which can only end by cancellation. It also excludes calls that ran for a while: their deadline passed
-    // or their client exited, and behind a proxy many clients share one connection.
+    // Count a cancellation towards the reset rate limit only if it wastes work. Three kinds do not count: calls that
+    // already have their response; watches, which can only end by cancellation; and calls that ran for a while, whose
+    // deadline passed or whose client exited. Behind a proxy, many clients share one connection and so one limit.
     const ranMs = this.nowMs - stream.startedMs;
     const timely =
       ranMs >= legitimateCancelMsMin ||
@@ -848,8 +846,8 @@ export class Http2ServerConnection implements ConnectionLoad {
     this.#pingTimer = undefined;
     // Send nothing once the connection is closing.
     if (this.#heldPing === undefined || this.#closing) return;
-    // One timer serves all pings that arrive while it runs: a timer for each would cost more than
-    // the acknowledgement.
+    // The timer may have been started for an earlier ping, so wait for the rest of this ping's delay. Starting a timer
+    // for each ping would cost more than sending the ack.
     const left = this.#pingHeldSinceMs + pingHeldMs - this.host.grpc.clock.mono();
     if (left > 1) this.#pingTimer = this.host.grpc.clock.after(left, this.#releasePing);
     else this.out();
@@ -963,7 +961,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (!this.#reading) this.host.flushSoon(this);
   }
 
-  /** Called when HEADERS or DATA are sent. Pings that accompany real traffic do not count towards the ping limit. */
+  /** Called when HEADERS or DATA are sent. The client's next ping then does not count towards the ping rate limit. */
   sent(): void {
     this.#answered = true;
     this.#keepalive.sent();

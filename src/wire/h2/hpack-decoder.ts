@@ -1,6 +1,6 @@
 /**
- * HPACK decoding (RFC 7541). A field from a table is always the same object, so that a repeated
- * header costs one array read, and is checked only when it enters the table.
+ * HPACK decoding (RFC 7541). Each entry of the static or dynamic table is one shared object. A repeated header
+ * therefore costs one array read, and is validated only once, when it enters the table.
  */
 import { huffmanDecode } from './huffman.ts';
 import { hpackStaticTable } from './hpack-tables.ts';

@@ -9,8 +9,8 @@ const isTable = 1 << 20;
 /** The number of tables that HPACK's code needs. */
 const tablesMax = 15;
 /**
- * An entry: `isTable | table`, or `symbol << 4 | bits` (bits 1 to 8), or 0 for an invalid code
- * (EOS).
+ * The decoding tables, 256 entries each. An entry is `isTable | table` (continue in that table), `symbol << 4 | bits`
+ * (a symbol that consumes 1 to 8 bits), or 0 for an invalid code (EOS).
  */
 let tables = new Int32Array(0);
 

@@ -9,7 +9,7 @@ export interface RequestHead {
   readonly scheme: string;
   readonly path: string;
   readonly authority: string;
-  /** Undefined if the request is not gRPC. */
+  /** The parsed gRPC headers; undefined if the request is not gRPC. */
   readonly call: GrpcRequestHead | undefined;
   readonly timeoutMs: number;
   /** The regular fields, in their order. */

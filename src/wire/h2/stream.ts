@@ -33,12 +33,15 @@ import type { WireLimits } from '../limits.ts';
  */
 export const inlineCopyBytesMax = 4_096;
 const messagePrefixBytes = 5;
-/** On a congested connection, requests up to this size are inspected, and may start if their response is short. */
+/**
+ * A congested connection defers new calls. Requests up to this size, in bytes, are decoded anyway, and start at once if
+ * their response is known to be short.
+ */
 const shortRequestBytesMax = 65_536;
 /**
- * If an HTTP response is complete before its request body has arrived, the stream ends with the request, or after this
- * many ms. The delay lets the client read the response before it is told to stop sending, and lets errors in the rest
- * of the body be reported.
+ * If an HTTP response is complete before the request body has fully arrived, ending the stream is delayed until the
+ * body ends, for at most this many ms. The delay lets the client read the response before it is told to stop sending,
+ * and lets errors in the rest of the body be reported.
  */
 const earlyEndMs = 200;
 
@@ -180,8 +183,8 @@ export class Http2Stream implements CallTransport {
   }
 
   /**
-   * The stream's call, started now if only its headers had arrived; undefined for plain HTTP, or if the call was
-   * refused.
+   * Returns the stream's gRPC call, and starts it first if it has not started yet. Returns undefined for plain HTTP, or
+   * if the call was refused.
    */
   #ownCall(): ServerCall | undefined {
     if (this.call !== undefined) return this.call;
@@ -199,7 +202,7 @@ export class Http2Stream implements CallTransport {
     const { contentLength } = this.head;
     if (contentLength >= 0 && this.#bodyBytes > contentLength) return false;
     if (endStream && this.#bodyBytes < contentLength && !this.#isResponseComplete) return false;
-    // Set before the message is handled, so that a synchronous response can end the stream.
+    // Set `remoteClosed` before delivering the data, so that a synchronous response can close the stream.
     if (endStream) this.remoteClosed = true;
     if (chunk.length > 0) {
       if (this.#deferred !== undefined) {
@@ -344,7 +347,7 @@ export class Http2Stream implements CallTransport {
       if (last) this.#writeTrailers(undefined);
       return bytes;
     }
-    // The message has to wait, at least in part, so copy it out of the shared buffer.
+    // The message cannot be sent in full now, so move it from the connection's output buffer to this stream's queue.
     const framed = Buffer.allocUnsafeSlow(length);
     w.buf.copy(framed, 0, at + http2FrameHeaderBytes, w.pos);
     w.pos = at;

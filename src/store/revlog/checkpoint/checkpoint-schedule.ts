@@ -16,8 +16,8 @@ export const checkpointBytesFactorMax = 4;
 const logBytesPerTableEntry = 64;
 /**
  * The index is also checkpointed after the log has been nearly idle for `idleMs`, so that a restart after a crash has
- * nothing to replay. `idleBytes` is both the growth that still counts as idle and the minimum worth a checkpoint:
- * startup replays that much in 0.1 s.
+ * nothing to replay. The log counts as idle if it grows by at most `idleBytes` in that time. No idle checkpoint is
+ * taken for less than `idleBytes` of log, since startup replays that much in 0.1 s.
  */
 const idleMs = 60_000;
 const idleBytes = 1024 * 1024;
@@ -37,7 +37,7 @@ export class CheckpointSchedule {
   /** Bytes written to the log since the last checkpoint. */
   bytesSince = 0;
   #finalizing = false;
-  /** The timer for the idle checkpoint. Runs while a restart would have a lot of log to replay. */
+  /** The timer that checkpoints the index once the log is idle. Runs while a restart would have much log to replay. */
   #idleTimer: Timer | undefined;
 
   constructor(parts: StoreContext) {
@@ -60,8 +60,8 @@ export class CheckpointSchedule {
   }
 
   /**
-   * Resolves when a checkpoint that begins after this call is durable. With `snapshot`, the result
-   * includes the rows that were dead when it began.
+   * Resolves when a checkpoint that begins after this call is durable. With `snapshot`, the result includes a log
+   * snapshot that records which rows were already compacted when the checkpoint began.
    */
   next(snapshot: boolean): Promise<CheckpointResult> {
     return new Promise((done, failed) => {
@@ -73,9 +73,11 @@ export class CheckpointSchedule {
   }
 
   /**
-   * Log bytes after which the index is checkpointed. Random writes dirty most pages of a large index, so it is
-   * checkpointed less often. With several key trees they dirty few pages, and only the page table grows with the index.
-   * This limit determines how much a restart after a crash has to replay.
+   * The number of log bytes after which the index is checkpointed, and so the most that a restart after a crash has to
+   * replay.
+   *
+   * The limit grows with the cost of a checkpoint. In an index with one key tree, random writes dirty most pages, so
+   * the cost grows with the whole index. With several key trees they dirty few pages, and only the page table grows.
    */
   get #bytesMax(): number {
     const { options, pages, index } = this.#parts;
@@ -155,7 +157,7 @@ export class CheckpointSchedule {
     }).runNow();
   }
 
-  /** Like `writeNow`, but only to save memory, so a failure is ignored. */
+  /** Like `writeNow`, for a checkpoint whose only purpose is to free memory. A disk error is logged, not thrown. */
   writeEarly(commit: CommitRecord, end: LogPosition): void {
     try {
       this.writeNow(commit, end);

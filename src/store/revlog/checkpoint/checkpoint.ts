@@ -1,6 +1,6 @@
 /**
- * A checkpoint of the index, in one small file: for each page its slot, and the commit of the log
- * that the index contains.
+ * Reads and writes index checkpoints. A checkpoint is described by one small file, which records each page's slot (its
+ * position in the page file) and the last log commit that the index includes.
  *
  * `index.ckpt` is replaced as a whole (temporary file, sync, rename, sync of the directory):
  *
@@ -39,8 +39,8 @@ export interface CheckpointSegment {
   readonly deadBytes: number;
   readonly bitmaps: readonly number[];
   /**
-   * The revisions of dead rows that are not in the segment's bitmap (see `UnmarkedDeadRows.revisions`); absent if there
-   * are none. Earlier releases ignore this field.
+   * The revisions of compacted rows that could not be marked in the segment's dead-row bitmap (see
+   * `UnmarkedDeadRows.revisions`); absent if there are none. Earlier releases ignore this field.
    */
   readonly unplacedDead?: readonly number[];
 }
@@ -166,11 +166,9 @@ export function decodeCheckpoint(b: Buffer): { loaded: LoadedCheckpoint | undefi
   };
 }
 
-/** Pages copied in one slice: about 0.5 ms. */
+/** The number of pages that a checkpoint copies before it yields to the event loop: about 0.5 ms of work. */
 const slicePages = 128;
-/**
- * Maximum number of bytes in index pages that are being written. This limits the copies in memory.
- */
+/** The maximum number of bytes of index pages being written at a time. Limits the memory for their copies. */
 const inFlightBytesMax = 4 * 1024 * 1024;
 
 export interface CheckpointWriterOptions {
@@ -209,7 +207,7 @@ export class CheckpointWriter {
     this.#schedule();
   }
 
-  /** Checks again whether the work can continue. */
+  /** Continues the checkpoint if what it was waiting for (page writes, or the log commit) has completed. */
   resume(): void {
     if (this.cancelled) return;
     if (this.#stepping) this.#schedule();

@@ -1,6 +1,7 @@
 /**
- * The last durable checkpoint of the index, as files that another member can use: the descriptor
- * and the pages. Together with the segments of a later commit, they are what a crash would leave.
+ * Copies the index between members: exposes the last durable checkpoint (its descriptor and page file) for sending, and
+ * verifies a received one. Together with the log segments of a later commit, these files equal what a crash would leave
+ * on disk, so the receiver can open them as its own store.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { type Disk, DiskError, type DiskFile } from '../../../base/disk.ts';
@@ -64,13 +65,13 @@ export function removeCorruptIndex(disk: Disk, dir: string): void {
 }
 
 /**
- * The largest received index that is verified on the event loop, at 1 MiB per turn. That takes about 0.1 s of CPU time,
- * which is what starting a thread and opening the store there would cost.
+ * The size, in pages, of the largest index received from another member that is verified on the event loop (1 MiB per
+ * turn). Verifying that much takes about 0.1 s of CPU time, as much as opening the store in a new thread.
  */
 const checkedPagesMax = (256 * 1024 * 1024) / indexPageBytes;
 /**
- * The maximum number of log bytes that may be replayed into a received index on the event loop. The sending member
- * takes a new checkpoint once half this much is unindexed; the other half allows for concurrent writes.
+ * The maximum number of log bytes that are replayed on the event loop into an index received from another member. The
+ * sender checkpoints its index first if it lags the log by half this much; the other half allows for concurrent writes.
  */
 const unindexedBytesMax = 2 * 1024 * 1024;
 

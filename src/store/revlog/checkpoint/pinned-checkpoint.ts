@@ -39,7 +39,7 @@ export function pinCheckpoint(disk: Disk, dir: string, pages: IndexPageStore): P
   return undefined;
 }
 
-/** The number of slots up to the last one in use. */
+/** The length of the used part of the index file, in page slots: up to and including the last slot in use. */
 export function usedSlotCount({ slots }: IndexPageTable): number {
   let count = 0;
   for (let page = 0; page < slots.length; page++) count = Math.max(count, slots[page] as number);
@@ -57,7 +57,7 @@ export function mapSlotsToPages(table: IndexPageTable): Uint32Array {
   return pageIn;
 }
 
-/** Whether a block of the file contains these pages intact. */
+/** Whether each page in a block of the index file matches its checksum. `pages` lists their numbers; 0 = free slot. */
 export function isPageBlockIntact(block: Buffer, pages: Uint32Array, { crcs }: IndexPageTable): boolean {
   return pages.every((page, i) => {
     const end = (i + 1) * indexPageBytes;

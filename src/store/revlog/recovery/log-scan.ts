@@ -56,10 +56,13 @@ export class LogSnapshot {
   readonly files: readonly { readonly file: LogSegmentFile; readonly end: number }[];
   /** Whether a scan has read from the snapshot since `idleSince` was last set. */
   wasRead = false;
-  /** Milliseconds of the monotonic clock. */
+  /** The time since which no scan has read from the snapshot, in ms on the monotonic clock. */
   idleSince: number;
   readonly #bits = new Map<LogSegmentFile, (Uint8Array | undefined | null)[]>();
-  /** Number of unmarked dead rows (see `UnmarkedDeadRows`) per file; undefined if no file has any. */
+  /**
+   * For each file, the number of its compacted rows that were tracked outside its bitmap (see `UnmarkedDeadRows`) when
+   * the snapshot was taken; undefined if no file had any.
+   */
   #unplacedCounts: Map<LogSegmentFile, number> | undefined;
   /** Why the snapshot was invalidated; undefined while it is valid. */
   #expired: string | undefined;
@@ -153,15 +156,18 @@ export class LogScan implements RowScan {
   #blockBytes = firstBlockBytes;
   #closed = false;
 
-  /** The buffer into which all blocks are read if rows are valid only until the next call. */
+  /**
+   * A buffer that is reused for every block read. Set only with the `lent` option, where a returned row need only stay
+   * valid until the next call.
+   */
   readonly #reusedBuffer: Buffer | undefined;
 
   readonly #onCorrupt: RowScanOptions['onCorrupt'];
   readonly #pauses: boolean;
   isPaused = false;
   /**
-   * The bytes of skipped records since the last pause. Counted across calls, since callers see only the size of the
-   * rows that are returned to them.
+   * The number of bytes of records skipped since the scan last paused to yield. It is counted across calls, since
+   * callers see only the rows returned to them and cannot account for skipped ones.
    */
   #skippedBytes = 0;
 
@@ -203,7 +209,7 @@ export class LogScan implements RowScan {
   }
 
   measure(into: RowSize): boolean {
-    // Skip the same rows as `next` does: with `onCorrupt`, that requires verifying checksums.
+    // With `onCorrupt`, verify checksums, so that this skips the same corrupt rows as `next` does.
     const at = this.#advance(this.#onCorrupt !== undefined);
     if (at < 0) return false;
     const b = this.#block as Buffer;
@@ -213,7 +219,7 @@ export class LogScan implements RowScan {
     return true;
   }
 
-  /** Offset of the next row in the block; −1 at the end, or for a pause. */
+  /** Advances to the next row, and returns its offset in the block; −1 at the end, or if the scan pauses to yield. */
   #advance(check: boolean): number {
     this.isPaused = false;
     for (let passed = 0; ; passed++) {
@@ -327,7 +333,8 @@ export class LogScan implements RowScan {
     const directory = (): RowDirectory => this.#store.directoryOf(file);
     const { next, isSingleRecord } = scanCorruptRange(read, directory, { offset: corrupt, end: this.#end });
     const isUnwanted = main < this.#from || this.#snapshot.isDead(file, corrupt);
-    // Even if the first row is unwanted, the corrupt range may contain further rows, which would be missed.
+    // A corrupt range can be skipped silently only if it hides no wanted row. Even if its first row is unwanted, it may
+    // contain further rows.
     const missed = main < this.#to && !(isUnwanted && isSingleRecord) && !this.#store.rowless.has(file, corrupt, next);
     const what = 'record with a wrong checksum';
     const size = next - corrupt;
@@ -349,8 +356,8 @@ export class LogScan implements RowScan {
 
   #corruptError(at: number): StoreCorruptError {
     const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };
-    // If the segment's trailer was lost together with its last rows, `lastMain` is too low. Use the next segment's
-    // first revision as the upper bound.
+    // Find the range of revisions that this segment can hold. `lastMain` is too low if the segment's trailer was lost
+    // together with its last rows, so also use the next segment's first revision as an upper bound.
     const next = this.#snapshot.files[this.#fileIndex + 1]?.file;
     const nextMain = file.original && next?.original === true && next.rows > 0 ? next.firstMain : 0;
     const mains = { from: file.firstMain, to: Math.max(file.lastMain, nextMain) };

@@ -35,7 +35,7 @@ import { scanCorruptRangeAtOpen } from '../repair/salvage.ts';
 import type { SegmentReaderPool } from '../segment-readers.ts';
 
 export interface OpenLogResult {
-  /** Ascending; the last one is open for writing. */
+  /** The segment files, oldest first. The last one is open for writing. */
   readonly files: LogSegmentFile[];
   /** Whether the log was empty: nothing was ever committed. */
   readonly fresh: boolean;
@@ -190,8 +190,8 @@ function durableEnd(disk: Disk, dir: string): LogPosition {
 }
 
 /**
- * Reads the segment headers. A corrupt header is accepted only in a segment created for a commit that never became
- * durable.
+ * Reads the segment headers. A corrupt header is harmless if no durable commit is in or after its segment; those
+ * segments are returned as `broken`. Otherwise it is an error, unless `toleratesCorruption` lets it be reconstructed.
  */
 function readHeaders(
   options: OpenLogOptions,
@@ -231,7 +231,8 @@ function headerFromContent(options: OpenLogOptions, segment: Segment): SegmentHe
   try {
     const commit = findFirstCommitRecord(new LogSegmentFile(segment.path, file, header));
     if (commit === undefined) return undefined;
-    // If the first commit itself is lost, the header's fields about earlier commits are unknown, and not needed.
+    // If the segment's first commit record is lost, the one found here does not show where the previous segment ended.
+    // Keep the default values for those header fields, which are not needed then.
     return commit.before.segment === first
       ? header
       : { ...header, before: commit.before, commitsBefore: commit.number - 1 };
@@ -240,7 +241,7 @@ function headerFromContent(options: OpenLogOptions, segment: Segment): SegmentHe
   }
 }
 
-/** Whether a segment contains a commit that proves that the log was durable up to this segment. */
+/** Whether a segment has an intact commit record that proves that an earlier commit in it was durable. */
 function hasDurableCommit(options: OpenLogOptions, segment: Segment): boolean {
   const file = options.readers.reader(segment.path);
   const header = {

@@ -32,7 +32,9 @@ export interface LogTail {
   readonly isTorn: boolean;
   /** Whether there are corrupt records before the end. */
   readonly isCorrupt: boolean;
-  /** Whether the last commit was durable, but is corrupt. Its records are truncated; the WAL contains them. */
+  /**
+   * Whether the last commit was durable but is now corrupt. Its records are cut off; the raft WAL has their entries.
+   */
   readonly lostCommit: boolean;
 }
 

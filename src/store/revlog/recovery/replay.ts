@@ -54,8 +54,8 @@ const progressLogIntervalMs = 5000;
 /** Rows between two clock checks. */
 const rowsPerClockCheck = 64 * 1024;
 /**
- * The number of main revisions whose keys are collected in one scan of the index. It exceeds the number that one bad
- * sector can hold.
+ * When a corrupt row's key has to be found by scanning the index, one scan collects the keys of this many main
+ * revisions. That is more than one bad sector can hold.
  */
 const searchedMains = 4096;
 
@@ -71,7 +71,7 @@ export interface TornTail {
   readonly path: string;
   readonly offset: number;
   readonly bytes: number;
-  /** Whether the commit that was cut off had been durable. Otherwise, a crash may have interrupted it. */
+  /** Whether the commit that was cut off is known to have been durable. If not, it may be just a torn write. */
   readonly wasDurable: boolean;
 }
 
@@ -92,7 +92,7 @@ export class LogReplay {
   readonly #knownDurable: LogPosition;
   /** Rows that were found corrupt when the log was read; only with `toleratesCorruption`. */
   readonly corruptions: StoreCorruptError[] = [];
-  /** Buckets that are incomplete because of such corruption: their content does not match the last commit. */
+  /** Buckets that lost entries to corruption in the log: their content does not match the last commit. */
   readonly incomplete: BucketName[] = [];
   /** The truncated end of the log, if it contained an invalid record. */
   torn: TornTail | undefined;
@@ -105,7 +105,7 @@ export class LogReplay {
   #lostUpTo = 0;
   /** Set during an index rebuild: collects the entries that are loaded into the index at the end. */
   #building: IndexBuildState | undefined;
-  /** The results of index scans, cached by their first main revision. Each maps revisions to keys. */
+  /** Caches the index scans of `#keyInIndex`: a map from revision to key, by the first main revision of the scan. */
   readonly #searched = new Map<number, ReadonlyMap<string, Uint8Array>>();
 
   #loggedAtMs: number;
@@ -293,9 +293,9 @@ export class LogReplay {
   }
 
   /**
-   * Corrects the stored row count if earlier corruption has changed the number of rows; snapshots fail for as long as
-   * the count is wrong. The mismatch is reported like a corrupt row, since this member's keys may differ from those of
-   * the others.
+   * Corrects the stored row count if it differs from the number of rows found, which earlier corruption can cause.
+   * Snapshots fail for as long as the count is wrong. The mismatch is reported like a corrupt row, since this member's
+   * keys may differ from those of the other members.
    */
   #recount(): void {
     const { state, options, dir } = this.#parts;
@@ -345,7 +345,8 @@ export class LogReplay {
   }
 
   /**
-   * Applies a worker's scan result for a file, except for the rows. @returns the offset at which to continue reading
+   * Applies the non-row records that a worker thread found in a file. The worker delivers the rows separately.
+   * @returns the file offset at which this thread must continue reading
    */
   #takeRows(
     file: LogSegmentFile,
@@ -402,7 +403,7 @@ export class LogReplay {
     const { next, bytes: position } = range;
     // A corrupt commit record can be skipped, since a later commit record supersedes it.
     if (looksLikeCommitRecord(b, at) && b.readUInt32LE(at + 4) === next - offset) return next;
-    // Cut off the bytes after the record, so that they are not mistaken for part of its key.
+    // Isolate the first record of the corrupt range, so that the bytes after it are not mistaken for part of its key.
     const record = correctSingleByteError(position.subarray(0, firstCorruptRowBytes(position)));
     const row = identifyRowByNeighbors(file, record, 0, { before, next, end, mainMax });
     if (row === undefined) {
@@ -431,7 +432,7 @@ export class LogReplay {
     return next;
   }
 
-  /** Reports bytes that may have held any records. */
+  /** Records a corrupt range in which no record could be identified, so that any kind of record may have been lost. */
   #reportLostBytes(file: LogSegmentFile, offset: number, end: number): void {
     this.corruptions.push(
       new StoreCorruptError({ path: file.path, offset, what: `${end - offset} bytes that cannot be recognised` }),
@@ -479,9 +480,9 @@ export class LogReplay {
       throw new StoreCorruptError({ path: file.path, offset, what: 'commit record with a wrong body' });
     const end = { segment: file.last, offset: offset + b.readUInt32LE(at + 4) };
     state.take(c, end);
-    // Checkpoint the index periodically, so that a long replay does not fill memory with dirty pages. An index that is
-    // being rebuilt spills its pages itself. Do not checkpoint after corruption: the member may refuse to start, and
-    // with this checkpoint the next start would miss the corruption.
+    // Checkpoint the index periodically, so that a long replay does not fill memory with dirty pages. A rebuild does
+    // not need this, since its page cache writes dirty pages out by itself. Never checkpoint after finding corruption:
+    // the member may refuse to start, and the next start would resume from the checkpoint and miss the corruption.
     const isLarge = !pages.spill && pages.dirtyPages > pages.dirtyPagesMax;
     if (!isLarge || this.corruptions.length > 0 || housekeeping.isBackingOff || this.#building !== undefined) return;
     checkpoints.writeEarly(c, end);
@@ -533,8 +534,8 @@ export class LogReplay {
   }
 
   /**
-   * Replays one entry of a kill record, by removing that version from the index. It may be the newest version of its
-   * key seen so far, if a segment rewrite has already dropped the later version (often a tombstone).
+   * Replays the compaction of one revision, by removing that version from the index. It may be the newest version of
+   * its key seen so far, if a segment rewrite has already dropped the later version (often a tombstone).
    */
   #applyKill(main: number, sub: number): void {
     const { log, dead } = this.#parts;
@@ -580,8 +581,8 @@ export class LogReplay {
   }
 
   /**
-   * Marks the rows listed in the footer as dead.
-   * @returns false if the footer is corrupt; a replay of the whole log then finds their kill records
+   * Marks as dead the rows that were compacted while this file was being rewritten; its footer lists them.
+   * @returns false if the footer is corrupt; a replay of the whole log then finds the records of their compaction
    */
   #markFooterDead(file: LogSegmentFile): boolean {
     const { log, options } = this.#parts;

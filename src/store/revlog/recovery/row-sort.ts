@@ -41,7 +41,7 @@ export interface IndexSorterOptions {
 export interface SortedRunFile {
   readonly path: string;
   readonly blocks: readonly Block[];
-  /** See `SortedEntryRun`. */
+  /** The length of the prefix shared by all keys in the file. */
   readonly commonBytes: number;
 }
 
@@ -179,7 +179,10 @@ class PreviousKey {
 class Tournament {
   readonly #runs: readonly SortedEntryRun[];
   readonly #common: number;
-  /** The current key of each run (see `entryKeySortPrefix`); Infinity at its end. */
+  /**
+   * For each sorted input, the start of its current key as a number (see `entryKeySortPrefix`); Infinity once the input
+   * is exhausted.
+   */
   readonly #starts: Float64Array;
   /**
    * A binary tree of run indexes, with its root at position 1. Each node holds the index of whichever of its two

@@ -57,8 +57,8 @@ export class LostRowFinder {
     }
     const lost = rows.flatMap((row) => this.#checkRow(row) ?? []);
     if (lost.length > 0) return lost;
-    // A sector can fail once and be readable afterwards. If the range holds live rows, the scan that hit the failure
-    // missed them, so it must retry instead of skipping the range.
+    // No row is unreadable now, but a sector can fail once and be readable afterwards. If the range holds live rows,
+    // the scan that hit the failure missed them, so it must retry instead of skipping the range.
     if (rows.some((row) => this.#isWithin(row, file, offset, offset + size))) return undefined;
     log.rowless.add(file, offset, offset + size);
     return lost;

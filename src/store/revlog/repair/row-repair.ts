@@ -113,7 +113,10 @@ const noHeader: SegmentHeader = {
   deadAsOf: logStartPosition,
 };
 
-/** The bytes to write: the copy and, in a bad sector, the rest of that sector. */
+/**
+ * Returns the bytes to write and their position: the peer's copy of the row, extended to whole sectors if the file has
+ * a bad sector.
+ */
 function alignToSectors(
   file: LogSegmentFile,
   { offset }: StoreCorruptError,

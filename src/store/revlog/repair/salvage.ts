@@ -74,7 +74,8 @@ function findNextIntactRecord(
   const b = read(corrupt, bound);
   for (let at = 1; at + recordHeaderBytes <= b.length; at++) {
     if (!mayStartRecord(b, at, end - corrupt)) continue;
-    // If the checksum confirms this corrected length, the next record starts here, whatever its type.
+    // If `at` differs from the corrupt record's length field in one byte, and the checksum confirms `at` as the true
+    // length, then the next record starts here, whatever its type.
     if (differInOneByte(at, head) && isSingleCorruptRecord(b.subarray(0, at))) return corrupt + at;
     // Apply a stricter test before computing the expensive checksum: a value full of small numbers passes
     // `mayStartRecord` at many offsets.
@@ -91,8 +92,9 @@ function differInOneByte(a: number, b: number): boolean {
 }
 
 /**
- * Length of the corrupt record that appears to fill `positionBytes`. A wrong byte in its length can point to the start of a
- * later record, especially if rows have equal sizes. The checksum then matches a shorter length.
+ * Finds the true length of a corrupt record whose length field says that it fills `positionBytes`. One wrong byte in
+ * that field can make it point to the start of a later record, especially if rows have equal sizes. In that case, the
+ * checksum matches a shorter length, which is returned.
  */
 function inferCorruptRecordLength(positionBytes: Buffer): number {
   for (let unit = 1; unit <= positionBytes.length; unit *= 256) {
@@ -109,8 +111,8 @@ function inferCorruptRecordLength(positionBytes: Buffer): number {
 }
 
 /**
- * Like `scanCorruptRange`, while a store is opened. If the record's length is corrupt, too, the range
- * ends at the next row with a plausible revision or the next commit that contains its own position.
+ * Like `scanCorruptRange`, for use while the store is being opened. If the record's length field is corrupt too, the
+ * range ends at the next row with a plausible revision, or at the next commit record whose stored position is right.
  */
 export function scanCorruptRangeAtOpen(
   f: LogSegmentFile,
@@ -136,8 +138,8 @@ export function scanCorruptRangeAtOpen(
 }
 
 /**
- * Identifies the row of a corrupt record. Its revision must be between those of its neighbours; otherwise it is
- * ignored.
+ * Reads the revision and key from a corrupt row record. Returns undefined unless the revision lies between those of the
+ * neighbouring rows.
  */
 export function identifyRowByNeighbors(
   f: LogSegmentFile,
@@ -160,7 +162,10 @@ function compareRevisions(a: Revision, b: Revision): number {
   return a.main - b.main || a.sub - b.sub;
 }
 
-/** The row directory from memory or the footer. Rebuilding it from the file would stop at the corruption. */
+/**
+ * Loads a segment's row directory (its sparse revision-to-offset index). Returns an empty one if corruption prevents
+ * that.
+ */
 function loadRowDirectory(load: () => RowDirectory): RowDirectory {
   try {
     return load();
@@ -198,8 +203,8 @@ export function firstCorruptRowBytes(positionBytes: Buffer): number {
 }
 
 /**
- * Whether the record at `offset`, where a search for a row hit corruption, is that row. It may also be another row in
- * the same bad sector.
+ * Whether the corrupt record at `offset`, which a search for `row` ran into, is that row. It could also be another row
+ * in the same bad sector.
  */
 export function corruptRecordMatchesRow(
   read: SegmentRangeReader,
@@ -212,7 +217,8 @@ export function corruptRecordMatchesRow(
   const record = read(offset, next);
   const { revision } = identifyCorruptRow(record, 0, { from: row.main, to: row.main });
   if (revision?.sub === row.sub) return true;
-  // Otherwise the record is this row only if it is the only record between the row's neighbours.
+  // The record's revision does not identify it. It is still the wanted row if it has that row's size, and is the only
+  // record between that row's neighbours.
   if (record.readUInt32LE(4) !== row.size || isRecordIntact(record, 0, row.size)) return false;
   const isLater: LogRecordPredicate = (b) =>
     !isRowRecordType(b[8] as number) ||
@@ -275,8 +281,8 @@ export function findCorruptionAtRevision(b: Buffer, end: number, revision: Revis
 }
 
 /**
- * Identifies the row of a corrupt record from its own bytes. More than one byte may be wrong, so a revision outside
- * `mains` is ignored.
+ * Reads the revision and key from a corrupt row record, correcting a single wrong byte if possible. More bytes may be
+ * wrong, so a revision outside the range `mains` is treated as unknown.
  */
 export function identifyCorruptRow(
   block: Buffer,

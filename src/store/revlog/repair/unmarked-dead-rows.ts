@@ -1,9 +1,9 @@
 /**
- * Dead rows of a rewritten segment that are not marked in its bitmap. Marking needs the row's offset, which in such a
- * segment is found by reading the row, and that part was unreadable when the row died. It may become readable again, so
- * these rows are tracked by revision until a rewrite drops them.
+ * Tracks compacted (dead) rows that could not be marked in their segment's dead-row bitmap. Marking needs the row's
+ * offset. In a rewritten segment, the offset is found by reading the file, which fails if that part of the file is
+ * unreadable. The part may become readable again, so these rows are remembered by revision until a rewrite drops them.
  *
- * There are at most as many as the segment has rows in unreadable ranges; on a healthy disk, none.
+ * The set is no larger than the number of rows in unreadable parts of the segment. On a healthy disk, it is empty.
  */
 export class UnmarkedDeadRows {
   /** Maps a revision to its insertion index. */

@@ -1,6 +1,6 @@
 /**
- * Chooses the segments that are worth a rewrite, and their order when the disk is nearly full. Pure
- * functions of files and limits.
+ * Chooses which log segments to rewrite without their compacted (dead) rows, and in which order when the disk is nearly
+ * full. All functions are pure.
  */
 
 /** The properties of a segment file that matter here. */
@@ -8,11 +8,11 @@ export interface RewriteCandidate {
   readonly first: number;
   readonly last: number;
   readonly sealed: boolean;
-  /** Size of the content. */
+  /** The size of the segment's content, in bytes. */
   readonly end: number;
   /** The total size of the segment's rows. A rewrite drops the other records, such as commits and bucket images. */
   readonly rowBytes: number;
-  /** Size of its dead rows. */
+  /** The total size of the segment's compacted (dead) rows, in bytes. */
   readonly deadBytes: number;
 }
 
@@ -28,15 +28,15 @@ export interface RewriteLimits {
 /** Fraction of dead bytes above which a segment is rewritten in the background. */
 const deadShare = 0.5;
 /**
- * Dead rows may take this fraction of the log, or this many segments if that is more. Beyond that, segments are
- * rewritten earlier: if all keys of a large store change equally often, the store would otherwise grow for hours before
- * the first segment is half dead.
+ * The limit for compacted (dead) rows in the whole log: this fraction of the log's size, or the size of `deadSegments`
+ * segments if that is more. Above the limit, segments are rewritten before they are half dead. Otherwise, a large store
+ * whose keys all change equally often would grow for hours before its first rewrite.
  */
 const deadShareOfAll = 0.1;
 const deadSegments = 16;
 /** A segment with fewer dead bytes than this fraction of the segment size is never rewritten. */
 const minShare = 1 / 64;
-/** Number of small adjacent files that are merged, even if none of them alone is worth a rewrite. */
+/** This many adjacent small files are merged into one, even if none of them alone is worth a rewrite. */
 const smallFiles = 8;
 /** Space that a rewrite must leave free for concurrent commits, as a fraction of the segment size. */
 const reservedShare = 1 / 4;
@@ -101,8 +101,8 @@ export function rewriteDeadShareThreshold<F extends RewriteCandidate>(
 }
 
 /**
- * Chooses the next rewrite: a whole group if there is enough disk space for its copy, otherwise the single segment with
- * the fewest bytes to copy, since each rewrite frees more space than it uses.
+ * Chooses the segments to rewrite next: the first group, if there is enough disk space for its copy. Otherwise chooses
+ * the single segment with the fewest bytes to copy, whose rewrite frees space for further ones.
  * @returns no files if not even that segment fits; `needed` is then the space required
  */
 export function chooseNextRewrite<F extends RewriteCandidate>(

@@ -1,6 +1,6 @@
 /**
- * Decides which segments are rewritten without their dead rows: some of them in the background, and
- * all for a defragmentation.
+ * Schedules the rewriting of log segments, which frees the space of compacted (dead) rows. Background rewrites take
+ * only some of the segments with dead rows; a defragmentation takes all of them.
  */
 import { DiskError } from '../../../base/disk.ts';
 import { invariant } from '../../../base/invariant.ts';
@@ -15,8 +15,8 @@ import type { StoreContext } from '../store-context.ts';
 /** While readers pin more than this many bytes of replaced segments, no further segment is replaced. */
 const pinnedBytesMax = 1024 * 1024 * 1024;
 /**
- * A scan or view that was idle for this long is closed, so that a forgotten reader does not occupy
- * disk space forever.
+ * A reader's log snapshot is closed after being idle for this long, in ms, so that a forgotten reader does not keep
+ * replaced files on disk forever.
  */
 const heldMsMaxDefault = 60 * 60 * 1000;
 
@@ -59,7 +59,7 @@ export class SegmentRewriteScheduler {
     const groups = this.#groups('background', Infinity);
     if (groups.length === 0) return;
     try {
-      // Check the free space before the rewrite's checkpoint, which also takes space.
+      // Check for enough free disk space now: a rewrite begins with an index checkpoint, which also takes space.
       this.#next(groups);
     } catch (error) {
       this.#failed(error);

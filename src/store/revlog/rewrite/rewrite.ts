@@ -1,6 +1,6 @@
 /**
- * A rewrite merges one or more adjacent segments into one file, omitting the rows that were dead at an index
- * checkpoint.
+ * A rewrite merges one or more adjacent segments into one file, omitting the rows that were dead (removed by a
+ * compaction) at an index checkpoint. The log records such removals, called kills, in kill records.
  *
  * The order of steps, and what a crash leaves:
  *   1. The index checkpoint that records the dead rows is durable. So no replay encounters the kill
@@ -42,15 +42,15 @@ import type { StoreContext } from '../store-context.ts';
 /** Bytes read and copied in one slice: less than 1 ms with checksums. */
 const sliceBytes = 256 * 1024;
 /**
- * The number of revisions compacted during the rewrite that are looked up in the new file per time slice: about 1 ms of
- * work.
+ * The number of rows compacted during the rewrite that are marked as dead in the new file before yielding to the event
+ * loop: about 1 ms of work.
  */
 const sliceKills = 250;
 /** Maximum number of bytes that wait to be written. */
 const inFlightBytesMax = 4 * 1024 * 1024;
 
 export interface SegmentRewriteJob {
-  /** Neighbouring files, ascending. */
+  /** The adjacent segment files to merge, oldest first. */
   readonly files: readonly LogSegmentFile[];
   /** The snapshot taken at the checkpoint, which records the rows that were dead then. */
   readonly snapshot: LogSnapshot;
@@ -269,8 +269,8 @@ class SegmentRewrite {
     this.#ended = true;
     this.#parts.checkpoints.setSuspended(true);
     this.#out.sealed = true;
-    // This commit makes all kill records so far durable. Later kill records follow every existing checkpoint, so a
-    // replay after a crash finds them.
+    // Commit, so that the log records of all compactions so far are durable before the footer lists their rows. The
+    // records of later compactions come after every existing checkpoint, so a replay after a crash finds them.
     const kills = this.#kills.length;
     this.#parts.commits.committed().then(
       () => this.#guard(() => this.#catchUp(kills, () => this.#seal())),
@@ -375,7 +375,8 @@ class SegmentRewrite {
       if (named) ops.push({ kind: 'syncDir', path: dir });
       housekeeping.thread.submit(ops, (refused) => {
         out.file.close();
-        // If the temporary file remains, the next start removes it.
+        // A failure to remove the new file is fatal only if it already has its final name. The next start removes a
+        // leftover temporary file.
         if (named && refused !== undefined) this.#parts.fail(refused);
         over();
       });
