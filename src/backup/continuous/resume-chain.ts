@@ -163,9 +163,9 @@ export async function findResumableChain({
     // those revisions a second time, with different content.
     if (chainBases.some((e) => lostHistories.has(backupHistoryId(e)))) continue;
     const base = chainBases.find((e) => e.corrupt !== true) ?? chainBases[0];
-    // Skip a chain with neither a base backup nor changes, since nothing proves that it belongs to this cluster. It may
-    // belong to another cluster with the same id, whose first backup is not complete yet.
-    if (base === undefined && state.tail.length === 0) continue;
+    // A chain without changes has no revisions to compare, so only the marker lease of its base backup can prove that
+    // it belongs to this cluster, and not to another one with the same id.
+    if (state.tail.length === 0 && (base === undefined || base.unmarked === true)) continue;
     if (!(await hasMarkerLease(client, timeoutMs, entries, base))) continue;
     const joined = {
       line: chainId,
@@ -184,8 +184,8 @@ export async function findResumableChain({
 
 /**
  * Whether the cluster still has a backup's marker lease. A cluster that was re-created or restored from an older backup
- * does not (`containment-proof.ts`). Checks later backups too, since each one revokes the marker leases of earlier
- * ones.
+ * does not (`containment-proof.ts`). Checks the later backups of the same history too, since each one revokes the
+ * marker leases of earlier ones.
  */
 export async function hasMarkerLease(
   client: Client,
@@ -197,7 +197,7 @@ export async function hasMarkerLease(
   const marked = manifests.filter(
     (e) => e.clusterId === base.clusterId && e.revision >= base.revision && e.mark !== undefined && e.unmarked !== true,
   );
-  for (const { mark = '' } of marked) {
+  for (const { mark = '' } of marked.filter((e) => backupHistoryId(e) === backupHistoryId(base))) {
     const { grantedTTL } = await client.call(Lease.leaseTimeToLive, { ID: markerToLeaseId(mark) }, { timeoutMs });
     if (grantedTTL === markerLeaseTtlSeconds) return true;
   }

@@ -34,6 +34,8 @@ export interface ModelRecorderOptions {
   readonly readsOnce: 'password' | 'key' | undefined;
   /** @returns undefined if the backup failed */
   makeBase(chain: ChainBaseOptions): Promise<Manifest | undefined>;
+  /** Called when the recorder begins to look for a chain, at its start and after a failure. */
+  resuming(): void;
   /** Called before the watch delivers a revision. */
   delivered(revision: number): void;
   /** Called when the recorder has written a file. */
@@ -97,7 +99,10 @@ export class ModelRecorder {
           if (event.type === 'stored') this.#storedUntilMs = event.untilMs - clock.wallOffsetMs;
         },
       },
-      (work) => work(this.#session(client, connect())),
+      (work) => {
+        options.resuming();
+        return work(this.#session(client, connect()));
+      },
     ).then(
       (result) => (this.#result = result),
       (error: unknown) => (this.#failure = error),

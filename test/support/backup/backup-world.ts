@@ -125,6 +125,8 @@ export class BackupWorld {
   /** The line of each whole backup that has one, and the state at the end of each file of changes. */
   readonly #lineOf = new Map<string, string>();
   readonly #endOf = new Map<string, State>();
+  /** The places in which a recorder has written changes of each chain. */
+  readonly #recordedIn = new Map<string, ReadonlySet<MemoryPlace>>();
   /** The states that must be restorable from each place. */
   readonly #due = new Map(this.#places.map((place) => [place, [] as State[]]));
   readonly log: string[] = [];
@@ -266,7 +268,9 @@ export class BackupWorld {
   /** @throws Lost when old backups cannot be removed because of an unrelated one */
   async #clear(place: MemoryPlace, rules: readonly string[], clusterId: string, made?: Manifest): Promise<void> {
     const tell = (line: string): void => {
-      if (line.startsWith('removed')) this.counts.removed++;
+      if (!line.startsWith('removed')) return;
+      this.counts.removed++;
+      this.log.push(`  prune ${place.name}: ${line}`);
     };
     try {
       await pruneBackups(this.#backups, place, backups.parseRetentionRules(rules), {
@@ -301,12 +305,12 @@ export class BackupWorld {
         this.log.push(`${place.name}: ${name}`);
         this.counts.segments++;
         this.#endOf.set(name, state);
+        const chain = parseSegmentName(name)?.line ?? '';
+        this.#recordedIn.set(chain, new Set([...(this.#recordedIn.get(chain) ?? []), place]));
         if (this.#endsIn(place).includes(state)) this.#mustHave(place, state);
       },
-      log: (line) => {
-        if (line.includes('starting over')) delivered.clear();
-        this.log.push(`  recorder: ${line}`);
-      },
+      resuming: () => delivered.clear(),
+      log: (line) => this.log.push(`  recorder: ${line}`),
     });
   }
 
@@ -520,10 +524,10 @@ export class BackupWorld {
         .finally(() => {
           place.listed = undefined;
           place.silent = false;
+          this.#noteBases(place);
         });
       made = entry;
       if (entry.since !== undefined) this.#checkContinued(place, state, entry);
-      if (entry.line !== undefined) this.#lineOf.set(entry.name, entry.line);
       for (const lease of marksServed) cluster.store.revoke(lease);
       if (rules.length > 0)
         await this.#clear(place, rules, cluster.id, this.#faults.madeMayGo === true ? undefined : entry);
@@ -548,6 +552,14 @@ export class BackupWorld {
     // A run that was killed while it removed old backups has already made its own.
     if (made !== undefined) this.#mustHave(place, state);
     return made;
+  }
+
+  /** Reads the chain from each new manifest, since a run may be killed after it has written one. */
+  #noteBases(place: MemoryPlace): void {
+    for (const [name, { bytes }] of place.files) {
+      const chain = name.endsWith('.json') ? chainInManifest(bytes) : undefined;
+      if (chain !== undefined) this.#lineOf.set(name.replace(/json$/, 'db'), chain);
+    }
   }
 
   /** A difference is of use only if the store has everything that the whole backup had. */
@@ -578,7 +590,10 @@ export class BackupWorld {
     const [from, to] = this.#below(2) === 0 ? this.#places : [...this.#places].reverse();
     if (from === undefined || to === undefined || to.full) return;
     const large = this.#below(2) === 0;
-    const names = [...from.files.keys()].sort().filter((name) => !large || name.endsWith('.db'));
+    // The manual forbids merging two copies of a chain that were both continued.
+    const isForked = (name: string): boolean =>
+      (this.#recordedIn.get(parseSegmentName(name)?.line ?? '')?.size ?? 0) > 1;
+    const names = [...from.files.keys()].sort().filter((name) => (large ? name.endsWith('.db') : !isForked(name)));
     const copied = names.slice(0, this.#below(2) === 0 ? names.length : this.#below(names.length + 1));
     this.log.push(
       `${from.name} to ${to.name}: ${copied.length} of ${names.length} files${large ? ', without entries' : ''}`,
@@ -658,7 +673,9 @@ export class BackupWorld {
       there.push(...this.#endsIn(place));
       for (const state of due)
         if (!there.some((one) => contains(one, state)))
-          throw new Lost(`${place.name} has lost revision ${state.store.revision} of a history`);
+          throw new Lost(
+            `${place.name} has lost revision ${state.store.revision} of a history; it has ${[...place.files.keys()].sort().join(' ')}`,
+          );
     }
   }
 }
@@ -670,6 +687,7 @@ function memoize<T>(parse: (bytes: Uint8Array) => T): (bytes: Uint8Array) => T {
 }
 
 const numberIn = memoize((bytes) => Number(stateShape.exec(Buffer.from(bytes).toString('latin1'))?.[1]));
+const chainInManifest = memoize((bytes) => /"line": ?"(\w+)"/.exec(Buffer.from(bytes).toString())?.[1]);
 const fullBackupOf = memoize((bytes) => DifferentialBackup.in(fileOf(bytes, ''))?.since);
 
 /** Whether a backup is there, and the whole one that it may need. */
