@@ -50,7 +50,7 @@ const idleCpuFraction = 0.03;
 const idleChecksMin = 4;
 /**
  * Memory is collected only when at least this much can be freed, in caches and in the young
- * generation. The young generation grows from 1 MiB to 32 MiB (8 MiB in the single executable).
+ * generation.
  */
 const collectedBytesMin = 4 * 2 ** 20;
 
