@@ -164,8 +164,10 @@ export async function findResumableChain({
     if (chainBases.some((e) => lostHistories.has(backupHistoryId(e)))) continue;
     const base = chainBases.find((e) => e.corrupt !== true) ?? chainBases[0];
     // A chain without changes has no revisions to compare, so only the marker lease of its base backup can prove that
-    // it belongs to this cluster, and not to another one with the same id.
-    if (state.tail.length === 0 && (base === undefined || base.unmarked === true)) continue;
+    // it belongs to this cluster, and not to another one with the same id. A cluster over its quota grants no lease, so
+    // an unchanged revision is accepted too; otherwise each restart would add a chain.
+    const lacksProof = base === undefined || (base.unmarked === true && revision > state.revision);
+    if (state.tail.length === 0 && lacksProof) continue;
     if (!(await hasMarkerLease(client, timeoutMs, entries, base))) continue;
     const joined = {
       line: chainId,

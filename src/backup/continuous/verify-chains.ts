@@ -41,9 +41,9 @@ const jobSilenceMsMax = 120_000;
 /**
  * Returns, by id, the chains whose recorder reported a failure and that have not been superseded.
  *
- * A later chain of the same cluster always supersedes a stalled chain. Once the stalled job has ended, so does any
- * later backup of the same cluster, or of a cluster first backed up after the stall (as after a restore). While the job
- * is still running, such backups do not count, since they do not make up for the missing changes.
+ * A later chain of the same cluster supersedes a stalled chain, unless it stalled first. Once the stalled job has ended,
+ * so does any later backup of the same cluster, or of a cluster first backed up after the stall (as after a restore).
+ * While the job is still running, such backups do not count, since they do not make up for the missing changes.
  */
 export function findStalledChains(
   states: ReadonlyMap<string, BackupChainState>,
@@ -59,7 +59,8 @@ export function findStalledChains(
     return !manifests.some((e) => {
       const chain = states.get(e.line ?? '');
       if (e.line === id || Math.max(e.timeMs, chain?.timeMs ?? 0) <= timeMs) return false;
-      if (e.clusterId === clusterId && e.line !== undefined) return true;
+      const isAhead = chain?.fault === undefined || chain.timeMs > timeMs;
+      if (e.clusterId === clusterId && e.line !== undefined && isAhead) return true;
       return hasEnded && (e.clusterId === clusterId || !older.has(e.clusterId));
     });
   };

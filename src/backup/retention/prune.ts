@@ -119,7 +119,7 @@ export async function backupStillExists(
   made: Manifest,
 ): Promise<boolean> {
   const { entries } = await backups.readBackupCatalog(storage);
-  // Another machine may have removed it after making a later one.
+  // Another machine may have made a newer backup, and then pruned this one.
   return entries.some(
     (e) =>
       e.name === made.name ||

@@ -136,40 +136,44 @@ it('goes on with no earlier line when the cluster has lost the changes of a late
 });
 
 it.each([
-  ['a later backup of its history', { history: 'one' }, {}, '0000000a'],
-  ['a later backup of another cluster with the same id', { history: 'two' }, {}, undefined],
-  ['no backup', undefined, { unmarked: true }, undefined],
-] as const)('a chain without changes, when the cluster has the marker lease of %s', async (_, later, base, resumed) => {
-  const place = new MemoryPlace('place', () => 0);
-  const add = (revision: number, fields: Partial<Manifest>): void => {
-    const id = newBackupId(revision * 1000);
-    const name = backupDataFileName(id);
-    const source = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: id, bytes: 1 };
-    place.put(name, Buffer.from('x'));
-    const time = new Date(revision * 1000).toISOString();
-    place.put(manifestFileName(id), encodeManifest({ ...source, name, time, revision, ...fields }));
-  };
-  const [baseMarker, laterMarker] = [deriveMarkerId('base'), deriveMarkerId('later')];
-  add(5, { line: '0000000a', history: 'one', mark: baseMarker, ...base });
-  if (later !== undefined) add(8, { mark: laterMarker, ...later });
-  const state = buildChainState(new ChainTailChecksums(5), false, { clusterId: 'c', timeMs: 5000, idle: 3 });
-  place.put(chainStateFileName('0000000a'), Buffer.from(JSON.stringify(state)));
-  const call = async (_method: unknown, { ID }: { ID?: bigint }) => ({
-    header: { revision: 9 },
-    raftAppliedIndex: 12,
-    grantedTTL: ID === markerToLeaseId(laterMarker) ? markerLeaseTtlSeconds : 0,
-  });
-  const { joined } = await findResumableChain({
-    storage: place,
-    client: { call } as unknown as Client,
-    timeoutMs: 1,
-    clusterId: 'c',
-    revision: 9,
-    ended: new Set(),
-    compacted: 0,
-  });
-  expect(joined?.line).toBe(resumed);
-});
+  ['a later backup of its history', { history: 'one' }, {}, 9, '0000000a'],
+  ['a later backup of another cluster with the same id', { history: 'two' }, {}, 9, undefined],
+  ['no backup', undefined, { unmarked: true }, 9, undefined],
+  ['no backup, but is unchanged', undefined, { unmarked: true }, 5, '0000000a'],
+] as const)(
+  'a chain without changes, when the cluster has the marker lease of %s',
+  async (_, later, base, revision, resumed) => {
+    const place = new MemoryPlace('place', () => 0);
+    const add = (revision: number, fields: Partial<Manifest>): void => {
+      const id = newBackupId(revision * 1000);
+      const name = backupDataFileName(id);
+      const source = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: id, bytes: 1 };
+      place.put(name, Buffer.from('x'));
+      const time = new Date(revision * 1000).toISOString();
+      place.put(manifestFileName(id), encodeManifest({ ...source, name, time, revision, ...fields }));
+    };
+    const [baseMarker, laterMarker] = [deriveMarkerId('base'), deriveMarkerId('later')];
+    add(5, { line: '0000000a', history: 'one', mark: baseMarker, ...base });
+    if (later !== undefined) add(8, { mark: laterMarker, ...later });
+    const state = buildChainState(new ChainTailChecksums(5), false, { clusterId: 'c', timeMs: 5000, idle: 3 });
+    place.put(chainStateFileName('0000000a'), Buffer.from(JSON.stringify(state)));
+    const call = async (_method: unknown, { ID }: { ID?: bigint }) => ({
+      header: { revision: 9 },
+      raftAppliedIndex: 12,
+      grantedTTL: ID === markerToLeaseId(laterMarker) ? markerLeaseTtlSeconds : 0,
+    });
+    const { joined } = await findResumableChain({
+      storage: place,
+      client: { call } as unknown as Client,
+      timeoutMs: 1,
+      clusterId: 'c',
+      revision,
+      ended: new Set(),
+      compacted: 0,
+    });
+    expect(joined?.line).toBe(resumed);
+  },
+);
 
 it('tries no line whose next changes the cluster has compacted', async () => {
   const place = new MemoryPlace('place', () => 0);

@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest';
+import type { Manifest } from '../../../../src/backup/catalog.ts';
+import { type BackupChainState, chainStateFileName } from '../../../../src/backup/continuous/chain-state.ts';
+import { findStalledChains } from '../../../../src/backup/continuous/verify-chains.ts';
+
+/** Two running jobs back up one cluster. Each has just made its daily base backup. */
+function findStalled(chains: Record<string, Pick<BackupChainState, 'timeMs' | 'fault'>>): string[] {
+  const nowMs = 1_000_000;
+  const ids = Object.keys(chains);
+  const states = new Map(ids.map((id) => [id, { clusterId: 'c', ...chains[id] } as BackupChainState]));
+  const files = ids.map((id) => ({ name: chainStateFileName(id), bytes: 1, changedMs: nowMs }));
+  const manifests = ids.map((line) => ({ clusterId: 'c', line, timeMs: nowMs }) as Manifest);
+  return [...findStalledChains(states, files, manifests, nowMs).keys()];
+}
+
+it('reports the later stall when both jobs are stalled', () => {
+  const fault = 'changes do not arrive';
+  expect(findStalled({ a: { timeMs: 1000, fault }, b: { timeMs: 2000, fault } })).toEqual(['b']);
+  expect(findStalled({ a: { timeMs: 1000, fault }, b: { timeMs: 1000, fault } })).toEqual(['a', 'b']);
+});
+
+it('reports nothing while the other job works', () => {
+  expect(findStalled({ a: { timeMs: 1000, fault: 'changes do not arrive' }, b: { timeMs: 2000 } })).toEqual([]);
+});
