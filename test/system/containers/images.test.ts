@@ -160,7 +160,8 @@ describe.skipIf(!hasImages)('the image tsetcd', { timeout: 300_000 }, () => {
 
 it.skipIf(!isLongForm)('a build for the other architecture contains its program', { timeout: 900_000 }, () => {
   const [arch, elfMachine] = process.arch === 'x64' ? ['arm64', 183] : ['amd64', 62];
-  buildah('build', ...buildFlags, `--platform=linux/${arch}`, '--target=files', '--tag=localhost/other', top);
+  // With `--platform`, buildah 1.28 ignores the Dockerfile's `FROM --platform` and looks for a foreign build image.
+  buildah('build', ...buildFlags, `--build-arg=TARGETARCH=${arch}`, '--target=files', '--tag=localhost/other', top);
   const container = buildah('from', '--pull-never', 'localhost/other');
   const program = readFileSync(join(buildah('mount', container), 'program/bin/tsetcd'));
   buildah('rmi', '--force', 'localhost/other');
