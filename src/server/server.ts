@@ -410,7 +410,7 @@ function reportRemoval(log: Log, fatalError: FatalErrorLatch, forcedBy: MemberId
     else
       log.warn(
         'another member was forced into a new cluster (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory: it may have the only copy of some writes. ' +
-          'If the others still serve, start this member again when it reaches them. To join the new cluster, start with an empty directory and --join with its address',
+          'If the rest of the old cluster is still serving, start this member again once it can reach those members. To join the new cluster, start with an empty directory and --join set to the address of that cluster',
         { 'remote-peer-id': forcedBy },
       );
   }

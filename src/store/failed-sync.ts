@@ -61,7 +61,7 @@ export function writeFailedSyncMarker(
   } catch (refused) {
     if (marked) return;
     log.error(
-      'failed to mark a failed sync: remount the file system, or restart the machine, before this member starts again',
+      'could not create the marker file that records a failed sync: remount the file system, or restart the machine, before this member starts again',
       {
         path,
         error: refused instanceof Error ? refused.message : String(refused),

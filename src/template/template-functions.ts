@@ -25,7 +25,8 @@ export function formatTemplateValue(v: TemplateValue): string {
 function indexValue(v: TemplateValue, at: TemplateValue): TemplateValue {
   if (v instanceof Map) return (v as ReadonlyMap<string, JsonTree>).get(String(at));
   const found = Array.isArray(v) && typeof at === 'number' && at >= 0 ? (v as readonly JsonTree[])[at] : undefined;
-  if (found === undefined) throw templateError(`there is no item ${formatTemplateValue(at)} to index`);
+  if (found === undefined)
+    throw templateError(`the index function found no item at position ${formatTemplateValue(at)}`);
   return found;
 }
 

@@ -30,7 +30,7 @@ function checkNames(document: Document, text: string): void {
       if (value === null || !text.slice(start, end).includes('\n')) return;
       const line = text.slice(0, start).split('\n').length;
       throw new Error(
-        `line ${line}: did not find expected ',' or '}': a name spans several lines; begin a comment with #`,
+        `line ${line}: did not find expected ',' or '}': a key spans several lines; if one of them is a comment, begin it with #`,
       );
     },
   });

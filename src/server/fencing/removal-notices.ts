@@ -132,9 +132,9 @@ export class RemovalNoticeHandler {
     if (this.#warned.has(peerId)) return;
     this.#warned.add(peerId);
     this.#options.log.warn(
-      'another member says that this one was removed, but the cluster has a leader and continues: that member was probably forced into a new cluster (--force-new-cluster, cluster rescue) while it was cut off, or while the others were down. ' +
-        'Clients that reach it see different data. If it was cut off, stop it, keep its directory if clients have written there, and replace that member: tsetcd cluster replace. ' +
-        'If it was rescued on purpose and should keep running, stop this member and the rest of this cluster instead, and keep their directories',
+      'another member says that this one was removed, but the cluster has a leader and keeps running. That member was probably forced into a new cluster (--force-new-cluster, cluster rescue) while it was cut off, or while the others were down. ' +
+        'Clients of that member see different data. If that member was cut off, stop it, keep its data directory if clients have written there, and replace it: tsetcd cluster replace. ' +
+        'If that member was rescued on purpose and should keep running, stop this member and the rest of this cluster instead, and keep their data directories',
       { 'remote-peer-id': peerId },
     );
   }

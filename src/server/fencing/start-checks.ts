@@ -52,8 +52,8 @@ export async function checkEmptyStart(
   return (
     `member ${id} has already been bootstrapped, but its data directory is empty: writes that it acknowledged could be lost. ` +
     (serving === undefined
-      ? 'The others have no leader, so they cannot replace it now. Start all members that still have their data. ' +
-        'If they are not a majority, recover from the newest of them with tsetcd cluster rescue, and then join this member to it'
+      ? 'The other members have no leader, so they cannot replace this member now. Start all members that still have their data. ' +
+        'If they are not a majority, run tsetcd cluster rescue on the one with the newest data, and then join this member to the rescued cluster'
       : `Unless it is running elsewhere with its data, remove it from the cluster and add it again: etcdctl member remove ${id}; etcdctl member add ${name} --peer-urls=${peerUrls.join(',')}`)
   );
 }
@@ -93,7 +93,7 @@ export async function checkDataStart(
     );
   if (hasLeft)
     options.log.warn(
-      `this member is alone, and a cluster with the same ID is running without it: the two serve different data. ${choice}`,
+      `this member runs as a single-member cluster, but another cluster with the same cluster ID is running without it, so the two serve different data. ${choice}`,
       { 'data-dir': paths.dataDir, 'peer-urls': now.flatMap((m) => m.peerUrls) },
     );
   return undefined;
@@ -118,8 +118,8 @@ async function fetchCurrentMembers(
   if (now.some(byId(memberId)) || !now.some((m) => !hasServed(m) && wasRemoved(m))) return now;
   // Only a warning, since the member that answered may be the only one that lost its data.
   log.warn(
-    'another member does not know this one, and is waiting for a member that was removed: the others may have bootstrapped the cluster again with empty data directories. ' +
-      `If so, this may be the only copy of the former data. To continue with it, stop all members and see: tsetcd cluster rescue ${dataDir} --dry-run`,
+    'the member list of a peer lacks this member and includes one that was removed earlier, so the other members may have bootstrapped the cluster again with empty data directories. ' +
+      `If so, this member may have the only copy of the former data. To continue with that data, stop all members and see: tsetcd cluster rescue ${dataDir} --dry-run`,
     { 'data-dir': dataDir },
   );
   return [];
@@ -239,17 +239,17 @@ function describeForcedStartRefusal(
   const { dataDir, walDir } = options.config;
   if (rule === 'outdated-rescue')
     return (
-      `${dataDir} was forced into a new cluster (cluster rescue), but this member has since run with the copy ${newerCopy}: with this directory it would serve older data and remove the other members. ` +
+      `${dataDir} was forced into a new cluster (cluster rescue), but this member has since run with the copy ${newerCopy}. Started from ${dataDir}, the member would serve older data and remove the other members. ` +
       `Start it with --data-dir ${newerCopy}${walDir === '' ? '' : ` --wal-dir ${newerCopy}.wal`}. ${outdatedDataCopyMessage(dataDir)}`
     );
   const what = hasLeft
-    ? 'this member, which was forced into a new cluster (cluster rescue) while they were down,'
+    ? 'this member, which was forced into a new cluster (cluster rescue) while the others were down,'
     : '--force-new-cluster';
-  const remedy = hasLeft ? preRescueCopyAdvice(options) : 'Start it without the flag';
+  const remedy = hasLeft ? preRescueCopyAdvice(options) : 'Start this member without that flag';
   const override =
     'To force a new cluster from this data, stop the others first, and start it with --force-new-cluster';
   if (rule === 'others-ran')
-    return `the other members were running at an earlier start, and may still be: ${what} would remove them. ${remedy}. ${override}; if their machines are down, add --unsafe-skip-fencing`;
+    return `the other members were running at an earlier start, and may still be running: ${what} would remove them. ${remedy}. ${override}; if their machines are down, add --unsafe-skip-fencing`;
   if (rule === 'quorum-possible')
     return `${other?.name || 'a member'} is running at ${other?.peerUrls.join(',')}, and with this member the cluster has a majority: ${what} would remove that member, and lose the writes that this one has missed. ${remedy}. ${override}`;
   const there = serving?.theirs?.find(byId(memberId));
@@ -279,7 +279,7 @@ function preRescueCopyAdvice({ config: { dataDir, walDir }, disk }: StartCheckOp
     disk.stat(beside) === undefined ? beside.replace(/\.before-rescue(\.\d+)?(?=\.before-rescue$)/, '') : beside;
   const log = walDir === '' ? '' : `, and with --wal-dir set to the copy of its WAL (${copy}.wal)`;
   return (
-    `Start it with the copy of its data directory that the rescue kept: ${copy}, or before-rescue inside the data directory (if there are several, the one with the highest number)${log}. ` +
+    `Start this member with the copy of its data directory that the rescue kept: ${copy}, or before-rescue inside the data directory (if there are several, the one with the highest number)${log}. ` +
     // Unlike `cluster rescue`, --force-new-cluster makes no copy of the data directory.
     'Without a copy, replace this member: tsetcd cluster replace'
   );

@@ -166,7 +166,12 @@ function serveRevision(
 ): void {
   const now = revisionAt?.(query);
   if (revisionAt === undefined || now === undefined) {
-    sendHttpResponse(response, 400, plainTextContentType, 'ask for ?ago=SECONDS or ?at=SECONDS since 1970\n');
+    sendHttpResponse(
+      response,
+      400,
+      plainTextContentType,
+      'specify a time with ?ago=SECONDS (before now) or ?at=SECONDS (Unix time)\n',
+    );
     return;
   }
   const ago = Number(query.get('ago'));

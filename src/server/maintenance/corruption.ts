@@ -124,9 +124,12 @@ export class CorruptionMonitor {
     if (mismatches === 0)
       this.#log.info('initial corruption checking passed; no corruption', { 'local-member-id': memberId });
     else if (isConfirmed)
-      this.#log.error('a majority has the data of this member; replace the peers with different hash values', {
-        'local-member-id': memberId,
-      });
+      this.#log.error(
+        'a majority of the members has the same data as this member; replace the peers whose hash values differ',
+        {
+          'local-member-id': memberId,
+        },
+      );
     else throw new DataInconsistencyError(`${formatIdAsHex(memberId)} found data inconsistency with peers`);
   }
 

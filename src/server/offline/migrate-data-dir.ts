@@ -99,7 +99,7 @@ function refuseOldCluster(tool: OfflineToolContext, database: string): void {
     file.close();
   }
   throw new OfflineToolError(
-    'this member belongs to a multi-member cluster older than 3.6, whose other members cannot run together with it: upgrade the cluster first, or stop and migrate all members ' +
+    'this member belongs to a multi-member cluster older than 3.6, and after migration it could not run with the other members: upgrade the cluster first, or stop and migrate all members ' +
       'and confirm that with --whole-cluster',
   );
 }
@@ -325,7 +325,7 @@ function readStorePosition(
   // A term of 0 means unknown: etcd 3.4 and older did not store the term.
   if (term !== 0 && inLog !== undefined && inLog !== term)
     throw new OfflineToolError(
-      `${store.path} and the raft log do not belong together: index ${index} has term ${term} and ${inLog}`,
+      `${store.path} and the raft log do not belong together: index ${index} has term ${term} in the database and ${inLog} in the raft log`,
     );
   return { index, term: inLog ?? term };
 }

@@ -35,7 +35,7 @@ function recoveryHint(disk: Disk, dataDir: string, walDir: string): string {
   if (incomplete === 'being written') return beingWritten;
   if (incomplete === 'left') return 'an earlier restore or conversion into it did not finish: remove it, and try again';
   return disk.stat(memberDir) === undefined
-    ? 'a mount point contains lost+found: use a new subdirectory'
+    ? 'the directory must be empty; if it is a mount point, which contains lost+found, use a new subdirectory'
     : 'it has the data of a member: move it elsewhere, and keep it until the restore is verified';
 }
 

@@ -82,8 +82,8 @@ export function readSurvivingMember(
       const used = findRescueCopyInUse(tool, paths, walDir !== '', own);
       if (used !== undefined)
         throw new OfflineToolError(
-          `nothing was done: ${paths.dataDir} was rescued before, and nothing was written there since, but the member has run with the copy ${used}. ` +
-            `That has entries which ${paths.dataDir} lacks: give it instead${walDir === '' ? '' : `, with --wal-dir ${rescueCopyWalPath(used)}`}. ` +
+          `nothing was done: ${paths.dataDir} was already rescued and has had no writes since that rescue, but the member has run with the copy ${used}. ` +
+            `That copy has raft entries that ${paths.dataDir} lacks, so run this command on the copy instead${walDir === '' ? '' : `, with --wal-dir ${rescueCopyWalPath(used)}`}. ` +
             outdatedDataCopyMessage(paths.dataDir),
         );
       const raft = before?.raft ?? own;

@@ -44,7 +44,7 @@ export class RemoteClusterClient implements RemoteClusterSource {
       const clusterId = parseClusterIdHeader(answer);
       const members = parseMembersResponse(answer.body.toString('utf8'));
       if (clusterId === undefined || members === undefined) {
-        this.#options.log.warn('failed to read the members of a peer', { address: `${url}/members` });
+        this.#options.log.warn('failed to parse the member list returned by a peer', { address: `${url}/members` });
         continue;
       }
       // A member without a member list is itself still joining.

@@ -188,7 +188,10 @@ export class HttpTransport implements PeerTransport, FencingTransport {
       source.files().then(
         ({ message, files }) => this.#sendFiles(message, files, held, thread),
         (error: unknown) => {
-          this.#log.warn('failed to read the store for another member', { 'remote-peer-id': to, error: String(error) });
+          this.#log.warn('failed to read the store in order to send it to another member', {
+            'remote-peer-id': to,
+            error: String(error),
+          });
           this.#refuseSnapshot(to, storeRetryMs);
         },
       );

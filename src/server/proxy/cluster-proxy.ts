@@ -131,7 +131,7 @@ export class ClusterProxy {
       if (typeof update.Addr === 'string')
         this.#members.set(key, { name: typeof meta.name === 'string' ? meta.name : '', address: update.Addr });
     } catch {
-      this.#options.log.warn('ignored a registration that cannot be read', { key });
+      this.#options.log.warn('ignored a proxy endpoint registration whose value cannot be parsed', { key });
     }
   }
 

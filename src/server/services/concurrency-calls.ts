@@ -154,7 +154,7 @@ export class LockElectionContext {
           ? deleteWaiterKey(client, key, entered.revision, {})
           : leaveQueue(client, { prefix, key, ...entered });
       await leaves.catch((failure: unknown) =>
-        this.context.member.log.warn('failed to withdraw an abandoned lock or candidate', {
+        this.context.member.log.warn('failed to delete the key of an abandoned lock or campaign request', {
           error: toUnknownStatus(failure).message,
         }),
       );

@@ -206,6 +206,6 @@ function refuseCorruptStore(store: LogBackend, name: string): void {
   throw new StoreCorruptError({
     path: corruption.path,
     offset: corruption.offset,
-    what: `${corruption.what}; this lost entries of ${lost.join(', ')}, without which the member would not enforce authentication or know its peers: "tsetcd util snapshot restore --skip-corrupt" saves the rest`,
+    what: `${corruption.what}; the corruption destroyed entries of ${lost.join(', ')}, without which the member would not enforce authentication or know its peers. To recover the intact records, run "tsetcd util snapshot restore --skip-corrupt"`,
   });
 }

@@ -51,11 +51,11 @@ export function refuseKnownMember(state: {
 }
 
 const restoredAloneMessage =
-  'this member was restored from a backup, but the other members are still running with their former data, in which this member has already served clients. ' +
-  'To continue with the backup, stop them, restore those of the new cluster from the same file, and start this one again. ' +
-  'To continue with their data, remove this member from the cluster and add it again with an empty data directory';
+  'this member was restored from a backup, but the other members are still running with their data from before the restore, which records that this member has already served clients. ' +
+  'To continue with the backup, stop the other members, restore every member of the new cluster from the same file, and start this member again. ' +
+  'To continue with the data of the other members, remove this member from the cluster and add it again with an empty data directory';
 
 const rebootstrappedMessage = (dataDir: string): string =>
   `the other members have bootstrapped this cluster again, without the data in ${dataDir}: most of them were started with empty data directories, or restored from a backup. ` +
-  'Nothing was changed here, and this may be the only copy of the former data. To continue with it, stop the others and see: ' +
+  'This directory was not changed, and may hold the only copy of the former data. To continue with that data, stop the others and see: ' +
   `tsetcd cluster rescue ${dataDir} --dry-run. To continue with their data, keep this directory, and start this member with an empty one`;

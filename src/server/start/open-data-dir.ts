@@ -49,7 +49,7 @@ export async function prepareDataDir(
  * mistake stays unchanged.
  */
 function foreignDatabase(paths: DataDirPaths): string {
-  return `${paths.databaseFile} is a bbolt file of etcd; make a data directory of tsetcd from it with: tsetcd util migrate-from-etcd --data-dir ${paths.dataDir} --to NEW`;
+  return `${paths.databaseFile} is a bbolt file of etcd; convert it to a tsetcd data directory with: tsetcd util migrate-from-etcd --data-dir ${paths.dataDir} --to NEW`;
 }
 
 /** Converts a database written by etcd or its tools to a store. */

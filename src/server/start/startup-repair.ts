@@ -39,7 +39,7 @@ export class StartupRepairError extends StoreCorruptError {
     super({
       path,
       offset,
-      what: `${what}; the other members have this data. Replace this one: "${command}", and start it as that command describes`,
+      what: `${what}; the other members have this data. Replace this member with "${command}", and then start it as that command describes`,
     });
     this.rows = rows;
     this.members = members;

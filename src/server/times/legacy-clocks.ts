@@ -72,10 +72,13 @@ function readStretches(disk: Disk, log: Log, path: string): readonly ClockStretc
     return content?.format === 1 && Array.isArray(content.stretches) ? content.stretches.filter(isClockStretch) : [];
   } catch (error) {
     if (!(error instanceof DiskError || error instanceof SyntaxError)) throw error;
-    log.warn('it is unknown when the clock was set; times of earlier revisions may be wrong', {
-      path,
-      error: error.message,
-    });
+    log.warn(
+      'failed to read the file that records changes of the system clock; times of earlier revisions may be wrong',
+      {
+        path,
+        error: error.message,
+      },
+    );
     return [];
   }
 }

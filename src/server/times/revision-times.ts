@@ -168,7 +168,7 @@ export class RevisionTimes {
     if (newestTime - time < setBackSeconds || newestTime === this.#warnedTime) return;
     this.#warnedTime = newestTime;
     this.#options.log.warn(
-      'the clock was set back, and new revisions keep the time of the previous one until it catches up. For that period, select revisions by number instead of by time',
+      'the clock was set back, so new revisions get the time of the previous revision until the clock catches up. For that period, select revisions by number instead of by time',
       { revision, clock: isoTime(time * 1000), 'revision-time': isoTime(newestTime * 1000) },
     );
   }

@@ -64,9 +64,9 @@ function operatorAdvice(code: WalErrorCode): string {
   if (code === 'lost')
     return (
       '; was the directory emptied, or replaced by an older copy? Remove this member from the cluster and add it again with an empty data directory. ' +
-      'That needs a majority of the members: if too few run, start others first, or see tsetcd cluster rescue --help. ' +
-      'Start it with --unsafe-skip-fencing instead only if all members, also those that run now, were restored from one backup, or if this copy is all that is left of the cluster: ' +
-      'then add --force-new-cluster'
+      'Removing a member needs a quorum; if too few members are running, start more of them first, or see tsetcd cluster rescue --help. ' +
+      'Start this member with --unsafe-skip-fencing instead only if all members, including the running ones, were restored from the same backup, or if this directory is all that is left of the cluster. ' +
+      'In the latter case, also add --force-new-cluster'
     );
   if (code === 'corrupt' || code === 'gap' || code === 'ends-early')
     return '; remove this member from the cluster and add it again with an empty data directory, or restore a snapshot';

@@ -103,7 +103,8 @@ function consumeRecord(log: WalContentCollector, reader: WalSegmentReader, path:
   try {
     if (reader.count <= 2) {
       const wanted = reader.count === 1 ? WalRecordType.crc : WalRecordType.metadata;
-      if (reader.type !== wanted) throw new MisplacedRecordError('a segment begins with crc and metadata');
+      if (reader.type !== wanted)
+        throw new MisplacedRecordError('the segment does not begin with a crc record and a metadata record');
     }
     log.take(reader);
   } catch (error) {
@@ -206,14 +207,14 @@ class WalContentCollector {
     // A batch ends with its hard state, and none of its entries has a later term than that.
     const last = this.#entries[this.#entries.length - 1];
     if (last !== undefined && last.Term > state.term)
-      throw new MisplacedRecordError(`the term falls below that of entry ${last.Index}`);
+      throw new MisplacedRecordError(`the hard state has a lower term than entry ${last.Index}`);
     this.#hardState = state;
   }
 
   #snapshot(snapshot: WalSnapshot): void {
     if (snapshot.index === this.#start.index && snapshot.term !== this.#start.term)
       throw new MisplacedRecordError(
-        `the log records snapshot ${snapshot.index} with term ${snapshot.term}`,
+        `the log records snapshot ${snapshot.index} with term ${snapshot.term}, which differs from the term of the snapshot being loaded`,
         'snapshot-mismatch',
       );
     this.#snapshots.push(snapshot);

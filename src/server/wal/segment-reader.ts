@@ -169,7 +169,7 @@ export class WalSegmentReader {
   /** Handles a length of zero: the end of the data, a lost sector, or a lost length. */
   #zeroLength(at: number): WalReadOutcome {
     const sectorEnd = Math.min(this.#size, (Math.floor(at / sectorBytes) + 1) * sectorBytes);
-    if (!this.#isZero(at, sectorEnd)) throw this.#corrupt('a length field is zero before data');
+    if (!this.#isZero(at, sectorEnd)) throw this.#corrupt('a frame has a length of zero, but data follows it');
     if (this.#isZero(sectorEnd, this.#size)) return 'end';
     const bodyBytes = sectorEnd - at === walFrameHeaderBytes ? this.#validBodyBytes(at) : 0;
     if (bodyBytes !== 0) {

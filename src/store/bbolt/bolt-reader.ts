@@ -189,7 +189,10 @@ function readMeta(file: DiskFile, bytes: number): BoltMeta {
   const meta = found.sort((a, b) => (a.txid < b.txid ? 1 : a.txid > b.txid ? -1 : 0))[0];
   if (meta === undefined) throw new BoltFormatError({ path, what: problem });
   if (!Number.isSafeInteger(meta.pages) || meta.pages < 3 || meta.root < 2 || meta.root >= meta.pages)
-    throw new BoltFormatError({ path, what: `a meta page with root ${meta.root} among ${meta.pages} pages` });
+    throw new BoltFormatError({
+      path,
+      what: `the meta page has an invalid root page (${meta.root}) or page count (${meta.pages})`,
+    });
   if (meta.pages * meta.pageBytes > bytes)
     throw new BoltFormatError({
       path,

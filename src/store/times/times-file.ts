@@ -206,10 +206,13 @@ export class RevisionTimesFile {
 
   #failed(error: DiskError): void {
     const { log, path, clock } = this.#options;
-    log.warn('the times of revisions cannot be saved; those written meanwhile may be unknown after a restart', {
-      path,
-      error: error.message,
-    });
+    log.warn(
+      'the times of revisions cannot be saved; after a restart, the times of revisions written since the last save may be unknown',
+      {
+        path,
+        error: error.message,
+      },
+    );
     this.#retryAtMs = clock.mono() + retryDelayMs;
     this.#hasFailed = true;
     this.#closeFile();

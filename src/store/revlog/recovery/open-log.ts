@@ -216,7 +216,7 @@ function readHeaders(
     const made = options.toleratesCorruption ? headerFromContent(options, f) : undefined;
     if (made === undefined)
       throw new StoreCorruptError({ path: f.path, offset: 0, what: 'segment header with a wrong checksum' });
-    options.log.warn('a log segment has a corrupt header; it was read without it', { path: f.path });
+    options.log.warn('a log segment has a corrupt header; the segment was read without the header', { path: f.path });
     headers.push(made);
   }
   return { headers, broken: [] };

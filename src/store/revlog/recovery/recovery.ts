@@ -89,7 +89,7 @@ export function findLogTail(
     throw new StoreCorruptError({
       path: f.path,
       offset: end,
-      what: `the log ends here, and was durable up to segment ${durable.segment}, offset ${durable.offset}`,
+      what: `the log ends here, although it was durable up to segment ${durable.segment}, offset ${durable.offset}`,
     });
   return { end, commit, cutBytes: size - end, isTorn, isCorrupt, lostCommit };
 }

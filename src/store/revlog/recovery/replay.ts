@@ -330,7 +330,7 @@ export class LogReplay {
   /** Rereads the rows assigned to a worker thread that has exited. All other records were already applied. */
   #readRowsAgain(parts: readonly ScannedSegmentRange[]): void {
     const { options, dir } = this.#parts;
-    options.log.warn('the thread that helped to read the revision log has ended; reading its part again', {
+    options.log.warn('a worker thread exited while reading the revision log; reading its part again', {
       path: dir,
       files: parts.length,
     });
@@ -477,7 +477,7 @@ export class LogReplay {
     const { state, checkpoints, pages, housekeeping } = this.#parts;
     const c = decodeCommitRecord(b, at);
     if (c === undefined)
-      throw new StoreCorruptError({ path: file.path, offset, what: 'commit record with a wrong body' });
+      throw new StoreCorruptError({ path: file.path, offset, what: 'commit record that cannot be decoded' });
     const end = { segment: file.last, offset: offset + b.readUInt32LE(at + 4) };
     state.take(c, end);
     // Checkpoint the index periodically, so that a long replay does not fill memory with dirty pages. A rebuild does
