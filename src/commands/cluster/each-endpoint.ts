@@ -30,7 +30,7 @@ export async function resolveTargetEndpoints(inv: CommandInvocation): Promise<re
     const { members } = await inv.call(Cluster.memberList, { linearizable: true });
     if (inv.isTsetcd && isGrpcProxyMemberList(members))
       writeStderr(
-        'hint: a gRPC proxy answers, which lists itself in place of the members: give their endpoints to reach all of them\n',
+        'hint: a gRPC proxy answers at this endpoint and hides the member list; to reach every member, pass their client URLs with --endpoints\n',
       );
     return members.flatMap((m) => m.clientURLs);
   } catch (error) {

@@ -301,7 +301,7 @@ async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<
     if (inv.flags.bool('yes')) return;
     throw new CommandError(
       ExitCode.Error,
-      `nothing was done: a gRPC proxy answers at ${(await inv.client()).endpoints.join(', ')}, through which it cannot be checked whether ${formatUnpaddedHexId(id)} is running; if it is not, the quorum would be at risk. Use the members' own endpoints, or --yes if you are sure that it is running`,
+      `nothing was done: a gRPC proxy answers at ${(await inv.client()).endpoints.join(', ')} and hides whether learner ${formatUnpaddedHexId(id)} is running. Promoting a stopped learner would put the quorum at risk. Use the members' own endpoints, or pass --yes if you are sure that the learner is running`,
     );
   }
   const learner = members.find((m) => m.ID === id);

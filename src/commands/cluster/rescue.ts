@@ -209,8 +209,8 @@ function checkSameCluster(found: readonly SurvivingMember[]): void {
   if (removed !== undefined)
     throw new CommandError(
       ExitCode.Error,
-      `nothing was done: ${nameOf(removed, removed.memberId)} (${removed.dataDir}) was removed from its cluster, and cannot be used. The others may have later writes: look for their directories first. ` +
-        `If nothing else is left, start a new cluster with its data: tsetcd util snapshot restore ${quoteShellWord(`${removed.dataDir}/member/snap/db`)} --skip-hash-check --data-dir NEW`,
+      `nothing was done: ${nameOf(removed, removed.memberId)} (${removed.dataDir}) was removed from its cluster, and cannot be used. The other members may have later writes, so look for their data directories first. ` +
+        `If nothing else is left, start a new cluster with the removed member's data: tsetcd util snapshot restore ${quoteShellWord(`${removed.dataDir}/member/snap/db`)} --skip-hash-check --data-dir NEW`,
     );
   // Two raft logs are comparable only while their members belong to the same cluster, so check whether one member has
   // removed the other.
@@ -221,8 +221,8 @@ function checkSameCluster(found: readonly SurvivingMember[]): void {
         throw new CommandError(
           ExitCode.Error,
           `nothing was done: for ${own} (${s.dataDir}), ${left} (${other.dataDir}) is no longer a member. ` +
-            `${left} was removed, or ${own} was forced into a new cluster by an earlier rescue. Each may have writes that the other lacks, and only one can be kept: pass only its directory. ` +
-            `If nothing was written on ${own} since that rescue, give the copy that was kept then (${s.dataDir}.before-rescue, or before-rescue in it) in place of its directory`,
+            `Either ${left} was removed, or an earlier rescue forced ${own} into a new cluster. Each may have writes that the other lacks, and only one can be kept, so pass only the directory that you want to keep. ` +
+            `If nothing was written on ${own} since that rescue, pass the copy that the rescue saved (${s.dataDir}.before-rescue or ${s.dataDir}/before-rescue) instead of ${s.dataDir}`,
         );
       }
 }
@@ -288,9 +288,9 @@ async function refuseLiveCluster(
       throw new CommandError(
         ExitCode.Error,
         `${at}, but it was bootstrapped again without the data in ${newest.dataDir}, which may be the only copy. ` +
-          'Stop its members and run this command again to continue with this data: what was written there since is lost. ' +
+          'To continue with the data in that directory, stop the running members and run this command again; all writes since the new bootstrap are then lost. ' +
           // An etcd member that starts empty alongside restored members never gets their data unless it is re-added.
-          `To continue with theirs, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
+          `To continue with the running cluster's data, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
       );
     const isOut = now !== undefined && !now.some((m) => isHere(m.ID));
     const alone = found.find(hasLeft);
@@ -303,7 +303,7 @@ async function refuseLiveCluster(
       ExitCode.Error,
       `${at}: there is nothing to rescue. ${
         isOut
-          ? `It is running without ${found.map((s) => nameOf(newest, s.memberId)).join(', ')}: never start that with its old data, let it join with an empty data directory (tsetcd server --join), and keep ${found.map((s) => s.dataDir).join(', ')}. ` +
+          ? `It is running without ${found.map((s) => nameOf(newest, s.memberId)).join(', ')}: never start a removed member with its old data. Rejoin with an empty data directory (tsetcd server --join), and keep ${found.map((s) => s.dataDir).join(', ')}. ` +
             'If the others have lost their data and bootstrapped the cluster again, stop them instead, and run this command again'
           : 'Start this member again with its data, or replace it: tsetcd cluster replace'
       }`,
@@ -347,9 +347,9 @@ function rejoinInstructions({ flags }: CommandInvocation, alone: SurvivingMember
   if (copy === undefined || isOut)
     return (
       `${danger} Each side may have writes that the other lacks. ` +
-      `To continue with theirs, keep ${dataDir}, and ${back}. To continue with this data, stop the others first`
+      `To continue with the running cluster's data, keep ${dataDir}, and ${back}. To continue with this data (${dataDir}), stop the running members first`
     );
-  return `${danger} Start it with the copy from before the rescue, ${copy}${flags.string('wal-dir') === '' ? '' : ` and ${copy}.wal`}: then no write is lost. Change that in its service's settings, too`;
+  return `${danger} Start it with the copy from before the rescue, ${copy}${flags.string('wal-dir') === '' ? '' : ` and ${copy}.wal`}: then no write is lost. Also change the path in the member's service configuration`;
 }
 
 /**

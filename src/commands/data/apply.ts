@@ -79,7 +79,7 @@ async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKe
         if (bytes > bytesMax)
           throw new CommandError(
             ExitCode.InvalidInput,
-            `${location}: more than ${bytesMax} bytes in all: use \`import\``,
+            `${location}: the keys and values exceed the total limit of ${bytesMax} bytes; use \`import\` for larger data`,
           );
         all.push({ key: entry.key, value: entry.value, location });
       }
@@ -116,7 +116,7 @@ async function refusePruningSkippedFiles(
     const lost = await findKey(name, (key) => hasPrefix(key, prefix) && !known.has(asBuffer(key).toString('latin1')));
     if (lost !== undefined)
       throw badArgsError(
-        `${lost.location}: --prune would delete ${quoteIfUnprintable(lost.key)}: files of this type are skipped when a directory is read, so name it explicitly with -f`,
+        `${lost.location}: --prune would delete ${quoteIfUnprintable(lost.key)}, because files of this type are skipped when a directory is read; name this file explicitly with -f`,
       );
   }
 }
@@ -225,7 +225,7 @@ export const applyCommand: CommandSpec = {
     // Given the wrong directory, --prune would delete everything under the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))
       throw badArgsError(
-        `no key of the files begins with ${quoteIfUnprintable(prefix)}: --prune would delete every key with that prefix; use \`del --prefix\` for that`,
+        `no key of the files begins with ${quoteIfUnprintable(prefix)}, so --prune would delete every key with that prefix; if you intend that, use \`del --prefix\``,
       );
     if (prefix !== undefined) await refusePruningSkippedFiles(given, names, wanted, prefix);
     await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix), prefix === undefined ? 'usual' : 'large');

@@ -95,7 +95,7 @@ export const duCommand: CommandSpec = {
   summary: 'Show storage use by prefix',
   about: [
     'Shows the size of the keys and values under each sub-prefix, largest first: the current size, the size including all uncompacted versions, and the number of keys.',
-    `This reads the whole history, unless you pass --now. Reading a long history blocks writes on etcd, so there more than ${etcdHistoryRevisionsMax} revisions are read only with --history.`,
+    `This reads the whole history, unless you pass --now. Reading a long history blocks writes on etcd, so an etcd history of more than ${etcdHistoryRevisionsMax} revisions is read only with --history.`,
   ],
   examples: [
     { command: 'du', about: 'the whole store, by top-level prefix' },

@@ -179,7 +179,7 @@ export const exportCommand: CommandSpec = {
       throw new CommandError(ExitCode.BadFeature, `unknown export format ${format}: jsonl or yaml`);
     await inv.client();
     if (inv.flags.given('write-out') && inv.flags.string('write-out') !== 'simple' && !inv.flags.given('format'))
-      writeStderr('hint: --format chooses what export writes, jsonl or yaml; -w does not\n');
+      writeStderr('hint: export ignores -w; use --format to choose jsonl or yaml\n');
     const shape = format === 'yaml' ? await loadYamlFormat() : jsonLines;
     const file = inv.flags.string('output');
     const target = file === '' || file === '-' ? standardOutput : fileTarget(file);

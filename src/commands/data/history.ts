@@ -105,7 +105,7 @@ async function readHistoryFromCluster(
     );
   if (found.compacted > 0 && process.stderr.isTTY === true)
     writeStderr(
-      `(changes up to revision ${found.compacted} are compacted; \`--from\` reads them in a continuous backup)\n`,
+      `(changes up to revision ${found.compacted} are compacted; use \`--from\` to read them from a continuous backup)\n`,
     );
   const revisions = steps.map(({ kv }) => kv.modRevision);
   const asker = new RevisionInfoFetcher(inv);

@@ -96,12 +96,13 @@ export const undeleteCommand: CommandSpec = {
     if (isLockKey(before.kv))
       throw new CommandError(
         ExitCode.Error,
-        'this is the key of a lock or an election, and restoring it would block it; its owner has to acquire it again',
+        'the key was not restored, because it belongs to a lock or an election and would block other clients; its owner must lock or campaign again',
       );
     const { value, lease } = before.kv;
     const hindrance = await new LeaseReuseChecker(inv).findBlocker(lease);
     await putIfUnmodified(inv, { key, value, lease: hindrance === undefined ? lease : 0n }, 0);
-    const why = hindrance === 'ended' ? 'has ended' : 'also has keys that you may not read';
-    if (hindrance !== undefined) writeStderr(`its lease ${why}: the key no longer expires\n`);
+    const why = hindrance === 'ended' ? 'has expired or was revoked' : 'also has keys that you may not read';
+    if (hindrance !== undefined)
+      writeStderr(`the key was restored without a lease and no longer expires, because its former lease ${why}\n`);
   },
 };

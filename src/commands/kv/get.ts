@@ -134,7 +134,8 @@ async function openRangeSink(inv: CommandInvocation, head: RangeMetadata): Promi
  * would look like its value.
  */
 async function printRawValue(inv: CommandInvocation, request: MessageInit<RangeRequest>): Promise<void> {
-  if ((request.rangeEnd?.length ?? 0) > 0) throw badArgsError('--raw prints the value of one key');
+  if ((request.rangeEnd?.length ?? 0) > 0)
+    throw badArgsError('--raw prints the value of one key, and cannot be used with a range or prefix');
   const [kv] = (await inv.call(KV.range, request)).kvs;
   if (kv === undefined) throw new CommandError(ExitCode.Error, 'there is no such key');
   writeStdout(kv.value);

@@ -30,6 +30,6 @@ export async function printNoMatchHint(inv: CommandInvocation): Promise<void> {
   const hint =
     rangeEnd === undefined
       ? await guessIntendedKey(inv, key)
-      : `two arguments are the range from ${quoteAsTyped(key)} up to ${quoteAsTyped(rangeEnd)}; put a key with spaces in quotes`;
+      : `the two arguments were read as the key range from ${quoteAsTyped(key)} up to ${quoteAsTyped(rangeEnd)}; if you meant one key that contains a space, quote it`;
   if (hint !== undefined) writeStderr(`hint: ${hint}\n`);
 }

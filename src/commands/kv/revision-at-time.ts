@@ -164,7 +164,7 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
   throw new CommandError(
     ExitCode.Error,
     first === undefined
-      ? 'no endpoint reports revision times; only tsetcd members do, and not through a gRPC proxy, a Unix socket or a port without HTTP (--listen-client-http-urls): give a revision, or the members themselves as --endpoints'
+      ? 'no endpoint reports revision times; only tsetcd members do. The times are not available through a gRPC proxy, a Unix socket or a port without HTTP (see --listen-client-http-urls). Give a revision instead, or pass the client URLs of the members with --endpoints'
       : `the time given is ${when.replace('at ', '')}, but the members have recorded times only since ${first}: give a revision instead`,
   );
 }

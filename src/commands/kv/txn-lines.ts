@@ -119,7 +119,8 @@ export function parseInteractiveRequestOp(line: string): MessageInit<RequestOp> 
   try {
     flags.parse(words.slice(1));
   } catch (error) {
-    if (error instanceof HelpRequested) throw new TxnLineError(line.length, 'there is no help here: see `txn --help`');
+    if (error instanceof HelpRequested)
+      throw new TxnLineError(line.length, 'help is not available inside a transaction: see `txn --help`');
     if (!(error instanceof FlagError)) throw error;
     throw new TxnLineError(starts[flags.lastWordIndex + 1] ?? line.length, error.message);
   }

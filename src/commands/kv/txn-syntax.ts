@@ -162,7 +162,7 @@ function readSection<T>(input: TxnInput, parse: (line: string) => T): T[] {
 }
 
 const earlyEndMessage =
-  'the input ends too early: each of the three sections ends with an empty line, also the last one';
+  'the input ends too early: each of the three sections ends with an empty line, including the last section';
 
 /**
  * Reads the three sections of a transaction: conditions, operations if they hold, operations

@@ -286,7 +286,7 @@ export const watchCommand: CommandSpec = {
       (inv.flags.bool('prefix') ? /\*$/ : /[/*]$/).test(line.args[0] ?? '')
     )
       writeStderr(
-        'hint: this watches exactly that name; for all keys below a prefix, write `watch PREFIX --prefix`, without *\n',
+        'hint: the key is matched literally; to watch all keys with a prefix, use `watch PREFIX --prefix`, without *\n',
       );
     const watches = await openWatchClient(inv);
     const printer = await inv.printer();

@@ -36,7 +36,7 @@ export function templateOutputFormat(options: PrintOptions, rendering: OutputTem
         if (bytes > bufferedBytesMax)
           throw new CommandError(
             ExitCode.Error,
-            'too much data for one expression: request fewer keys (--limit), or iterate with one range over .kvs',
+            'too much data to hold in memory for this expression: request fewer keys (--limit), or use a single range over .kvs, which is streamed',
           );
       },
       end: () => texts.get?.({ ...head, kvs: all }),

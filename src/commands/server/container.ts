@@ -79,6 +79,8 @@ export function checkHealth(path = findHealthSocket(), timeoutMs = healthTimeout
     socket.setTimeout(timeoutMs, () => finish('unhealthy: the health check timed out; the member may have no quorum'));
     socket.on('data', (text: string) => (answer += text));
     socket.on('end', () => finish(answer === '' ? 'unhealthy: the member closed the connection' : answer));
-    socket.on('error', () => finish('unhealthy: no member serves here yet, or it runs without TSETCD_HEALTH_SOCKET=1'));
+    socket.on('error', () =>
+      finish('unhealthy: no member serves here yet, or the member was started without TSETCD_HEALTH_SOCKET=1'),
+    );
   });
 }

@@ -37,7 +37,7 @@ export async function joinClientOptions(
     });
     if (user !== '' && unknown)
       throw new JoinError(
-        '--join-user with --auto-tls: the password would be sent to an unverified server; give the members certificates',
+        '--join-user with --auto-tls would send the password to an unverified server; use CA-signed certificates on the members instead',
       );
     const password =
       user === '' ? undefined : passwordFile === '' ? env['TSETCD_JOIN_PASSWORD'] : readPasswordFile(passwordFile);

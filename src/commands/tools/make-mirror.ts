@@ -211,7 +211,7 @@ export const makeMirrorCommand: CommandSpec = {
     try {
       const from = rev > 1 ? rev : (await mirror.base()) + 1;
       await mirror.changes(from, flags.int('max-txn-ops'));
-      throw new CommandError(ExitCode.Error, 'the source ended the watch');
+      throw new CommandError(ExitCode.Error, 'mirroring stopped, because the source cluster ended the watch');
     } catch (error) {
       if (error instanceof WatchCanceledError)
         throw new CommandError(ExitCode.Error, error.compactRevision === 0 ? error.message : errors.compacted.message);

@@ -58,7 +58,7 @@ export interface TerminalSize {
 export function renderTopLines({ load, changes }: TopViewData, { rows, columns: width }: TerminalSize): string[] {
   const leases = load.leases === undefined ? [] : [`leases: ${load.leases}`];
   const known = [`members: ${load.members.length}`, `revision: ${load.revision}`];
-  const unknown = ['members: not known, since a gRPC proxy answers: give their endpoints'];
+  const unknown = ['members: hidden by a gRPC proxy (pass their URLs with --endpoints)'];
   const head = [...(load.members.length === 0 ? unknown : known), ...leases].join('  ');
   let lines = tableLines(load.members, columns);
   for (let without = 1; without <= optionalColumns.length && (lines[0]?.length ?? 0) > width; without++)
