@@ -175,7 +175,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
       // A common mistake: with DIR=/data/, as shell completion writes it, "$DIR.new" is inside the data directory.
       if (resolve(flags.string('to')).startsWith(`${resolve(flags.string('data-dir'))}${sep}`))
         writeStderr(
-          `${flags.string('to')} is inside the old data directory: move it elsewhere before you start the member, or it is removed with the old one\n`,
+          `${flags.string('to')} is inside the old data directory: move it elsewhere before you start the member, or deleting the old directory will delete the new one too\n`,
         );
     },
   };

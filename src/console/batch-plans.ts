@@ -116,7 +116,11 @@ function parseCopyOrMove(batch: CopyMoveBatch): BatchPlanner {
   const { one } = batch;
   if (from.length === 0 || to.length === 0) throw new BadRequest('a name must not be empty');
   if (one ? compareBytes(from, to) === 0 : hasPrefix(from, to) || hasPrefix(to, from))
-    throw new BadRequest(one ? 'both names are the same' : 'neither name may begin with the other');
+    throw new BadRequest(
+      one
+        ? 'the source and the destination are the same'
+        : 'the source and destination prefixes overlap: neither may begin with the other',
+    );
   const options = { move: batch.what === 'move', overwrite: batch.overwrite === true };
   const reads = mergeOverlappingRanges([keyRange(from, one), keyRange(to, one)]);
   return {

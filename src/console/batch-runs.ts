@@ -73,7 +73,7 @@ export class BatchRunScheduler {
     });
     if (!isOver)
       throw new BadRequest(
-        'These keys are being changed, perhaps by another page. Stop that, or try again when it has ended.',
+        'These keys are being changed, perhaps in another tab. Stop that change, or try again when it has finished.',
       );
   }
 
@@ -151,7 +151,7 @@ export class BatchRun {
 
   /** The error for a batch that was stopped while its page is still connected. */
   get refusal(): Error {
-    return new BadRequest('This was stopped in another tab, or is being undone.');
+    return new BadRequest('This change was stopped in another tab, or is being undone.');
   }
 }
 

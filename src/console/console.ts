@@ -236,7 +236,7 @@ export class WebConsole {
     // The host name needs checking only without TLS, since with TLS the browser has verified it against the
     // certificate.
     if (!request.secure && isIP(name) === 0 && name !== 'localhost' && !this.#hosts.has(name))
-      return `This console is not known as ${JSON.stringify(name)}. Open it by its IP address. ${proxied}`;
+      return `This console does not accept the host name ${JSON.stringify(name)}. Open the console by its IP address. ${proxied}`;
     const origin = request.headers.get('origin')?.toLowerCase();
     const own = `${request.secure ? 'https' : 'http'}://${request.host}`.toLowerCase();
     if (origin !== undefined && origin !== own && !this.#publicOrigins.has(origin))
@@ -272,7 +272,7 @@ export class WebConsole {
       if (aborted) return;
       if (body === undefined) {
         fail(response, 413, {
-          error: `this is too large: the console takes at most ${consoleRequestBytesMax / 1024 / 1024} MB at once`,
+          error: `the request is too large: the console takes at most ${consoleRequestBytesMax / 1024 / 1024} MB at once`,
         });
         return;
       }

@@ -284,7 +284,7 @@ class Decoder {
     const reader = this.#reader;
     if (wire === 2) return asBuffer(reader.bytes()).toString('base64');
     if (wire === 0) return narrowBigint(reader.bigInt64());
-    throw new ProtoDecodeError('the value is not of this type');
+    throw new ProtoDecodeError('the value does not match the protobuf message type');
   }
 
   #value(scope: string, type: string, wire: number): unknown {
@@ -294,7 +294,8 @@ class Decoder {
     if (name === undefined && values === undefined && !scalars.has(type)) return this.#unknownValue(wire);
     const expected = /^s?fixed32$|^float$/.test(type) ? 5 : /^s?fixed64$|^double$/.test(type) ? 1 : 0;
     const long = name !== undefined || type === 'string' || type === 'bytes';
-    if (wire !== (long ? 2 : expected)) throw new ProtoDecodeError('the value is not of this type');
+    if (wire !== (long ? 2 : expected))
+      throw new ProtoDecodeError('the value does not match the protobuf message type');
     if (name !== undefined) return this.message(name, reader.messageEnd());
     switch (type) {
       case 'string':

@@ -181,7 +181,7 @@ function autoDecode(value: Uint8Array): DecodedValue {
       value,
       value.length <= parsedMax ? [allowFinalNewline(decodeMsgpackMap)] : [],
     );
-    if (content === undefined) throw new ProtoDecodeError('it is neither text nor in a known format');
+    if (content === undefined) throw new ProtoDecodeError('the value is neither text nor in a known format');
     return content;
   }
   const all = utf8Text(value);

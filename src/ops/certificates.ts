@@ -100,7 +100,7 @@ export async function issueCertificate(
   if (!/^[A-Za-z0-9_][A-Za-z0-9._@-]{0,127}$/.test(name) || name === 'ca')
     throw new CertificateError(
       `the name ${JSON.stringify(name)} cannot be used as a file name`,
-      'use letters, digits and . _ @ -; the common name may differ: --cn',
+      'use letters, digits and . _ @ -; to set a different common name, pass --cn',
     );
   checkName(commonName);
   for (const h of hosts) checkHost(h);
@@ -352,7 +352,7 @@ export function inspectCertificate(o: CertificateCheckOptions): CertificateRepor
       `${o.certFile} holds no certificate${key ? ', but a key' : ''}`,
       key
         ? 'the certificate and key arguments are swapped'
-        : 'it must be PEM; for DER: openssl x509 -inform der -in FILE',
+        : 'the file must be PEM; convert a DER file with: openssl x509 -inform der -in FILE',
     );
   }
   const chain: X509Certificate[] = [];
@@ -649,7 +649,7 @@ function examineStrength(leaf: X509Certificate, add: AddFinding): void {
       'error',
       'strength',
       `an RSA key of ${details?.modulusLength} bits is too short`,
-      `${rsaBitsMin} or more, or an elliptic curve`,
+      `use an RSA key of ${rsaBitsMin} bits or more, or an elliptic curve key`,
     );
   const raw = leaf.raw.toString('hex');
   const weak = weakSignatures.find(([, der]) => raw.includes(der));

@@ -67,7 +67,7 @@ export async function serveConsole(
   if (secure && (cert === '' || key === '')) return { refused: 'TLS needs both --listen-cert and --listen-key' };
   if (!local && !secure)
     return {
-      refused: `${address.host === '' ? 'every address' : address.host} can be reached from other machines: give --listen-cert and --listen-key, or listen on 127.0.0.1 and use a tunnel (ssh -L)`,
+      refused: `${address.host === '' ? 'every address' : address.host} can be reached from other machines, so the console requires TLS: give --listen-cert and --listen-key, or listen on 127.0.0.1 and use a tunnel (ssh -L)`,
     };
   const toText = (fields: LogFields = {}): string =>
     JSON.stringify(fields, (_name, value: unknown) => (value instanceof Error ? value.message : value));

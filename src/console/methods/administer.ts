@@ -117,7 +117,7 @@ async function addUser(
   await addRole(access, name, permission).catch((error: unknown) => {
     if (findEtcdErrorName(error) !== 'roleAlreadyExist') throw error;
     throw new BadRequest(
-      `a role named ${name} already exists: delete it first, or add the user without a key and grant it the role`,
+      `a role named ${name} already exists: delete it first, or leave the key empty and grant the user that role afterwards`,
     );
   });
   let isAdded = false;

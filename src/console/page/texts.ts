@@ -36,7 +36,7 @@ export const englishTexts = {
 
   /** Shown above every view after the cluster was replaced, until the page is reloaded. */
   replaced:
-    'This is another cluster, or one that was restored from a backup or recreated: this page shows outdated data.',
+    'The console now reaches another cluster, or the cluster was restored from a backup or recreated: this page shows outdated data.',
   reload: 'Reload the page',
   otherCluster: 'This is the console of another cluster now.',
 
@@ -164,7 +164,7 @@ export const englishTexts = {
       proto: 'Protobuf (.proto file)',
     },
     form: 'Show as',
-    schema: 'The .proto file of the program',
+    schema: 'The .proto file that describes this value',
     type: 'Message',
     version: (n: number) => `version ${n}`,
     modified: (rev: number) => `revision ${rev}`,
@@ -271,7 +271,7 @@ export const englishTexts = {
     empty: 'Changes appear here as they happen.',
     rate: (n: number) => `${formatThousands(n)} per second`,
     missed: (n: number) =>
-      `Up to ${formatThousands(n)} more, not shown: they came too fast, or while the page was disconnected.`,
+      `Up to ${formatThousands(n)} more changes are not shown: they came too fast, or while the page was disconnected.`,
     label: 'Changes',
   },
 
@@ -302,7 +302,7 @@ export const englishTexts = {
     membersUp: (up: number, all: number) => `${up} of ${all} members ${up === 1 ? 'is' : 'are'} up.`,
     healthy: 'The cluster is healthy.',
     slowDisk: (ms: number) => `Writes wait for this member’s disk: a sync took ${ms} ms on average in the last minute.`,
-    slowDiskRemedy: 'Give it a dedicated SSD. Up to 10 ms is good.',
+    slowDiskRemedy: 'Give the member a dedicated SSD. A sync should take 10 ms or less.',
     members: 'Members',
     leader: 'leader',
     follower: 'follower',
@@ -525,7 +525,7 @@ export const englishTexts = {
     },
     move: {
       button: 'Rename',
-      about: 'Each key is written under its new name and deleted under the old one at once.',
+      about: 'Each key is written under its new name and deleted under the old one in the same transaction.',
       planned: (n: number) => `${plural(n, 'key')} will be renamed to:`,
       halfway: (done: number, total: number) =>
         `Not finished. Renamed so far: ${formatThousands(done)} of ${plural(total, 'key')}, perhaps more. The others have their old names.`,
@@ -564,12 +564,12 @@ export const englishTexts = {
     },
     'two-clusters': {
       text: 'This member leads a cluster of its own, since it was rescued or started with --force-new-cluster: each cluster accepts writes that the other never receives.',
-      remedy: 'Take a snapshot of both, and continue with one. `tsetcd doctor` says how.',
+      remedy: 'Take a snapshot of both clusters, and continue with one. `tsetcd doctor` says how.',
     },
     apart: {
-      text: 'This member and another one have no connection with each other: the cluster may depend on a third one for its quorum.',
+      text: 'This member and another one have no connection with each other: the cluster may depend on a third member for its quorum.',
       remedy:
-        'Check whether both reach each other at their peer URLs: firewalls, routes, names. `tsetcd doctor` names both.',
+        'Check that the two members can reach each other at their peer URLs (firewalls, routes, DNS). `tsetcd doctor` shows which two they are.',
     },
     'no-space': {
       text: 'The database has reached its quota: the cluster rejects writes.',
@@ -686,12 +686,12 @@ export const englishTexts = {
       }),
       'take-role': (name: string, role: string) => ({
         title: `Revoke ${role} from ${name}`,
-        about: `${name} loses what only this role allows, at once.`,
+        about: `${name} immediately loses the permissions of this role, unless another role grants them.`,
         button: 'Revoke',
       }),
       'delete-role': (role: string) => ({
         title: `Delete the role ${role}`,
-        about: 'All users who have this role lose what only it allows, at once.',
+        about: 'All users who have this role lose its permissions immediately, unless another role grants them.',
         button: 'Delete',
       }),
       grant: (role: string) => ({

@@ -96,7 +96,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       'the list of members',
     );
     if (known === undefined || !isGrpcProxyMemberList(known.members)) return known;
-    unseen.push('the members: a gRPC proxy answers, which lists itself in their place: give the endpoints of members');
+    unseen.push('the member list, because a gRPC proxy answers and lists only itself: give the endpoints of members');
     return undefined;
   };
   try {
@@ -395,7 +395,9 @@ async function fetchDataHashes(
   );
   const isTooLarge = !options.deep && here.some(({ status }) => status.dbSizeInUse > hashedBytesMax);
   if (isTooLarge && here.length > 1)
-    unseen.push('whether the members hold the same data: --deep reads all of it to compare');
+    unseen.push(
+      'whether the members hold the same data: the database is large, so pass --deep to read and compare all of it',
+    );
   if (isTooLarge) return { hashes: [], isCorrupt: false };
   const revision = Math.min(...here.map(({ status }) => status.header?.revision ?? 0));
   const timeoutMs = options.deep ? deepHashTimeoutMs : options.probeTimeoutMs;

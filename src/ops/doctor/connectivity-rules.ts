@@ -258,11 +258,13 @@ function remedyForProbeFailure(
       if (/unknown authority/.test(why)) return 'pass the CA that signed it: --cacert=FILE';
       if (/expired|not yet valid/.test(why))
         return 'give the member a new certificate: `cert issue` makes one; also check the clocks';
-      return `use a name that is in its certificate, or give it a certificate for ${text(host)}: \`cert issue\` makes one`;
+      return `use a name that is in the member's certificate, or give the member a certificate for ${text(host)}: \`cert issue\` makes one`;
     case 'client-certificate':
       return 'give a certificate signed by a CA that the member trusts: --cert=FILE --key=FILE';
     case 'peer-port':
-      return instead === undefined ? 'give the port of its --listen-client-urls' : `use --endpoints=${text(instead)}`;
+      return instead === undefined
+        ? "give the port of the member's --listen-client-urls"
+        : `use --endpoints=${text(instead)}`;
     case 'not-etcd':
       return 'use the client port of a member, as set by its --listen-client-urls';
     case 'failing':

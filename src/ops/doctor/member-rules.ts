@@ -24,17 +24,17 @@ const corruptingReleases = { from: '3.5.0', before: '3.5.3' };
 
 /** The remedy when there is certainly no leader. */
 const noLeaderRemedy =
-  'start the members that are down; if all are running, check their logs to see why they cannot reach each other. Never remove one now; when half of them or more are permanently lost: cluster rescue';
+  'start the members that are down; if all are running, check their logs to see why they cannot reach each other. Never remove one now. If half of the voters or more are permanently lost, use cluster rescue';
 /**
  * The remedy when no probed member has a leader, but the other members may have one. It advises against removing a
  * member or forcing a new cluster, which would lose the writes of those other members.
  */
 const leaderElsewhereRemedy =
-  'check the other members too, by passing their own addresses to --endpoints, and start those that are down. Never remove one now, and do not force a new cluster: the others may be serving. When they are permanently lost: docs/runbooks/quorum-loss.md';
+  'check the other members too, by passing their own addresses to --endpoints, and start those that are down. Never remove one now, and do not force a new cluster: the others may be serving. If they are permanently lost, see docs/runbooks/quorum-loss.md';
 
 /** The remedy if the database is still full after old revisions were compacted. */
 const fullDatabaseRemedy =
-  'if it stays full, delete keys and repeat this, or raise --quota-backend-bytes of all members';
+  'if it stays full, delete keys and repeat these commands, or raise --quota-backend-bytes of all members';
 
 export function* findMemberProblems(c: RuleContext): Generator<DoctorFinding, void> {
   yield* checkClusterHealth(c);
@@ -103,7 +103,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
           `${name} was added, and never started`,
           leader === ''
             ? 'start it, with server --join or --initial-cluster-state=existing: it cannot be removed while the cluster has no leader'
-            : `${c.command(`member remove ${member}`)}  # unless it is just being started; or start it, with --initial-cluster-state=existing. If it has data from before, the others have lost theirs: cluster rescue`,
+            : `${c.command(`member remove ${member}`)}  # unless it is just being started. To keep the member, start it with --initial-cluster-state=existing. If it already has data, the other members have lost theirs: use cluster rescue`,
         );
         break;
       case 'learner':
@@ -160,7 +160,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
 function learnerRemedy(c: RuleContext, lines: readonly MemberOverview[], member: string | undefined): string {
   const voters = lines.filter((m) => !m.learner).length;
   if (voters === 0)
-    return 'repeat this with the endpoint of a voter (--endpoints=URL): a learner neither lists the members nor promotes one';
+    return 'run doctor again with the endpoint of a voter (--endpoints=URL): a learner neither lists the members nor promotes one';
   if (c.health.leader === 0n)
     return 'first make sure that there is a leader: only then can it be promoted (member promote)';
   if (!hasCaughtUp(lines, member)) return 'wait until it has caught up: only then can it be promoted (member promote)';
@@ -193,7 +193,7 @@ function* checkAlarms(c: RuleContext): Generator<DoctorFinding, void> {
       yield isCorrupt
         ? {
             ...found,
-            remedy: 'first fix the inconsistent data, see below: clearing this alarm also clears that one',
+            remedy: 'first fix the inconsistent data (see below), because alarm disarm clears all alarms at once',
           }
         : found;
     }
@@ -252,7 +252,7 @@ function describeDisconnectedMembers(c: RuleContext, a: bigint, b: bigint): [wha
   const names = needed.map((m) => c.nameOf(m.id)).join(' or ');
   return [
     `${c.nameOf(a)} (${urlOf(a)}) and ${c.nameOf(b)} (${urlOf(b)}) have no connection with each other${names === '' ? '' : `: without ${names}, nothing can be written`}`,
-    `let each reach the peer URL of the other: check firewalls, routes and names. On the machine of ${c.nameOf(a)}, this has to answer: curl -k ${urlOf(b)}/version; on that of ${c.nameOf(b)}: curl -k ${urlOf(a)}/version`,
+    `let each reach the peer URL of the other: check firewalls, routes and DNS. To test, run curl -k ${urlOf(b)}/version on the machine of ${c.nameOf(a)}, and curl -k ${urlOf(a)}/version on the machine of ${c.nameOf(b)}`,
   ];
 }
 
@@ -302,7 +302,7 @@ function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
 const corruptRowText =
   'a record is corrupt on the disk of the member: its key, or an earlier version of it, cannot be read. All other keys are still served';
 const corruptRowRemedy =
-  "check the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md saves everything else to another disk";
+  "check the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md shows how to copy the intact data to another disk";
 
 /** Reports a corrupt record on disk even if no CORRUPT alarm is raised, since disarming the alarm repairs nothing. */
 function* checkCorruptRows({ facts }: RuleContext): Generator<DoctorFinding, void> {
@@ -322,14 +322,14 @@ function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   if (c.facts.members?.length === 1 && c.facts.hashes.length === 0)
     return {
       ...about,
-      what: 'the alarm CORRUPT is on: a record is corrupt on the disk, or the data differed while there were other members',
-      remedy: `see the log of the member. If it names a corrupt record: docs/runbooks/damaged-data.md; if not, take a snapshot, see that the data is right, and then: ${disarm}`,
+      what: 'the alarm CORRUPT is on: a record is corrupt on the disk, or the data differed between this member and former members',
+      remedy: `see the log of the member. If it names a corrupt record, follow docs/runbooks/damaged-data.md. If not, take a snapshot, verify the data, and then run: ${disarm}`,
     };
   if (c.facts.members?.length === 1)
     return {
       ...about,
-      what: 'the alarm CORRUPT is still on, and the cluster may refuse writes, though all data can be read: it differed while there were other members, or a corrupt record was left out since',
-      remedy: `${disarm}  # when you have taken a snapshot, and seen that the data is right: no other member is left to compare it with`,
+      what: 'the alarm CORRUPT is still on, and the cluster may refuse writes, though all data can be read. Either the data differed between this member and former members, or the corrupt record that raised the alarm has since been dropped',
+      remedy: `${disarm}  # when you have taken a snapshot and verified the data yourself, since no other member is left to compare the data with`,
     };
   const compare = c.commandAt('endpoint hashkv');
   if (id === 0n)
@@ -341,7 +341,7 @@ function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   return {
     ...about,
     what: `${c.nameOf(id)} has different data from the other members`,
-    remedy: `${compare}  # shows it. Take a snapshot of it, then member remove ${id.toString(16)} and let it join with an empty data directory; then alarm disarm`,
+    remedy: `${compare}  # shows the difference. Take a snapshot of the member, then member remove ${id.toString(16)} and let it join with an empty data directory; then alarm disarm`,
   };
 }
 
@@ -401,7 +401,7 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
       severity: 'critical',
       what: `the endpoints belong to ${clusters.size} clusters: ${[...clusters].join(', ')}`,
       remedy:
-        'give the endpoints of one cluster; if they should form one cluster, they were started with different --initial-cluster or --initial-cluster-token',
+        'give the endpoints of one cluster; if these members were meant to form one cluster, they were started with different --initial-cluster or --initial-cluster-token',
     };
   else yield* checkDivergedMembers(c, members);
   yield* checkDuplicateMembers(c);
@@ -429,7 +429,7 @@ function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFi
       member: id.toString(16),
       what: `${endpoints.map((endpoint) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')} are ${endpoints.length} processes with the same member id: each takes writes that the others never get`,
       remedy:
-        'take a snapshot of each, keep one, and let the others join it with empty data directories: server --join. They were started without --initial-cluster, or one has a copy of the data directory of the other',
+        'take a snapshot of each, keep one, and let the others join it with empty data directories: server --join. Either the processes were started without --initial-cluster, or one has a copy of the data directory of the other',
     };
   }
 }
@@ -495,7 +495,7 @@ function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
       id: 'downgrade',
       severity: 'warning',
       what: `a downgrade to ${majorMinorVersion(under.targetVersion)} is under way`,
-      remedy: `${c.command('downgrade cancel')}  # cancels it; or start each member with that version`,
+      remedy: `${c.command('downgrade cancel')}  # cancels the downgrade; to finish it instead, restart each member with the target version`,
     };
   for (const { id, name, status } of c.met) {
     const { version } = status;
@@ -535,7 +535,7 @@ function* checkDataHashes(c: RuleContext): Generator<DoctorFinding, void> {
       id: 'different-data',
       severity: 'critical',
       what: `members hold different data: ${same.map((h) => `${c.nameOf(h.member)} ${h.hash}`).join(', ')}`,
-      remedy: `${c.commandAt('endpoint hashkv')}  # shows it again. Take a snapshot of each before anything else, then replace the one that is wrong`,
+      remedy: `${c.commandAt('endpoint hashkv')}  # shows the hashes again. Take a snapshot of each member before anything else, then replace the one that is wrong`,
     };
   }
 }

@@ -62,7 +62,7 @@ export function* findMetricProblems(c: RuleContext): Generator<DoctorFinding, vo
         ...about,
         id: 'descriptors',
         severity: 'warning',
-        what: `${met.name} has used ${Math.round(100 * used)} % of the files and connections that it may open`,
+        what: `${met.name} has used ${Math.round(100 * used)} % of its file descriptor limit`,
         remedy: 'raise the limit: LimitNOFILE= of its systemd unit, or ulimit -n',
       };
     const free = metrics.sum('tsetcd_disk_free_bytes') ?? Infinity;
@@ -91,7 +91,7 @@ function* checkLatency(
     const found = detectSlowDisk(latency, limits);
     if (found?.isSure !== true) continue;
     const { severity, times, of, seconds } = found;
-    const what = `${name} ${verb} slowly: just now it took ${Math.round(seconds * 1000)} ms or more, ${times} of ${of} times`;
+    const what = `${name} ${verb} slowly: just now it took ${Math.round(seconds * 1000)} ms or more in ${times} of ${of} samples`;
     yield { ...about, id: kind, severity, what, remedy };
   }
   // A linearizable read on a follower takes two round trips: to the leader, and from the leader to the other members.

@@ -181,7 +181,7 @@ class ClusterJoiner {
         );
         this.#log.info('the cluster has this member as a learner', { 'member-id': formatIdAsHex(member?.ID ?? 0n) });
         // The next check will find this member in the list.
-        return { key: 'added', what: 'its members have not applied the addition of this member yet' };
+        return { key: 'added', what: 'the other members have not applied the addition of this member yet' };
       }
       if (own.name !== '' || own.clientURLs.length > 0) throw new JoinError(missingDataMessage(own, this.#config));
       // A starting member fetches the member list from one of its peers, so wait until that peer knows about the new
@@ -262,7 +262,7 @@ class ClusterJoiner {
         };
       return {
         key: 'learner',
-        what: `${learners.map((m) => m.name).join(', ')} is a learner, and there may be only ${maxLearners} (--max-learners): tsetcd member promote ${formatIdAsHex(learners[0]?.ID ?? 0n)} promotes it`,
+        what: `${learners.map((m) => m.name).join(', ')} is a learner, and there may be only ${maxLearners} (--max-learners): promote it with tsetcd member promote ${formatIdAsHex(learners[0]?.ID ?? 0n)}`,
         forMs: learnerMs,
       };
     }
@@ -272,12 +272,12 @@ class ClusterJoiner {
         key: `unstarted ${unstarted.ID}`,
         what:
           `member ${formatIdAsHex(unstarted.ID)} at ${unstarted.peerURLs.join(',')} was added and has not started: ` +
-          `start it, or tsetcd member remove ${formatIdAsHex(unstarted.ID)}`,
+          `start it, or remove it with tsetcd member remove ${formatIdAsHex(unstarted.ID)}`,
       };
     if (view === undefined)
       return {
         key: 'peers',
-        what: `no member answers at its peer URL (${peerUrls.join(', ')}); they must be reachable from this machine; change them with tsetcd member update`,
+        what: `no member answers at its peer URL (${peerUrls.join(', ')}): the peer URLs must be reachable from this machine; if they are wrong, change them with tsetcd member update`,
       };
     if (view.clusterId !== clusterId)
       throw new JoinError(
@@ -288,7 +288,7 @@ class ClusterJoiner {
 
   async #checkVersion(peerUrls: readonly string[]): Promise<JoinBlocker | undefined> {
     const { cluster = 'not_decided' } = (await this.#remote.version(peerUrls, peerMs)) ?? {};
-    if (cluster === 'not_decided') return { key: 'version', what: 'its members have not agreed on a version yet' };
+    if (cluster === 'not_decided') return { key: 'version', what: 'the members have not agreed on a version yet' };
     const tooOld = checkJoinableClusterVersion(cluster);
     if (tooOld !== undefined) throw new JoinError(tooOld);
     if (
@@ -315,24 +315,27 @@ class ClusterJoiner {
       case 'unhealthy':
       case 'memberNotEnoughStarted':
       case 'memberNotEnoughStartedUnknown':
-        return { key: reason, what: `one more failure could stop it (${what}). ${await this.#describeDownMembers()}` };
+        return {
+          key: reason,
+          what: `one more failure could stop the cluster (${what}). ${await this.#describeDownMembers()}`,
+        };
       case 'userEmpty':
       case 'userNotFound':
       case 'permissionDenied':
       case 'authFailed':
       case 'invalidAuthToken':
         throw new JoinError(
-          `authentication is enabled, and adding a member requires a user with the root role (${what}): --join-user NAME, and the password in TSETCD_JOIN_PASSWORD or --join-password-file`,
+          `authentication is enabled, and adding a member requires a user with the root role (${what}): pass --join-user NAME, with the password in TSETCD_JOIN_PASSWORD or --join-password-file`,
         );
       case 'peerURLExist':
         throw new JoinError(
-          `some of ${this.#config.initialAdvertisePeerUrls.join(', ')} belong to another member already: tsetcd member list shows it`,
+          `some of ${this.#config.initialAdvertisePeerUrls.join(', ')} belong to another member already: tsetcd member list shows which one`,
         );
     }
     // A protocol error suggests that the user gave a peer port, which speaks HTTP/1.
     if (what.includes('protocol error'))
       throw new JoinError(
-        `no member serves clients at ${this.#config.join.endpoints.join(', ')}: give a port of its --listen-client-urls, usually 2379 (${what})`,
+        `no member serves clients at ${this.#config.join.endpoints.join(', ')}: give a port from a member's --listen-client-urls, usually 2379 (${what})`,
       );
     if (
       error.code === Code.Unavailable ||
@@ -446,7 +449,7 @@ export function requestPromotionToVoter(
     const isSecond = wouldBeSecondVoter(member);
     if (isSecond && clock.mono() - began < waitMs) {
       report(
-        `the cluster has one voter, and two voters tolerate no failure: this member has to run for ${waitMs / 1000} s first, or a third member has to join`,
+        `the cluster has one voter, and two voters tolerate no failure: this member stays a learner until it has run for ${waitMs / 1000} s or a third member joins`,
       );
       again();
       return;
@@ -463,7 +466,7 @@ export function requestPromotionToVoter(
       if (permanentErrors.includes(etcdErrorName(error))) return;
       report(
         isForwardedPromoteError(new RpcError(error))
-          ? `${error.message}: an etcd leader may require a login for this: tsetcd member promote ${formatIdAsHex(member.memberId)} --user=root`
+          ? `${error.message}; an etcd leader may require a login to promote a learner, so run tsetcd member promote ${formatIdAsHex(member.memberId)} --user=root`
           : error.message,
       );
       again();

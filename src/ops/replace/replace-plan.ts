@@ -233,7 +233,7 @@ export class ReplacementPlanner {
     if (next !== undefined && next.name !== '' && next.name !== this.name)
       throw new OperationError(
         'usage',
-        `${this.urls.join(',')} are the peer URLs of ${toPrintableText(next.name)}, which is a member already: give those of ${toPrintableText(this.name)}`,
+        `${this.urls.join(',')} are the peer URLs of ${toPrintableText(next.name)}, which is a member already: give the peer URLs of ${toPrintableText(this.name)}`,
       );
     const taken = members.find((m) => m !== next && m !== old && m.peerURLs.some((url) => this.urls.includes(url)));
     if (taken !== undefined)
@@ -245,7 +245,7 @@ export class ReplacementPlanner {
     if (served !== undefined)
       throw new OperationError(
         'usage',
-        `${this.urls.join(',')}: clients reach ${toPrintableText(served.name)} there; give the address at which the other members reach ${toPrintableText(this.name)}`,
+        `${this.urls.join(',')}: clients reach ${toPrintableText(served.name)} there, so this is not a peer URL; give the address at which the other members reach ${toPrintableText(this.name)}`,
       );
     const namesake = members.find((m) => m.name === this.name && m !== next && m !== old);
     if (namesake !== undefined)
@@ -261,7 +261,7 @@ export class ReplacementPlanner {
       : `the old member itself is called ${toPrintableText(this.name)}`;
     throw new OperationError(
       'usage',
-      `${same}, which may still run${was.why === '' ? '' : ` (${was.why})`}: stop it first, if its machine or its disk is to be replaced; or give the new one its own --name and --peer-urls`,
+      `${same}, which may still run${was.why === '' ? '' : ` (${was.why})`}: stop it first if you are replacing its machine or its disk; otherwise give the new member its own --name and --peer-urls`,
     );
   }
 

@@ -219,8 +219,8 @@ export class Replacement {
   #printNextSteps(oldStays: boolean): void {
     this.#reporter.log(
       oldStays
-        ? `when it runs, run this command again: ${this.#old} stays until then`
-        : 'when it runs, run this command again; a member that was started with --join is promoted automatically',
+        ? `once the new member is running, run this command again: ${this.#old} stays until then`
+        : 'once the new member is running, run this command again; a member that was started with --join is promoted automatically',
     );
   }
 

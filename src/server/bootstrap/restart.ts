@@ -131,7 +131,7 @@ function refuseMismatchedData(
   if (consistentIndex < snapshotIndex)
     throw new UnusableDataError(
       `failed to find database snapshot file (snap: snapshot file doesn't exist): ${snapshotter.databasePath(snapshotIndex)}; ` +
-        `the store reaches raft index ${consistentIndex}, the newest snapshot ${snapshotIndex}`,
+        `the store reaches raft index ${consistentIndex}, but the newest snapshot is at index ${snapshotIndex}`,
     );
   if (recovered.lastIndex < consistentIndex)
     throw new UnusableDataError(
