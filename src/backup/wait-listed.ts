@@ -29,7 +29,7 @@ export async function waitUntilFilesListed(
     if (attempt === listAttemptsMax)
       throw new FileNotListedError(
         `${storage.name} has ${missing}, but does not list it`,
-        'backups in this location could not be found for a restore',
+        'a restore would not find the backups in this location',
       );
     await wait(pauseMs);
   }

@@ -65,7 +65,7 @@ export function resolveChannelTls(tls: TlsOptions | undefined): ChannelTls | und
   const { caFile, certFile, keyFile, ca, cert, key, ...more } = tls;
   for (const name of ['ca', 'cert', 'key'] as const)
     if (tls[name] !== undefined && tls[`${name}File`] !== undefined)
-      throw new TypeError(`tls has either ${name} or ${name}File`);
+      throw new TypeError(`give either tls.${name} or tls.${name}File, not both`);
   const given = pem({ ca, cert, key });
   if (caFile === undefined && certFile === undefined && keyFile === undefined) return { ...more, ...given };
   const files = loadTlsFromFiles({ caFile, certFile, keyFile });
@@ -82,9 +82,7 @@ function pem(given: PemMaterial): TlsMaterial {
   const readMaterial = (name: keyof TlsMaterial): Uint8Array | undefined => {
     const value = given[name];
     if (typeof value === 'string' && !value.includes('-----BEGIN'))
-      throw new TypeError(
-        `tls.${name} must be a certificate or key in PEM; the name of a file is given as ${name}File`,
-      );
+      throw new TypeError(`tls.${name} must be a certificate or key in PEM; to give a file name, use tls.${name}File`);
     return typeof value === 'string' ? utf8Bytes(value) : value;
   };
   return { ca: readMaterial('ca'), cert: readMaterial('cert'), key: readMaterial('key') };

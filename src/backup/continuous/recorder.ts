@@ -449,7 +449,7 @@ class ChainRecorder {
     if (revision < before.revision)
       throw this.#abandonChain(
         new HistoryDiverged(
-          `the cluster was restored or recreated: it is at revision ${revision} instead of ${before.revision}`,
+          `the cluster was restored or recreated: its revision went back from ${before.revision} to ${revision}`,
         ),
       );
     this.#lag.markResponsive();

@@ -275,7 +275,7 @@ export class SegmentWriter {
       return;
     }
     throw new StorageReplaced(
-      `${storage.name} does not have the newest changes any more`,
+      `${storage.name} does not have the newest changes that this job wrote to it`,
       `if its disk is not mounted, mount it; otherwise the job starts over from the stored files in ${replacedMsMax / 60_000} minutes`,
     );
   }
@@ -324,7 +324,7 @@ export class SegmentWriter {
         if (error instanceof StorageReplaced && clock.mono() - beganMs > replacedMsMax) {
           this.#options.replaced?.();
           throw new BackupError(
-            `${storage.name} still does not have the newest changes: starting over from the stored files`,
+            `${storage.name} still does not have the newest changes that this job wrote to it: starting over from the stored files`,
           );
         }
         await sleep(clock, pauseMs, this.#hurry.signal);

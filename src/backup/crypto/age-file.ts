@@ -130,7 +130,7 @@ function invalidRecipientError(recipient: string): BackupError {
   const what = /^(age1|ssh-)/.test(recipient) ? `"${recipient}"` : 'one of the recipients';
   return new BackupError(
     `${what} is not an age public key`,
-    'age-keygen prints one, age1…; SSH and plugin keys are not supported',
+    'use a key from age-keygen, which begins with age1; SSH and plugin keys are not supported',
   );
 }
 
@@ -214,10 +214,14 @@ export async function ageIdentityToRecipient(identity: string): Promise<string> 
     if (/^(AGE-PLUGIN-|-----BEGIN )/.test(identity))
       throw new BackupError(
         'SSH and plugin keys are not supported for decryption',
-        '`age --decrypt -i FILE` may open it',
+        'try to decrypt the backup with `age --decrypt -i FILE`',
       );
-    throw new BackupError('this is not an age identity', 'it begins with AGE-SECRET-KEY-, and age-keygen makes one', {
-      cause: error,
-    });
+    throw new BackupError(
+      'this is not an age identity',
+      'an identity is a secret key from age-keygen, and begins with AGE-SECRET-KEY-',
+      {
+        cause: error,
+      },
+    );
   }
 }

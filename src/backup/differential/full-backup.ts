@@ -111,7 +111,9 @@ export function filterRemovableBackups(
   for (const e of held) needed.add(e.name);
   const [first] = held;
   if (first !== undefined)
-    report(`kept ${pluralizeCount(held.length, 'old backup')}: ${mayNeed(first)?.name} may need one of them\n`);
+    report(
+      `kept ${pluralizeCount(held.length, 'old backup')}: ${mayNeed(first)?.name} has no manifest, and may be a differential backup that needs one of them\n`,
+    );
   const free = expired.filter((e) => !needed.has(e.name));
   return [...free.filter((e) => e.since !== undefined), ...free.filter((e) => e.since === undefined)];
 }

@@ -49,7 +49,7 @@ export function adviseOnRestorePlan(
   if (further !== undefined) {
     const { name, time, host } = further.base;
     lines.push(
-      `${name} is older, of ${time} by the clock of ${host}, and has more: revision ${further.revision}; ${flags(further)} selects it`,
+      `${name} is older (${time} by the clock of ${host}), but reaches the later revision ${further.revision}; ${flags(further)} selects it`,
     );
   }
   const lost = findDivergedBackup(base, others);
@@ -75,18 +75,18 @@ function adviseOnClocks({ entries, nowMs }: RestoreGraph, base: Manifest, atMs: 
   if (later === undefined)
     return atMs === undefined && base.timeMs > nowMs
       ? [
-          `that time is in the future: the clock of ${base.host} or of this machine is wrong, and \`backup list\` may show a newer one`,
+          `this backup is dated in the future: the clock of ${base.host} or of this machine is wrong, so check \`backup list\` for a newer backup`,
         ]
       : [];
   const { name, host, time } = later;
   const container = [base, ...own].find((e) => manifestListsAsContained(e, later));
   if (container === undefined)
     return [
-      `${name} is ignored: its time by the clock of ${host}, ${time}, is in the future, and another backup reaches a later revision`,
+      `${name} is ignored: it is dated in the future (${time} by the clock of ${host}), and another backup reaches a later revision`,
     ];
-  const more = atMs === undefined ? '' : ', and it may contain writes made after --at';
+  const more = atMs === undefined ? '' : ', so the restored data may contain writes made after --at';
   return [
-    `${container === base ? 'it' : container.name} contains ${name}, whose time is later by the clock of ${host}, ${time}: a clock was wrong${more}`,
+    `${container === base ? 'this backup' : container.name} contains the data of ${name}, although that backup is dated later (${time} by the clock of ${host}): a clock was wrong${more}`,
   ];
 }
 

@@ -43,7 +43,7 @@ export function clockSkewWarnings(
     ...(to === undefined
       ? []
       : [
-          `according to the clock of another machine, revision ${to} had also been written by then; ${flags(to)} selects it`,
+          `according to the clock of another machine, revision ${to} had also been written by the time given with --at; ${flags(to)} selects it`,
         ]),
   ];
 }
@@ -77,6 +77,6 @@ export async function warnOfMissingChainEnd(
 export function describeRecorderStall({ fault, timeMs, revision }: BackupChainState): string | undefined {
   return (
     fault &&
-    `the continuous backup has had no changes since ${new Date(timeMs).toISOString()}, revision ${revision}: ${fault}`
+    `the continuous backup has recorded no changes since ${new Date(timeMs).toISOString()}, revision ${revision}: ${fault}`
   );
 }

@@ -136,7 +136,7 @@ async function startAndWrite(restored: {
     if (!(error instanceof RpcError)) throw error;
     throw new BackupError(
       `a member restored from ${backup}, with a store of ${bytes} bytes, accepts no writes: ${error.message}`,
-      'if your members have a larger quota, pass it as --quota-backend-bytes; an alarm in the backup needs `alarm disarm` after a restore',
+      'if your members have a larger quota, pass it as --quota-backend-bytes; if the backup contains an alarm, run `alarm disarm` after a real restore',
       { cause: error },
     );
   } finally {

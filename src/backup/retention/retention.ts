@@ -47,7 +47,7 @@ export function parseRetentionRules(parts: readonly string[]): RetentionRule[] {
     if (m === null)
       throw new BackupError(
         `invalid --keep rule "${part}"`,
-        'it takes a list such as 24h,7d,4w, of hours, days, weeks and years (y)',
+        'write a list such as 24h,7d,4w; the units are h (hours), d (days), w (weeks) and y (years)',
       );
     return { count: Number(m[1]), unit: m[2] as RetentionRule['unit'] };
   });

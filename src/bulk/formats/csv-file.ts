@@ -115,7 +115,9 @@ export function detectCsvLayout(name: string, lines: readonly InputLine[]): CsvL
 function decodeCell(cell: string, { isOwn }: CsvLayout, where: string): Uint8Array {
   if (!cell.startsWith('base64:')) return Buffer.from(cell.replace(apostropheEscapedPattern, ''), 'utf8');
   if (!isOwn)
-    throw invalidInputError(`${where}: is ${quoteExcerpt(cell)} text, or bytes? Put an apostrophe before text`);
+    throw invalidInputError(
+      `${where}: is ${quoteExcerpt(cell)} text, or bytes? If it is text, put an apostrophe before it`,
+    );
   const bytes = tryDecodeBase64(cell.slice('base64:'.length));
   if (bytes === undefined) throw invalidInputError(`${where}: ${quoteExcerpt(cell)} is not valid base64`);
   return bytes;
@@ -180,7 +182,7 @@ function parseRow(cells: readonly string[], shape: CsvLayout, where: string): Fi
     throw invalidInputError(`${where}: ${cells.length} cells where a key and a value are expected`);
   if (cells.slice(shape.cells).some((cell) => cell !== ''))
     throw invalidInputError(
-      `${where}: ${cells.length} cells where ${shape.cells} are expected: put a value with ${JSON.stringify(shape.separator)} in it in quotes`,
+      `${where}: ${cells.length} cells where ${shape.cells} are expected: if a value contains ${JSON.stringify(shape.separator)}, put it in double quotes`,
     );
   if (key === '') throw invalidInputError(`${where}: no key`);
   const lease = shape.lease === undefined ? '' : (cells[shape.lease] ?? '');
@@ -210,7 +212,7 @@ export async function* readCsvKeyValues(
   for await (const row of readRows(lines, name, shape)) {
     if (titles !== undefined)
       throw invalidInputError(
-        `${name}:${titles.number}: are these column titles or a key? Titles belong in the first line only; make a key of this name the last row`,
+        `${name}:${titles.number}: are these column titles or a key? Titles belong in the first line only; if this is a key, move its row to the end of the file`,
       );
     if (!isFirst && looksLikeHeader(row.cells, shape)) titles = row;
     else yield placed(row);

@@ -45,7 +45,7 @@ function quotedValue(text: string, end: number, where: string): string {
     // Shells and docker compose would insert a variable here, other programs would not.
     if (c === undefined)
       throw invalidInputError(
-        `${where}: .env parsers do not agree on what ${quoteExcerpt(whole).slice(1, -1)} is in double quotes: write its value, or \\$ for the character`,
+        `${where}: .env parsers do not agree on what ${quoteExcerpt(whole).slice(1, -1)} is in double quotes: write out the variable's value, or write \\$ for a literal dollar sign`,
       );
     const meant = escapes[c];
     if (meant === undefined) throw invalidInputError(`${where}: unknown escape ${whole}`);

@@ -43,7 +43,9 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
   const pairs = (text: string, line: number): readonly DocumentTree[] => {
     const [list, ...more] = parseYamlTrees(text, name, line);
     if (!isDocumentList(list) || more.length > 0)
-      throw invalidInputError(`${name}:${line}: an export has a single list of key-value pairs before its end marker`);
+      throw invalidInputError(
+        `${name}:${line}: an exported file must have exactly one list of key-value pairs before its end marker`,
+      );
     return list;
   };
   return {

@@ -66,7 +66,7 @@ function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean
   const [other = ''] = others;
   if (own.length === 1 || others.length > 1) return false;
   throw invalidInputError(
-    `${file}:${line}: one pair with the unknown field ${quoteExcerpt(other)}, or ${names.length} keys? Leave the field out of a pair; write keys of these names as a list: [{"key": ${quoteExcerpt(other)}, "value": "…"}, …]`,
+    `${file}:${line}: is this one pair with the unknown field ${quoteExcerpt(other)}, or ${names.length} keys? If it is one pair, remove that field. If these are keys, write them as a list such as [{"key": ${quoteExcerpt(other)}, "value": "…"}, …]`,
   );
 }
 
@@ -93,7 +93,7 @@ function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | 
     throw invalidInputError(`${file}:${o.line}: there are no values: this is what \`get --keys-only\` prints`);
   const refused = (line: number): OperationError =>
     invalidInputError(
-      `${file}:${line}: expected keys and values in base64, as \`get -w json\` prints them without --utf8: use \`export\``,
+      `${file}:${line}: expected keys and values in base64, as \`get -w json\` prints them without --utf8; create the file with \`export\` instead`,
     );
   const pairs = found.map((kv) => {
     const key = paddedBytes(kv.get('key'));
@@ -129,7 +129,7 @@ function parseConsulKeyValue(o: DocumentMap, file: string): KeyValueWithLine | u
   if (typeof key !== 'string') return undefined;
   const bytes = tryDecodeBase64(value ?? '');
   if (key === '' || bytes === undefined)
-    throw invalidInputError(`${file}:${o.line}: no key, or a value that is not valid base64`);
+    throw invalidInputError(`${file}:${o.line}: the key is empty, or the value is not valid base64`);
   return withLine(o.line, keyValueFromStrings(key, bytes));
 }
 

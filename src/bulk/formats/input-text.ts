@@ -116,7 +116,9 @@ export function openInputAsUtf8(name: string, content?: Uint8Array): number {
     return spoolToTempFile(wide === undefined ? normalizeNewlines(readFromStart(fd)) : asUtf8(fd, wide));
   } catch (error) {
     if (error instanceof TypeError && wide !== undefined)
-      throw invalidInputError(`${name}: looks like ${wide.toUpperCase()}, but is not: save it as UTF-8`);
+      throw invalidInputError(
+        `${name}: the file looks like ${wide.toUpperCase()}, but is not valid in that encoding: save it as UTF-8`,
+      );
     throw error;
   } finally {
     closeSync(fd);

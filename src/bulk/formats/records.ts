@@ -58,7 +58,9 @@ function parseBytesField(o: DocumentMap, name: string, where: string): Uint8Arra
     return Buffer.from(text, 'utf8');
   }
   if (text === null)
-    throw invalidInputError(`${where}: ${name} is null: write "" for an empty one, "null" for the word`);
+    throw invalidInputError(
+      `${where}: ${name} is null: write "" for an empty one, or "null" in quotes for the text null`,
+    );
   if (text !== undefined) throw invalidInputError(`${where}: ${name} is not a string`);
   if (coded === undefined) return undefined;
   const decoded = tryDecodeBase64(coded);

@@ -75,7 +75,7 @@ class YamlReader {
   #checkUnquoted(node: Scalar, refused: RegExp): void {
     if (node.type !== 'PLAIN' || !refused.test(node.source ?? '')) return;
     throw invalidInputError(
-      `${this.#file}:${this.#lineOf(node)}: ${quoteExcerpt(node.source ?? '')} would be read as data in YAML: begin a comment with #, and put data in straight quotes`,
+      `${this.#file}:${this.#lineOf(node)}: ${quoteExcerpt(node.source ?? '')} would be read as data in YAML: if it is a comment, begin it with #; if it is data, put it in straight quotes`,
     );
   }
 
@@ -97,7 +97,7 @@ class YamlReader {
       this.#checkUnquoted(key, notAName);
       if (key.type === 'PLAIN' && key.source?.startsWith('\ufeff') === true)
         throw invalidInputError(
-          `${this.#file}:${this.#lineOf(key)}: the name begins with a byte order mark, as in joined files: remove it`,
+          `${this.#file}:${this.#lineOf(key)}: the name begins with a byte order mark, which can result from concatenating files: remove the mark`,
         );
       return String(key.value);
     }

@@ -84,7 +84,9 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
         const known = typeof value === 'string' && garbled.has(value);
         const put = known ? garbled.get(value) : toBytes(value);
         if (put === undefined)
-          throw new TypeError('several values are not valid UTF-8 and look alike as text: use getBytes');
+          throw new TypeError(
+            'cannot put this string: it was decoded from several different values that are not valid UTF-8; read them with getBytes',
+          );
         write(key, put);
       },
       delete: (key) => write(key, undefined),

@@ -41,7 +41,7 @@ const addressesMax = 64;
 
 const proxyStatus = {
   code: Code.FailedPrecondition,
-  message: 'a gRPC proxy answers, and does not list the real members: give the endpoints of members',
+  message: 'a gRPC proxy answers at the endpoint and hides the member list: give the endpoints of members',
 } as const;
 
 /** The options of `clusterHealth`. */

@@ -51,7 +51,7 @@ export function createSchemaParser<T>(schema: StandardSchema<T>): ParseValue<T> 
   const standard = (schema as Partial<StandardSchema<T>> | null)?.['~standard'];
   if (typeof standard?.validate !== 'function')
     throw new TypeError(
-      'the schema must implement Standard Schema, as those of zod, valibot and arktype do; pass a function as parse',
+      'the schema must implement Standard Schema, as those of zod, valibot and arktype do; to validate with a function, use the parse option',
     );
   const unwrap = (result: SchemaResult<T>): T => {
     if (result.issues !== undefined) throw result.issues;

@@ -88,7 +88,7 @@ export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Arra
       writeStderr(`${before.text} ${last} of ${time}; --backup=${last} shows the key's value in that backup\n`);
     }
     if (hasGap(reader.changes))
-      writeStderr('some changes in between are missing: no backup of this history has them\n');
+      writeStderr('some changes between the listed versions are missing: no backup of this history has them\n');
     const last = reader.changes.at(-1);
     if (last?.deleted === false && last.kv.modRevision <= reader.absentAt)
       writeStderr(`the key was deleted by revision ${reader.absentAt}: no backup of this history has that change\n`);

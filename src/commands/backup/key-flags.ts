@@ -160,7 +160,7 @@ function passphraseForWriting(inv: CommandInvocation): string | undefined {
   if (text === undefined)
     throw new CommandError(
       ExitCode.InvalidInput,
-      `${file} is not valid UTF-8: save it as UTF-8, and keep this file for older backups`,
+      `${file} is not valid UTF-8: save a copy as UTF-8 and use that; keep the original to decrypt older backups`,
     );
   if (text === '') throw new CommandError(ExitCode.InvalidInput, `${file} is empty`);
   return text;
@@ -226,7 +226,7 @@ export function loadBackupEncryption(
     const needsTsetcd = inv.flags.bool('continuous') || inv.flags.duration('whole-every') > 0;
     if (needsTsetcd && !recipients.some(backups.isNativeAgeRecipient))
       throw new backups.BackupError(
-        'continuous and differential backups could not be restored: tsetcd cannot decrypt with keys in hardware',
+        'continuous and differential backups for these recipients could not be restored: tsetcd cannot decrypt with hardware keys',
         'add a recipient from age-keygen, or make only full backups',
       );
     // Try the encryption now, since some invalid keys, or too many keys, are detected only when it starts.

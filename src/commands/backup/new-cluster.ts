@@ -101,7 +101,7 @@ export function adviseOnQuota(sizeBytes: number, revision: number, quotaBytes = 
     ];
   if (sizeBytes <= defaultQuotaBytes * quotaShareMax) return [size];
   return [
-    `warning: ${size}, too much for the default quota: start every member with --quota-backend-bytes=${quotaBytes}, as before`,
+    `warning: ${size}, too much for the default quota: start every member with --quota-backend-bytes=${quotaBytes}, the quota of the cluster that was backed up`,
   ];
 }
 

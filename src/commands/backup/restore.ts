@@ -35,7 +35,7 @@ async function compact(
 ): Promise<Pick<VerifiedRestorePoint, 'content' | 'compacted'>> {
   const { revision } = selected;
   const given = flags.given(compactFlag.name) ? flags.int(compactFlag.name) : selected.compacted;
-  if (given > revision) throw badArgsError(`--compact-revision is at most ${revision}, the revision to restore`);
+  if (given > revision) throw badArgsError(`--compact-revision must be at most ${revision}, the revision to restore`);
   const compacted = flags.bool('mark-compacted') ? revision : given;
   const content = (await import('../../backup/restore/compacted-store.ts')).compactStoreContent(
     selected.content,
@@ -94,7 +94,7 @@ export const backupRestoreCommand: CommandSpec = {
           revision > Math.max(1, base.revision)
         )
           throw badArgsError(
-            `changes follow ${base.name}, and all members must get the same ones: add the revision that the first member got, --revision=${revision} for all changes, or ${Math.max(1, base.revision)} for none`,
+            `changes were recorded after ${base.name}, and all members must be restored to the same revision: pass the revision that the first member got (--revision=${revision} for all changes, or ${Math.max(1, base.revision)} for none)`,
           );
       };
       const write = async (selected: VerifiedRestorePoint): Promise<void> => {

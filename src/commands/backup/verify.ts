@@ -88,7 +88,9 @@ function checkUsage({ flags, args }: CommandInvocation): void {
   const [hasAge, isRehearsal] = [flags.given('max-age'), flags.bool('restore')];
   if (hasAge && flags.duration('max-age') <= 0) throw badArgsError('--max-age must be positive, such as 10m');
   if (args.length > 0 && (hasAge || isRehearsal))
-    throw badArgsError('--max-age and --restore take no names; select the backup to restore with --backup');
+    throw badArgsError(
+      '--max-age and --restore take no backup names as arguments; select the backup to restore with --backup',
+    );
   for (const { name } of [...backupSelectionFlags, quotaFlag])
     if (flags.given(name) && !isRehearsal && !(hasAge && name === 'cluster-id'))
       throw badArgsError(`--${name} requires --restore`);

@@ -173,7 +173,10 @@ async function lockContexts(file: string): Promise<() => void> {
       };
     await sleep(processClock, lockPauseMs);
   }
-  throw new CommandError(ExitCode.IO, `contexts: another command has held ${name} for ${lockMsMax / 1000} s`);
+  throw new CommandError(
+    ExitCode.IO,
+    `contexts: another command has held the lock file ${name} for ${lockMsMax / 1000} s`,
+  );
 }
 
 /**

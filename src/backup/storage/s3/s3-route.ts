@@ -38,7 +38,10 @@ export function httpProxyForUrl(url: URL, env: AwsEnvironment): URL | undefined 
   if (value === '' || bypassesProxy(url, env['no_proxy'] || env['NO_PROXY'] || '')) return undefined;
   const text = value.includes('://') ? value : `http://${value}`;
   if (!URL.canParse(text) || !/^https?:$/.test(new URL(text).protocol))
-    throw new BackupError(`${name} is not a valid HTTP proxy URL`, 'such as http://proxy.example.com:3128');
+    throw new BackupError(
+      `${name} is not a valid HTTP proxy URL`,
+      'set it to a URL such as http://proxy.example.com:3128',
+    );
   return new URL(text);
 }
 
