@@ -243,11 +243,7 @@ describe('mistakes', () => {
       () => connect({ balance: 'best' as never }),
       'balance must be one of round-robin, random, least-pending',
     ],
-    [
-      'a file for a certificate',
-      () => connect({ tls: { ca: '/etc/ca.crt' } }),
-      'the name of a file is given as caFile',
-    ],
+    ['a file for a certificate', () => connect({ tls: { ca: '/etc/ca.crt' } }), 'to give a file name, use tls.caFile'],
     ['a client of nothing', () => new Client('a' as never), 'create a client with connect({ endpoints })'],
   ])('%s is a TypeError with advice', async (_what, make, text) => {
     const error = await (async () => make())().catch((e: unknown) => e);

@@ -325,7 +325,7 @@ describe('what is refused', () => {
     [
       'a value of a table that would lose its end',
       'key,value\nhosts,a,b\n',
-      `${name}:2: 3 cells where 2 are expected: put a value with "," in it in quotes`,
+      `${name}:2: 3 cells where 2 are expected: if a value contains ",", put it in double quotes`,
     ],
     ['a time to live without a lease', '{"key":"a","value":"1","ttl":60}\n', 'a ttl needs a lease'],
     ['a map, or a pair with the version of something', 'key: a\nvalue: b\nversion: 1.10\n', 'or 3 keys?'],

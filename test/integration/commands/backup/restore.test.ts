@@ -46,7 +46,7 @@ it('makes a data directory, and says from what, and what has more', async () => 
     stdout: `${first.name} restored to ${dir}, revision ${first.revision}\n`,
     stderr:
       `taking ${first.name} of ${first.time}, revision ${first.revision}\n` +
-      `${further.name} is older, of ${further.time} by the clock of ${hostname()}, and has more: revision ${further.revision}; --backup selects it\n`,
+      `${further.name} is older (${further.time} by the clock of ${hostname()}), but reaches the later revision ${further.revision}; --backup selects it\n`,
   });
   expect([existsSync(join(dir, 'member/wal')), existsSync(join(dir, 'member/snap/db'))]).toEqual([true, true]);
   // What is there is not written over.
@@ -58,7 +58,7 @@ it('takes the backup that contains all others, though a clock gave another one a
     code: 0,
     stderr:
       `taking ${further.name} of ${further.time}, revision ${further.revision}\n` +
-      `it contains ${first.name}, whose time is later by the clock of ${hostname()}, ${first.time}: a clock was wrong\n`,
+      `this backup contains the data of ${first.name}, although that backup is dated later (${first.time} by the clock of ${hostname()}): a clock was wrong\n`,
   });
 });
 
@@ -83,12 +83,12 @@ it('takes the newest of the cluster that took the place of a lost one, and never
     }),
   );
   try {
-    const more = `${further.name} is older, of ${further.time} by the clock of ${hostname()}, and has more: revision ${further.revision}; --backup selects it\n`;
+    const more = `${further.name} is older (${further.time} by the clock of ${hostname()}), but reaches the later revision ${further.revision}; --backup selects it\n`;
     expect(await restore(`--data-dir=${at('now')}`)).toMatchObject({
       code: 0,
       stderr:
         `taking ${name} of ${time}, revision ${first.revision}\n` +
-        `${further.name} contains ${first.name}, whose time is later by the clock of ${hostname()}, ${first.time}: a clock was wrong\n${more}`,
+        `${further.name} contains the data of ${first.name}, although that backup is dated later (${first.time} by the clock of ${hostname()}): a clock was wrong\n${more}`,
     });
     expect((await restore(`--data-dir=${at('then')}`, `--at=${first.time}`)).stderr).toBe(
       `taking ${first.name} of ${first.time}, revision ${first.revision}\n${more}` +
@@ -105,7 +105,7 @@ it('says that the one of an earlier time may have later writes, when a clock was
     code: 0,
     stderr:
       `taking ${further.name} of ${further.time}, revision ${further.revision}\n` +
-      `it contains ${first.name}, whose time is later by the clock of ${hostname()}, ${first.time}: a clock was wrong, and it may contain writes made after --at\n`,
+      `this backup contains the data of ${first.name}, although that backup is dated later (${first.time} by the clock of ${hostname()}): a clock was wrong, so the restored data may contain writes made after --at\n`,
   });
 });
 
@@ -119,7 +119,7 @@ it('says that a backup has a time that has not come yet', async () => {
       code: 0,
       stderr:
         `taking ${further.name} of ${time}, revision ${further.revision}\n` +
-        `that time is in the future: the clock of ${hostname()} or of this machine is wrong, and \`backup list\` may show a newer one\n`,
+        `this backup is dated in the future: the clock of ${hostname()} or of this machine is wrong, so check \`backup list\` for a newer backup\n`,
     });
   } finally {
     writeFileSync(file, text);
@@ -137,7 +137,7 @@ it('passes over a time that has not come yet, and says so', async () => {
       code: 0,
       stderr:
         `taking ${further.name} of ${further.time}, revision ${further.revision}\n` +
-        `${first.name} is ignored: its time by the clock of ${hostname()}, ${time}, is in the future, and another backup reaches a later revision\n`,
+        `${first.name} is ignored: it is dated in the future (${time} by the clock of ${hostname()}), and another backup reaches a later revision\n`,
     });
   } finally {
     writeFileSync(file, text);

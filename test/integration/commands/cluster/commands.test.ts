@@ -329,7 +329,7 @@ describe('a member that is to join', () => {
       const ran = await desk.run(words, { env: { XDG_CACHE_HOME: dir } });
       expect(ran).toMatchObject({
         code: 0,
-        stderr: `0 of 1 voters may fail now, 0 of 1 afterwards\n${added}when it runs, run this command again: embedded stays until then\n`,
+        stderr: `0 of 1 voters may fail now, 0 of 1 afterwards\n${added}once the new member is running, run this command again: embedded stays until then\n`,
       });
       expect(ran.stdout).toContain('tsetcd server --name n --data-dir /var/lib/n.etcd --join ');
     }

@@ -292,7 +292,7 @@ describe('the new member', () => {
     startsAs = '';
     away();
     expect((await replace('--for=0s')).stderr).toBe(
-      `${may(0)}removed m2 (2)\nadded m4 as a learner\nwhen it runs, run this command again; a member that was started with --join is promoted automatically\n`,
+      `${may(0)}removed m2 (2)\nadded m4 as a learner\nonce the new member is running, run this command again; a member that was started with --join is promoted automatically\n`,
     );
     expect(ids()).toEqual(['1 m1', '3 m3', '4 , a learner']);
   });

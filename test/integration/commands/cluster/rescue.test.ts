@@ -256,7 +256,7 @@ describe('it is refused', () => {
       // After a rescue of m3 the old data could still make up a second cluster.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
       expect((await rescue(['/m1', '--yes'])).stderr).toContain(
-        'It is running without m1: never start that with its old data',
+        'It is running without m1: never start a removed member with its old data',
       );
       // A gRPC proxy lists itself: that does not mean that m1 was removed.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy' }] }));

@@ -98,7 +98,7 @@ describe('export', () => {
   it('says which flag chooses its format', async () => {
     expect(await desk.run(['export', '-w', 'yaml'])).toMatchObject({
       code: 0,
-      stderr: 'hint: --format chooses what export writes, jsonl or yaml; -w does not\n',
+      stderr: 'hint: export ignores -w; use --format to choose jsonl or yaml\n',
     });
   });
 

@@ -223,7 +223,7 @@ describe('a revision by its time', () => {
     expect(await get('--at=10m')).toMatchObject({
       code: 1,
       stderr:
-        'Error: no endpoint reports revision times; only tsetcd members do, and not through a gRPC proxy, a Unix socket or a port without HTTP (--listen-client-http-urls): give a revision, or the members themselves as --endpoints\n',
+        'Error: no endpoint reports revision times; only tsetcd members do. The times are not available through a gRPC proxy, a Unix socket or a port without HTTP (see --listen-client-http-urls). Give a revision instead, or pass the client URLs of the members with --endpoints\n',
     });
     a.pages['/revision?ago=600'] = () => '{"revision":"5","since":"x"}';
     expect((await get('--at=10m')).stderr).toContain('no endpoint reports revision times');

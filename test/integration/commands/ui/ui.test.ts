@@ -63,7 +63,7 @@ describe('the command', () => {
     [['--listen=8080'], 'bad address to listen on: "8080"; write HOST:PORT'],
     [
       ['--listen=0.0.0.0:0'],
-      '0.0.0.0 can be reached from other machines: give --listen-cert and --listen-key, or listen on 127.0.0.1 and use a tunnel (ssh -L)',
+      '0.0.0.0 can be reached from other machines, so the console requires TLS: give --listen-cert and --listen-key, or listen on 127.0.0.1 and use a tunnel (ssh -L)',
     ],
     [['--public-url=console.test'], 'bad --public-url: "console.test"; write https://NAME, without a path'],
     [

@@ -109,9 +109,9 @@ describe('a new member', () => {
     expect(await join()).toEqual(cluster());
     expect(told).toEqual([
       'another learner is catching up, and the number of learners is limited (--max-learners)',
-      'one more failure could stop it (re-configuration failed due to not enough started members). All its members respond, but they may have connected only a moment ago.',
+      'one more failure could stop the cluster (re-configuration failed due to not enough started members). All its members respond, but they may have connected only a moment ago.',
       `no answer from a cluster with a leader at ${member.url} (not leader)`,
-      'its members have not applied the addition of this member yet',
+      'the other members have not applied the addition of this member yet',
     ]);
   });
 
@@ -133,14 +133,14 @@ describe('a new member', () => {
     expect(await join()).toEqual(cluster());
     expect(told.slice(0, 2)).toEqual([
       `m2 is a learner, and does not respond at http://${nobody}: start it again, or remove it with tsetcd member remove ab`,
-      'm2 is a learner, and there may be only 1 (--max-learners): tsetcd member promote ab promotes it',
+      'm2 is a learner, and there may be only 1 (--max-learners): promote it with tsetcd member promote ab',
     ]);
   });
 
   it.each([
     [
       errors.userEmpty,
-      'authentication is enabled, and adding a member requires a user with the root role (user name is empty): --join-user NAME',
+      'authentication is enabled, and adding a member requires a user with the root role (user name is empty): pass --join-user NAME',
     ],
     [
       errors.permissionDenied,

@@ -89,7 +89,9 @@ it('a whole backup stays with those that need it, and goes after them', () => {
   const told: string[] = [];
   filterRemovableBackups([whole, one, other, last], all, [...files, lone], (line) => told.push(line));
   filterRemovableBackups([last], all, [...files, lone], (line) => told.push(line));
-  expect(told).toEqual([`kept 1 old backup: ${lone.name} may need one of them\n`]);
+  expect(told).toEqual([
+    `kept 1 old backup: ${lone.name} has no manifest, and may be a differential backup that needs one of them\n`,
+  ]);
 });
 
 /** The place with pauses, so that two runs come between one another at any point. */

@@ -216,7 +216,7 @@ describe('figures of a member', () => {
   it('open files are told from four fifths of the limit on', () => {
     expect(said(withMetrics('process_open_fds 80', 'process_max_fds 100'))).toEqual([]);
     expect(said(withMetrics('process_open_fds 81', 'process_max_fds 100'))).toEqual([
-      'warning descriptors: m1 has used 81 % of the files and connections that it may open',
+      'warning descriptors: m1 has used 81 % of its file descriptor limit',
     ]);
     expect(said(withMetrics('process_open_fds 81'))).toEqual([]);
   });
@@ -716,7 +716,7 @@ describe('the way there', () => {
     [
       'certificate',
       'is valid for a, not b',
-      'use a name that is in its certificate, or give it a certificate for 10.0.0.9',
+      "use a name that is in the member's certificate, or give the member a certificate for 10.0.0.9",
     ],
     ['client-certificate', 'x', '--cert=FILE --key=FILE'],
     ['peer-port', 'x', '--listen-client-urls'],

@@ -246,7 +246,7 @@ describe('a start is refused', () => {
     [
       'when the store lags behind the snapshot',
       { entries: log, snapshot: { index: 5, term: 3, confState: confStateOf(0xan) } },
-      'the store reaches raft index 4, the newest snapshot 5',
+      'the store reaches raft index 4, but the newest snapshot is at index 5',
     ],
     [
       'on data of a newer cluster',

@@ -60,8 +60,8 @@ describe('the place in the log', () => {
   });
 
   it.each([
-    [5, 1, 'do not belong together: index 5 has term 1 and 3'],
-    [5, 4, 'do not belong together: index 5 has term 4 and 3'],
+    [5, 1, 'do not belong together: index 5 has term 1 in the database and 3'],
+    [5, 4, 'do not belong together: index 5 has term 4 in the database and 3'],
     [1, 1, 'reaches raft index 1, but the newest snapshot is at 2'],
     [9, 4, 'the raft log ends at index 8, before what /e/member/snap/db holds (9)'],
   ])('index %i with term %i is refused', async (index, term, message) => {
