@@ -303,9 +303,13 @@ describe('what is refused', () => {
     [
       'texts that could be base64',
       '{"header":{},"kvs":[{"key":"app/port","value":"8080"}],"count":1}\n',
-      'use `export`',
+      'create the file with `export`',
     ],
-    ['texts where etcdctl has base64', '{"header":{},"kvs":[{"key":"app/a","value":"1"}],"count":1}\n', 'use `export`'],
+    [
+      'texts where etcdctl has base64',
+      '{"header":{},"kvs":[{"key":"app/a","value":"1"}],"count":1}\n',
+      'create the file with `export`',
+    ],
     [
       'a Deployment',
       'apiVersion: apps/v1\nkind: Deployment\nmetadata:\n  name: x\n',

@@ -105,7 +105,7 @@ describe('the page', () => {
     expect(await addressOf({ address: { host: 'localhost', port: 0 } })).toBe('http://localhost:PORT/#token');
     expect(await addressOf(pair)).toBe('https://127.0.0.1:PORT/#token');
     expect(await addressOf({ address: { host: '', port: 0 } })).toMatch(
-      /^every address can be reached from other machines: /,
+      /^every address can be reached from other machines, /,
     );
   });
 
