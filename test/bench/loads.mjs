@@ -39,7 +39,7 @@ export function tool(name, argv, signal) {
 export const last = (re, text) => Number([...text.matchAll(new RegExp(re, 'g'))].at(-1)?.[1] ?? NaN);
 /** One run of a load: rate, latencies in ms, CPU of members and load generator. */
 async function load(members, ops, name, argv) {
-  const before = members.cpu();
+  const [before, mainBefore] = [members.cpu(), members.mainThreadCpu()];
   const t = performance.now();
   const { out, cpu } = await tool(name, argv);
   const seconds = (performance.now() - t) / 1000;
@@ -50,6 +50,8 @@ async function load(members, ops, name, argv) {
     p50ms: last(/50% in ([\d.e+-]+) secs/, out) * 1000,
     p99ms: last(/\b99% in ([\d.e+-]+) secs/, out) * 1000,
     serverCpuUs: ((members.cpu() - before) / ops) * 1e6,
+    // The busiest event loop limits the rate on a machine with more cores.
+    mainThreadUs: (Math.max(...members.mainThreadCpu().map((after, i) => after - mainBefore[i])) / ops) * 1e6,
     loadCpuUs: (cpu / ops) * 1e6,
   };
 }

@@ -211,6 +211,10 @@ export class Cluster {
   cpu() {
     return this.members.reduce((sum, m) => sum + cpuSeconds(m.pid), 0);
   }
+  /** The CPU seconds of each member's main thread. Empty for the other programs, which have no single event loop. */
+  mainThreadCpu() {
+    return this.kind === 'tsetcd' ? this.members.map(({ pid }) => cpuSeconds(`${pid}/task/${pid}`)) : [];
+  }
   /** Of the largest member. */
   memory() {
     const of = (field) =>

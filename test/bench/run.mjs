@@ -1,5 +1,6 @@
-// `npm run bench [-- NAME …] [--quick] [--rounds N] [--json FILE] [--keys N] [--seconds N] [--kind etcd|tsetcd] [--dir DIR]`: drives a real etcd 3.7.1 and
-// tsetcd, and with `peers` ZooKeeper too, in turn with the same load generators on the same disk, and prints both and the ratio (workloads.mjs says what each measures).
+// `npm run bench [-- NAME …] [--quick] [--rounds N] [--json FILE] [--keys N] [--seconds N] [--kind etcd|tsetcd] [--dir DIR]`
+// Runs the workloads of workloads.mjs against the reference etcd and tsetcd (and ZooKeeper, for `peers`), in alternating
+// rounds, with the same load generators and disk. Prints the median and range of each metric and of its ratio to etcd.
 import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { cpus, loadavg, tmpdir, totalmem } from 'node:os';
@@ -33,7 +34,7 @@ if (!existsSync(join(bin, 'etcd'))) {
   process.exit(1);
 }
 
-/** One run of one workload; undefined when it failed, which is said. */
+/** Runs one round of a workload. If it fails, prints the error and returns no metrics. */
 async function measure(name, workload, kind) {
   const { members: count, tls, program } = workload;
   const Kind = kind === 'zookeeper' ? ZooKeeperMember : undefined;
@@ -50,21 +51,18 @@ async function measure(name, workload, kind) {
   } catch (error) {
     console.error(`${name} ${kind}: ${error.message}`);
     process.exitCode = 1;
-    return undefined;
+    return {};
   } finally {
     await members.remove();
   }
 }
 
-const show = (v) =>
-  Number.isNaN(v) ? '-' : v >= 1000 ? Math.round(v).toString() : v >= 10 ? v.toFixed(1) : v.toFixed(3);
-function spread(runs, field) {
-  const values = runs.map((r) => r[field]).filter((v) => v !== undefined && !Number.isNaN(v));
-  if (values.length === 0) return { text: '-', mid: NaN };
-  return {
-    text: `${show(median(values))} [${show(Math.min(...values))}…${show(Math.max(...values))}]`,
-    mid: median(values),
-  };
+const show = (v) => (v >= 1000 ? Math.round(v).toString() : v >= 10 ? v.toFixed(1) : v.toFixed(3));
+/** `label median [min…max]` as a list of one cell, or of none if nothing was measured. */
+function formatCell(label, measured) {
+  const values = measured.filter(Number.isFinite);
+  if (values.length === 0) return [];
+  return [`${label} ${show(median(values))} [${show(Math.min(...values))}…${show(Math.max(...values))}]`];
 }
 
 const [cpu] = cpus();
@@ -87,22 +85,19 @@ for (const [name, workload] of Object.entries(workloads)) {
   }
   const runs = Object.fromEntries(kinds.map((k) => [k, []]));
   for (let round = 0; round < (workload.once ? 1 : rounds); round++)
-    // In turn, so that a drift of the machine meets both alike.
+    // Alternate, so that a change in the machine's speed affects all programs equally.
     for (const kind of kinds) {
       if ((workload.only ?? kind) !== kind) continue;
-      const figures = await measure(name, workload, kind);
-      if (figures !== undefined) runs[kind].push(figures);
+      runs[kind].push(await measure(name, workload, kind));
     }
   results[name] = runs;
   console.log(`\n${name}`);
   for (const field of new Set(kinds.flatMap((k) => runs[k].flatMap((r) => Object.keys(r))))) {
-    const cells = kinds.map((k) => spread(runs[k], field));
-    if (cells.every((c) => c.text === '-')) continue;
-    const isPair = cells.length === 2 && workload.only === undefined && cells.every(({ text }) => text !== '-');
-    const ratio = isPair ? `   ratio ${(cells[1].mid / cells[0].mid).toFixed(2)}` : '';
-    console.log(
-      `  ${field.padEnd(18)} ${kinds.flatMap((k, i) => (cells[i].text === '-' ? [] : [`${k} ${cells[i].text}`])).join('   ')}${ratio}`,
-    );
+    const valuesOf = (kind) => (runs[kind] ?? []).map((metrics) => metrics[field]);
+    // Divide within each round. The two medians may come from different rounds, in which the machine's speed differed.
+    const ratios = valuesOf('tsetcd').map((value, round) => value / valuesOf('etcd')[round]);
+    const cells = [...kinds.flatMap((kind) => formatCell(kind, valuesOf(kind))), ...formatCell('ratio', ratios)];
+    if (cells.length > 0) console.log(`  ${field.padEnd(18)} ${cells.join('   ')}`);
   }
 }
 if (flags.json !== undefined) writeFileSync(flags.json, JSON.stringify(results, undefined, 1));
