@@ -210,7 +210,9 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
 async function verifyBackupListed(storage: BackupStorage, backupId: string, bytes: number): Promise<void> {
   try {
     if ((await storage.stat(backupDataFileName(backupId)))?.bytes !== bytes)
-      throw new FileNotListedError(`somebody removed ${backupDataFileName(backupId)} from ${storage.name}`);
+      throw new FileNotListedError(
+        `${backupDataFileName(backupId)} was deleted from ${storage.name} by another process`,
+      );
     await waitUntilFilesListed(storage, [manifestFileName(backupId), backupDataFileName(backupId)]);
   } catch (error) {
     if (error instanceof FileNotListedError) throw error;

@@ -44,7 +44,7 @@ export const utilCommand: CommandSpec = {
   group: 'Server and tool commands',
   tsetcdOnly: true,
   summary: 'Work offline on data directories and snapshot files',
-  about: ['Does what etcdutl does, and more: `util --help` lists the commands.'],
+  about: ['Provides the commands of etcdutl and some additional ones; `util --help` lists them.'],
   examples: [
     { command: 'util snapshot status backup.db', about: 'what is in a snapshot file' },
     { command: 'util --help', about: 'all commands' },

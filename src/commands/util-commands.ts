@@ -107,7 +107,7 @@ const migrate: CommandSpec = {
   ],
   flags: [
     dataDir,
-    { name: 'force', type: 'bool', usage: 'set the version even when the data does not allow it' },
+    { name: 'force', type: 'bool', usage: 'set the version even if the data is incompatible with it' },
     { name: 'target-version', type: 'string', value: 'X.Y', usage: 'target version, 3.5 or later' },
   ],
   required: ['data-dir', 'target-version'],

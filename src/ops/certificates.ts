@@ -337,7 +337,7 @@ export function inspectCertificate(o: CertificateCheckOptions): CertificateRepor
         'error',
         'file',
         (error as Error).message,
-        'is the path right, and may the user that runs the member read it?',
+        'check the path, and that the user who runs the member can read the file',
       );
       return undefined;
     }
@@ -476,14 +476,14 @@ function examineValidity(c: X509Certificate, what: string, nowMs: number, add: A
       'error',
       'validity',
       `${what} expired on ${formatDate(to)}`,
-      'issue a new one and put it in place: members load it without a restart',
+      'issue a new certificate and replace this file: members load it without a restart',
     );
   else if (days < expiryWarningDays)
     add(
       'warning',
       'validity',
       `${what} expires in ${days} days, on ${formatDate(to)}`,
-      'issue a new one and put it in place',
+      'issue a new certificate and replace this file',
     );
   else add('ok', 'validity', `${what} is valid until ${formatDate(to)} (${days} days)`);
 }

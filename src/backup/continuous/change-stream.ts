@@ -176,7 +176,9 @@ export class ChangeStream {
       // A compaction may have removed deletions from this revision, so a mismatch does not prove that the cluster was
       // restored. But this is the last recorded revision, so no later one can be compared instead: end the chain.
       if (main === tail.last && main === this.#compacted && !tail.matchesRevision(main, rows))
-        throw new BackupChainEnded(`revision ${main} was compacted in the cluster, and differs from the recorded one`);
+        throw new BackupChainEnded(
+          `the cluster was compacted at revision ${main}, so that revision no longer matches the recorded one`,
+        );
     } else if (main === tail.last + 1) {
       if (!this.#isFragmented) this.#hasTried = false;
       tail.add(rows);

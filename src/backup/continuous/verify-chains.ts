@@ -25,7 +25,7 @@ export function describeOrphanedChains(files: readonly StorageFileInfo[], manife
     const [first] = segments;
     if (first === undefined || known.has(chainId)) return [];
     const last = lastChangeSegment(segments)?.to;
-    const remedy = `if their backup lost its .json manifest, run \`backup relist\` and add "line": "${chainId}" to the new manifest`;
+    const remedy = `if the full backup that they follow has lost its .json manifest, run \`backup relist\` and add "line": "${chainId}" to the new manifest`;
     return [
       `changes from revision ${first.from} to ${last} cannot be restored: no listed backup leads to them; ${remedy}`,
     ];

@@ -143,7 +143,7 @@ function suggestOtherBase(
   if (detour === undefined) return error;
   return new BackupError(
     error.message,
-    `a later backup does not need that file: --backup=${detour.name} --revision=${revision}`,
+    `select a later backup, which does not need that file: --backup=${detour.name} --revision=${revision}`,
     {
       cause: error,
     },
@@ -182,7 +182,7 @@ async function describeChanges(
     const when = isUnclear ? `between ${time(next.sinceMs ?? 0)} and ${time(next.timeMs)}` : `at ${time(next.timeMs)}`;
     lines.push(
       next.isSealed === true
-        ? `changes from revision ${next.revision} on are left out, since they need another key: they were made ${when}`
+        ? `changes from revision ${next.revision} on are left out, since they are encrypted with another key; they were made ${when}`
         : `the next change, revision ${next.revision}, was made ${when}${isUnclear ? ', while no changes reached the backup' : ''}`,
     );
   }

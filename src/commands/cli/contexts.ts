@@ -88,7 +88,7 @@ export function readContexts(env: NodeJS.ProcessEnv): CliContextsConfig {
     const stat = statSync(file, { throwIfNoEntry: false });
     if (stat === undefined) return none;
     if (!stat.isFile() || stat.size > fileBytesMax) throw wrong('not a valid contexts file');
-    if ((permissionBits(stat) & 0o022) !== 0) throw wrong('it is writable by others: fix that with chmod 600');
+    if ((permissionBits(stat) & 0o022) !== 0) throw wrong('the file is writable by others: fix that with chmod 600');
     bytes = readFileSync(file);
   } catch (error) {
     if (error instanceof OperationError) throw error;
@@ -275,7 +275,9 @@ export function applyContextToFlags(
     (flag) => flags.given(flag) && flags.typed(flag) !== settings.typed(flag),
   );
   if (replaced.length > 0)
-    say(`context ${name}: the given settings override its ${replaced.map((flag) => `--${flag}`).join(', ')}\n`);
+    say(
+      `context ${name}: flags or environment variables override its saved ${replaced.map((flag) => `--${flag}`).join(', ')}\n`,
+    );
   const ownLogin = loginFlags.some((flag) => flags.given(flag));
   for (const flag of context.flags.keys()) {
     const beside =

@@ -89,7 +89,7 @@ function describeUnreachable(cause: RpcError, endpoints: string, timeoutMs: numb
   if (/Protocol error|HTTP\/1/i.test(seen))
     return `${endpoints} does not speak HTTP/2: is it the client port of a member?`;
   if (cause.code === Code.DeadlineExceeded || /connection timed out/.test(seen))
-    return `no answer from ${endpoints} within ${timeoutMs / 1000} s: overloaded, without leader, or behind a firewall; run \`doctor\` to find out which`;
+    return `no answer from ${endpoints} within ${timeoutMs / 1000} s: the member is overloaded, has no leader, or is behind a firewall; run \`doctor\` to find out which`;
   if (cause.code === Code.Unimplemented)
     return 'the server does not implement this RPC: it is an older version, or not etcd';
   return undefined;

@@ -287,7 +287,7 @@ async function refuseLiveCluster(
     if (wasBootstrappedAgain(newest, now) || (isComparable && (await isLeaderBehind(inv, newest, answers))))
       throw new CommandError(
         ExitCode.Error,
-        `${at}, but it was bootstrapped again without the data in ${newest.dataDir}, which may be the only copy. ` +
+        `${at}, but the cluster was bootstrapped again without the data in ${newest.dataDir}, which may be the only copy. ` +
           'To continue with the data in that directory, stop the running members and run this command again; all writes since the new bootstrap are then lost. ' +
           // An etcd member that starts empty alongside restored members never gets their data unless it is re-added.
           `To continue with the running cluster's data, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
@@ -303,7 +303,7 @@ async function refuseLiveCluster(
       ExitCode.Error,
       `${at}: there is nothing to rescue. ${
         isOut
-          ? `It is running without ${found.map((s) => nameOf(newest, s.memberId)).join(', ')}: never start a removed member with its old data. Rejoin with an empty data directory (tsetcd server --join), and keep ${found.map((s) => s.dataDir).join(', ')}. ` +
+          ? `The cluster is running without ${found.map((s) => nameOf(newest, s.memberId)).join(', ')}: never start a removed member with its old data. Rejoin with an empty data directory (tsetcd server --join), and keep ${found.map((s) => s.dataDir).join(', ')}. ` +
             'If the others have lost their data and bootstrapped the cluster again, stop them instead, and run this command again'
           : 'Start this member again with its data, or replace it: tsetcd cluster replace'
       }`,
@@ -316,7 +316,10 @@ async function refuseLiveCluster(
       `${running.who} at ${running.endpoint} still runs, and its log may be the newest: stop it, and include its data directory`,
     );
   const others = known.filter((m) => m.mayLive && !isHere(m.id));
-  const doubts = [...others, ...unknownEndpoints.map((s) => ({ who: `somebody at ${s.endpoint}`, why: s.why }))];
+  const doubts = [
+    ...others,
+    ...unknownEndpoints.map((s) => ({ who: `an unidentified member at ${s.endpoint}`, why: s.why })),
+  ];
   // The other members may be running at new addresses that the survivor does not know. To detect them, listen on the
   // survivor's peer URLs, to which they would keep connecting.
   if (newest.members.some((m) => !isHere(m.id))) {
@@ -324,7 +327,7 @@ async function refuseLiveCluster(
     if (url !== undefined)
       doubts.push({
         who: 'another member',
-        why: `something is connecting to ${url}, which only other members would do`,
+        why: `the peer URL ${url} still receives connections, so that member is probably running`,
       });
   }
   return doubts.map(({ who, why }) => ({
@@ -346,7 +349,7 @@ function rejoinInstructions({ flags }: CommandInvocation, alone: SurvivingMember
     : `replace ${name}: tsetcd cluster replace`;
   if (copy === undefined || isOut)
     return (
-      `${danger} Each side may have writes that the other lacks. ` +
+      `${danger} This member and the running cluster may each have writes that the other lacks. ` +
       `To continue with the running cluster's data, keep ${dataDir}, and ${back}. To continue with this data (${dataDir}), stop the running members first`
     );
   return `${danger} Start it with the copy from before the rescue, ${copy}${flags.string('wal-dir') === '' ? '' : ` and ${copy}.wal`}: then no write is lost. Also change the path in the member's service configuration`;

@@ -40,7 +40,7 @@ export class RevisionGuardedWriter extends Writes {
     printSampleKeys(lost);
     throw new CommandError(
       ExitCode.Error,
-      `${pluralizeCount(lost.length, 'key')} changed ${since} and left alone: run the ${again} again`,
+      `${pluralizeCount(lost.length, 'key')} changed ${since} and therefore skipped: run the ${again} again`,
     );
   }
 }

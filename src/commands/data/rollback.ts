@@ -19,8 +19,8 @@ const notes: Readonly<Record<RestoreNote, string>> = {
   ended: 'skipped, because their lease has expired',
   foreign: 'skipped, because their lease is shared with keys that you may not read',
   lock: 'skipped, because they belong to locks or elections',
-  keepsLease: 'kept on the current lease, since the earlier lease cannot be used',
-  leased: 'to delete with a live lease: a running program may depend on them',
+  keepsLease: 'left attached to their current lease, because their earlier lease cannot be used',
+  leased: 'to be deleted despite an active lease: a running program may depend on them',
 };
 
 /** Plans a rollback, and then prints its notes. */

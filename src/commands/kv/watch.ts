@@ -248,7 +248,7 @@ export const watchCommand: CommandSpec = {
     { command: 'watch config/ --prefix --prev-kv', about: 'changes under config/, with the previous values' },
     {
       command: "watch jobs/ --prefix --rev=1 -- sh -c 'echo $ETCD_WATCH_KEY'",
-      about: 'a command for every event since the beginning',
+      about: 'run a command for every event since the first revision',
     },
   ],
   flags: [

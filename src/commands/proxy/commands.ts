@@ -130,7 +130,7 @@ export const grpcProxyCommand: CommandSpec = {
           default: '20s',
           usage: 'time a member may take to answer a ping',
         },
-        { name: 'permit-without-stream', type: 'bool', usage: 'ping members also while no call is open' },
+        { name: 'permit-without-stream', type: 'bool', usage: 'ping members even when there are no active RPCs' },
         {
           name: 'advertise-client-url',
           type: 'string',
@@ -142,7 +142,7 @@ export const grpcProxyCommand: CommandSpec = {
           name: 'resolver-prefix',
           type: 'string',
           value: 'PREFIX',
-          usage: 'prefix under which proxies register; the same for all of them',
+          usage: 'key prefix under which proxies register; use the same one for all proxies',
         },
         { name: 'resolver-ttl', type: 'int', value: 'SECONDS', usage: 'TTL of the registration in seconds' },
         {

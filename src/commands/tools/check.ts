@@ -98,7 +98,7 @@ const commonFlags = (prefix: string): FlagSpec[] => [
     type: 'string',
     default: prefix,
     value: 'PREFIX',
-    usage: 'where the keys of the check are written',
+    usage: 'prefix of the keys that the check writes',
   },
   ...confirmationFlags,
 ];

@@ -38,7 +38,7 @@ export function* findConnectivityProblems(c: RuleContext): Generator<DoctorFindi
       id: 'unknown-peer',
       severity: 'warning',
       member: member.toString(16),
-      what: `${c.nameOf(member)} is known to the others as ${text(url)}, a name that does not resolve on this machine`,
+      what: `${c.nameOf(member)} has the peer URL ${text(url)}, whose host name does not resolve on this machine`,
       remedy: `fix the name in DNS, or change the peer URL: member update ${member.toString(16)} --peer-urls=URL`,
     };
   yield* checkPeerUrlsReachable(c);
@@ -82,7 +82,7 @@ function* checkPeerUrlsReachable(c: RuleContext): Generator<DoctorFinding, void>
       id: 'wrong-peer-url',
       severity: 'warning',
       member: id,
-      what: `the others know ${c.nameOf(m.ID)} as ${text(shut.url)}, but cannot reach it there (${text(shut.why)}): they cannot send it a snapshot, and stay connected only through the connections that it opens`,
+      what: `the other members cannot reach ${c.nameOf(m.ID)} at its peer URL ${text(shut.url)} (${text(shut.why)}): they cannot send it a snapshot, and stay connected only through the connections that it opens`,
       remedy: `set its peer URL to where it listens (--listen-peer-urls): ${c.command(`member update ${id} --peer-urls=URL`)}`,
     };
   }
@@ -110,7 +110,7 @@ function* checkLogins({ facts }: RuleContext): Generator<DoctorFinding, void> {
 }
 
 const runsElsewhereHint =
-  'it is running: use an endpoint that is reachable from this machine; if it was just started, wait until it serves clients, as shown in its log; if clients do not reach it either, start it with the right --advertise-client-urls=URL';
+  'the member is running, so use an endpoint that is reachable from this machine. If it was just started, wait until its log says that it serves clients. If clients do not reach it either, start it with the right --advertise-client-urls=URL';
 
 /**
  * Advice to read a stopped member's log. A member that exited by itself, for example on a full disk, would exit again
@@ -197,7 +197,7 @@ function describeUnreachableMember(
     return {
       severity: 'warning',
       what: `${c.nameOf(owner.ID)}, a learner without a vote, accepts connections at ${where}, but does not answer yet`,
-      remedy: `wait while it receives the data of the others; its log shows the progress. Only if it hangs: member remove ${owner.ID.toString(16)}`,
+      remedy: `wait while it receives the data of the others; its log shows the progress. If it makes no progress, remove it: member remove ${owner.ID.toString(16)}`,
     };
   if (owner.isLearner === true && c.health.leader !== 0n)
     return {

@@ -73,7 +73,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
               leaderElsewhereRemedy,
             )
           : found(
-              `no member leads: ${voters.filter((m) => m.status !== undefined || m.takesPart !== false).length} of ${voters.length} voters are up, and nothing can be written`,
+              `the cluster has no leader: ${voters.filter((m) => m.status !== undefined || m.takesPart !== false).length} of ${voters.length} voters are up, and nothing can be written`,
               noLeaderRemedy,
             );
         break;
@@ -103,7 +103,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
           `${name} was added, and never started`,
           leader === ''
             ? 'start it, with server --join or --initial-cluster-state=existing: it cannot be removed while the cluster has no leader'
-            : `${c.command(`member remove ${member}`)}  # unless it is just being started. To keep the member, start it with --initial-cluster-state=existing. If it already has data, the other members have lost theirs: use cluster rescue`,
+            : `${c.command(`member remove ${member}`)}  # skip this if the member is starting now. To keep the member, start it with --initial-cluster-state=existing. If it did run before and has data, the other members have lost theirs: use cluster rescue`,
         );
         break;
       case 'learner':
@@ -119,7 +119,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         break;
       case 'quota-near':
         yield found(
-          `the database of ${name} takes ${detail} of its quota`,
+          `the database of ${name} uses ${detail} of its quota`,
           c.isLearner(id)
             ? 'promote it (member promote), then defragment it; a learner cannot be defragmented'
             : `${c.freeSpaceCommand(id)}  # ${fullDatabaseRemedy}`,
@@ -129,7 +129,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         yield found(
           `${detail} of the database file of ${name} is unused`,
           c.isLearner(id)
-            ? 'promote it first (member promote): a learner refuses to defrag'
+            ? 'promote it first (member promote), because a learner cannot be defragmented'
             : c.commandAt('defrag', id),
         );
         break;
@@ -289,7 +289,7 @@ function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
   const why =
     learners.length === 0
       ? ''
-      : `this removes ${names}: a full learner refuses to defrag, and raises the alarm again. Let it join again with an empty data directory  # `;
+      : `this removes ${names}, because a learner cannot be defragmented and would raise the alarm again. Afterwards, add it back with an empty data directory  # `;
   return {
     id: 'no-space',
     severity: 'critical',
@@ -328,7 +328,7 @@ function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   if (c.facts.members?.length === 1)
     return {
       ...about,
-      what: 'the alarm CORRUPT is still on, and the cluster may refuse writes, though all data can be read. Either the data differed between this member and former members, or the corrupt record that raised the alarm has since been dropped',
+      what: 'the alarm CORRUPT is still on, so the cluster may refuse writes, although no corrupt record remains. The alarm was raised either by a hash mismatch with members that have since been removed, or by a corrupt record that has since been dropped',
       remedy: `${disarm}  # when you have taken a snapshot and verified the data yourself, since no other member is left to compare the data with`,
     };
   const compare = c.commandAt('endpoint hashkv');
@@ -372,7 +372,7 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
       remedy:
         down !== undefined && c.health.leader !== 0n && c.health.faultTolerance >= 0
           ? `${c.command(`member remove ${down.id.toString(16)}`)}  # ${c.nameOf(down.id)} is down; or start it again with its data`
-          : 'start one more with server --join: it has no vote until it has caught up',
+          : 'add another member with server --join; it joins as a learner, and is promoted when it has caught up',
     };
   for (const { ID, clientURLs } of members)
     if (clientURLs.length === 0 && c.memberHealth(ID)?.takesPart === true)
@@ -391,7 +391,7 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
       id: 'same-name',
       severity: 'warning',
       what: `${same.length} members have the name ${c.nameOf(same[0]?.ID ?? 0n)}: ${same.map((m) => m.ID.toString(16)).join(', ')}`,
-      remedy: 'start each with a --name of its own',
+      remedy: 'give each member a unique --name',
     };
   }
   const clusters = new Set(c.met.map(({ status }) => status.header?.clusterId.toString(16)));

@@ -101,7 +101,7 @@ function* checkLatency(
       ...about,
       id: 'slow-network',
       severity: tripMs > roundTripMs.critical ? 'critical' : 'warning',
-      what: `${name} reaches the others slowly: just now it took ${Math.round(tripMs)} ms per round trip`,
+      what: `${name} has high latency to its peers: ${Math.round(tripMs)} ms per round trip during this check`,
       remedy: 'check the network between the members, or raise --heartbeat-interval and --election-timeout',
     };
 }

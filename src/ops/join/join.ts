@@ -383,7 +383,7 @@ function buildInitialCluster(config: ServerConfig, members: readonly Member[]): 
 function missingDataMessage(own: Member, { dataDir }: ServerConfig): string {
   const id = formatIdAsHex(own.ID);
   return (
-    `member ${id} (${own.name}) has served at these peer URLs already, but there is no data in ${dataDir}: writes that it acknowledged could be lost. ` +
+    `member ${id} (${own.name}) has run at these peer URLs before, but there is no data in ${dataDir}: writes that it acknowledged could be lost. ` +
     `Start it with its data, or remove it and start this one again: tsetcd member remove ${id}`
   );
 }
@@ -457,10 +457,7 @@ export function requestPromotionToVoter(
     member.promoteMember(member.memberId, (error) => {
       if (error === undefined || !member.isLearner) {
         log.info('this member has caught up and was promoted to a voter');
-        if (isSecond)
-          log.warn(
-            'from now on the cluster needs both of its members to write: let a third one join, so that one may fail',
-          );
+        if (isSecond) log.warn('the cluster now has two voters, and writes stop if either fails: add a third member');
         return;
       }
       if (permanentErrors.includes(etcdErrorName(error))) return;

@@ -261,7 +261,7 @@ export class ReplacementPlanner {
       : `the old member itself is called ${toPrintableText(this.name)}`;
     throw new OperationError(
       'usage',
-      `${same}, which may still run${was.why === '' ? '' : ` (${was.why})`}: stop it first if you are replacing its machine or its disk; otherwise give the new member its own --name and --peer-urls`,
+      `${same}, which may still be running${was.why === '' ? '' : ` (${was.why})`}: stop it first if you are replacing its machine or its disk; otherwise give the new member its own --name and --peer-urls`,
     );
   }
 

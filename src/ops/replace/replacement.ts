@@ -198,7 +198,8 @@ export class Replacement {
   async #waitUntilStarted(replaced: readonly string[], health: readonly MemberHealth[]): Promise<boolean> {
     const { members } = await this.#planner.fetchMembership();
     const next = this.#planner.findSuccessor(members);
-    if (next === undefined) throw new OperationError('failed', `${this.#name} was removed again by somebody else`);
+    if (next === undefined)
+      throw new OperationError('failed', `${this.#name} was removed by another client during the replacement`);
     if (next.name !== '') return true;
     const how = this.#options.login();
     const quotas = health.map((m) => m.status?.dbSizeQuota ?? 0);

@@ -234,7 +234,7 @@ section('Clustering', (flag) => {
     'auto-free-space',
     'bool',
     'false',
-    'Above 80 % of the quota, compact early, defragment, and clear the NOSPACE alarm.',
+    'When the database exceeds 80 % of the quota, compact early, defragment, and clear the NOSPACE alarm.',
   );
   flag('v2-deprecation', 'enum', 'write-only', 'Has no effect, as in etcd.', {
     choices: ['write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'],
@@ -421,7 +421,7 @@ section('Unsafe feature', (flag) => {
     'unsafe-skip-fencing',
     'bool',
     'false',
-    'Start an emptied, copied, restored or forced member that would be refused; writes may be lost.',
+    'Skip the start-up checks for a wiped, copied, restored or forced data directory; writes may be lost.',
   );
 });
 

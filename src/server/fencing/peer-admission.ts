@@ -175,7 +175,7 @@ function senderRole({ type, reject }: Message): Role {
 function describeDoubt(rule: Verdict<'message'>['rule']): string {
   if (rule === 'emptied-voter')
     return (
-      'another member has lost its data, so its vote does not count, because members that are down may have writes that this member lacks. Start the members that are down. ' +
+      'ignoring the vote of a member that has lost its data: with that vote, this member could become leader without writes that only stopped members have. Start the members that are down. ' +
       'If they are permanently lost, stop this member and the one that lost its data, and recover from the remaining data: tsetcd cluster rescue'
     );
   if (rule === 'former-member' || rule === 'unconfirmed-service')
@@ -188,5 +188,5 @@ function describeDoubt(rule: Verdict<'message'>['rule']): string {
       'another member has writes from before this member first served clients, so it may belong to a cluster that was bootstrapped again, and its vote does not count. ' +
       'Start the other members. If that member has merely been down since those writes, restart this member with --unsafe-skip-fencing'
     );
-  return 'another member has no record that this one has ever served clients; it may have lost its data, so its vote counts only if no leader appears within 30 seconds';
+  return 'another member may have lost its data, since its member list shows this member as never started; its vote counts only if no leader appears within 30 seconds';
 }

@@ -118,7 +118,7 @@ async function fetchCurrentMembers(
   if (now.some(byId(memberId)) || !now.some((m) => !hasServed(m) && wasRemoved(m))) return now;
   // Only a warning, since the member that answered may be the only one that lost its data.
   log.warn(
-    'the member list of a peer lacks this member and includes one that was removed earlier, so the other members may have bootstrapped the cluster again with empty data directories. ' +
+    'the other members may have bootstrapped the cluster again with empty data directories: a peer does not list this member, but lists one that was removed earlier. ' +
       `If so, this member may have the only copy of the former data. To continue with that data, stop all members and see: tsetcd cluster rescue ${dataDir} --dry-run`,
     { 'data-dir': dataDir },
   );

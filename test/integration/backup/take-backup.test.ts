@@ -298,7 +298,7 @@ describe('a backup that others may have seen in the list', () => {
     const { dir, storage: place } = newFolder();
     const seen = withFaults(place, () => false);
     const stat: BackupStorage['stat'] = async (name) => (name.endsWith('.db') ? undefined : place.stat(name));
-    await expect(makeBackup(options({ ...seen, stat }))).rejects.toThrow('somebody removed');
+    await expect(makeBackup(options({ ...seen, stat }))).rejects.toThrow(/was deleted from .* by another process/);
     expect(readdirSync(dir)).toEqual([]);
   });
 });

@@ -421,7 +421,9 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     const at = `--at=${new Date(between).toISOString()}`;
     const shown = await commandLine(['backup', 'show', 'rekeyed', at, ...from('first.key')], { cwd: place.dir });
     expect(shown, shown.stderr).toMatchObject({ code: 0, stdout: 'rekeyed\nfirst.key\n' });
-    expect(shown.stderr).toMatch(/^changes from revision \d+ on are left out, since they need another key/m);
+    expect(shown.stderr).toMatch(
+      /^changes from revision \d+ on are left out, since they are encrypted with another key/m,
+    );
     for (const key of ['first.key', 'second.key']) {
       const past = await commandLine(['history', 'rekeyed', ...from(key)], { cwd: place.dir });
       expect([past.code, past.stdout]).toEqual([0, expect.stringContaining(key)]);

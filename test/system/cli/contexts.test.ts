@@ -68,7 +68,7 @@ describe('contexts', { timeout: 120_000 }, () => {
     expect(named).toMatchObject({
       code: 0,
       stdout: 'one',
-      stderr: 'context one: the given settings override its --endpoints\n',
+      stderr: 'context one: flags or environment variables override its saved --endpoints\n',
     });
     await tsetcd(['context', 'use', 'other']);
   });
@@ -110,7 +110,7 @@ describe('contexts', { timeout: 120_000 }, () => {
     expect((await tsetcd(['__complete', 'get', '--context=o'])).stdout).toContain('--context=other');
     const file = join(place.dir, 'config/tsetcd/contexts.json');
     chmodSync(file, 0o666);
-    expect((await tsetcd(['get', 'where'])).stderr).toContain('it is writable by others');
+    expect((await tsetcd(['get', 'where'])).stderr).toContain('the file is writable by others');
     chmodSync(file, 0o600);
     writeFileSync(file, '{"contexts": {"a": {"endpoints": 1}}}');
     expect((await tsetcd(['get', 'where'])).stderr).toContain('"endpoints" is not a string');

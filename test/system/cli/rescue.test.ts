@@ -130,7 +130,7 @@ it.each(kinds)(
       const before = digest(away.options.dataDir);
       const { code, stderr } = await rescue(away.options.dataDir, '--yes');
       expect([code, digest(away.options.dataDir)]).toEqual([1, before]);
-      expect(stderr).toContain(`another member: something is connecting to http://127.0.0.1:${away.options.peerPort}`);
+      expect(stderr).toContain(`another member: the peer URL http://127.0.0.1:${away.options.peerPort} still`);
     } finally {
       for (const m of moved) await m.stop('SIGKILL');
       await c.remove();

@@ -273,7 +273,7 @@ const areSame = (a: S3Credentials, b: S3Credentials): boolean =>
 
 function remedyFor(status: number, code: string, location: string): string | undefined {
   if (code === 'InvalidObjectState')
-    return 'it is in archive storage: restore it first, for example with `aws s3api restore-object`';
+    return 'the object is in an archive storage class: restore it first, for example with `aws s3api restore-object`';
   if (status === 413) return 'the service, or a proxy in front of it, must accept requests of 16 MiB';
   if (status >= 300 && status < 400 && URL.canParse(location))
     return `it redirects to ${new URL(location).origin}: is that the endpoint?`;

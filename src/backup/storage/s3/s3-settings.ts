@@ -41,7 +41,7 @@ export function resolveS3Settings(location: string, endpoint: string, env: AwsEn
   if (path.split('/').some((part) => part === '.' || part === '..'))
     throw new BackupError(
       `${location} has "." or ".." as a path segment`,
-      'a bucket has no directories: write out the prefix',
+      'S3 prefixes are not directory paths: write the full prefix without . or ..',
     );
   const profile = readAwsProfile(env);
   const region = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || profile.settings.get('region') || 'us-east-1';

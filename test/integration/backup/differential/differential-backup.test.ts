@@ -230,7 +230,7 @@ it('a damaged whole backup is named, and one that does not need it', async () =>
   const { code, stderr } = await restored();
   expect(code).toBe(1);
   expect(stderr).toContain(`${later.name} cannot be restored: it needs ${whole.name}, which is corrupt: `);
-  expect(stderr).toContain(`; the nearest backup that does not depend on it: --backup=${before.name}\n`);
+  expect(stderr).toContain(`; the nearest backup that does not depend on the corrupt one: --backup=${before.name}\n`);
   const verified = await commandLine(['backup', 'verify', `--from=${folder}`]);
   expect(verified.stdout).toContain(`${later.name}: it needs ${whole.name}, which is corrupt: `);
   // Cut short, it is left out with all that need it, and replaces no sound one.

@@ -114,8 +114,8 @@ describe('the file', () => {
   };
 
   it.each([
-    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o620, 'it is writable by others'],
-    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o602, 'it is writable by others'],
+    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o620, 'the file is writable by others'],
+    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o602, 'the file is writable by others'],
     ['{"contexts":[]}', 0o600, 'not a valid contexts file'],
     ['[]', 0o600, 'not a valid contexts file'],
     ['{"contexts":{"a":1}}', 0o600, 'context "a" is not an object'],
@@ -172,10 +172,10 @@ describe('command lines', () => {
 
   it('put their own flags first, and say so where the context was named', async () => {
     const ran = await line(['get', 'ns/k', '--namespace=', '--context=here']);
-    expect(ran.stderr).toBe('context here: the given settings override its --namespace\n');
+    expect(ran.stderr).toBe('context here: flags or environment variables override its saved --namespace\n');
     expect((await line(['get', 'k', '--namespace='])).stderr).toBe('');
     expect((await line(['get', 'k', '--namespace='], { terminal: true })).stderr).toContain(
-      'settings override its --namespace',
+      'override its saved --namespace',
     );
   });
 

@@ -362,7 +362,7 @@ describe('nothing is changed', () => {
   });
   it('while the old one serves under the URL or the name that the new one is to have', async () => {
     expect(await refusal('--name=m4', `--peer-urls=${peerUrls[1]}`)).toContain(
-      'the peer URLs of the old member itself, which may still run: stop it first',
+      'the peer URLs of the old member itself, which may still be running: stop it first',
     );
     expect(await refusal('--name=m2', `--peer-urls=${newUrl}`)).toContain('the old member itself is called m2');
   });

@@ -256,7 +256,7 @@ describe('it is refused', () => {
       // After a rescue of m3 the old data could still make up a second cluster.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
       expect((await rescue(['/m1', '--yes'])).stderr).toContain(
-        'It is running without m1: never start a removed member with its old data',
+        'The cluster is running without m1: never start a removed member with its old data',
       );
       // A gRPC proxy lists itself: that does not mean that m1 was removed.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy' }] }));
@@ -324,13 +324,13 @@ describe('it is refused', () => {
         ],
       }));
       expect(await said()).toMatch(
-        /but it was bootstrapped again without the data in \/m1, which may be the only copy.* replace m1: tsetcd cluster replace\n$/,
+        /but the cluster was bootstrapped again without the data in \/m1, which may be the only copy.* replace m1: tsetcd cluster replace\n$/,
       );
       // m1 was removed there meanwhile, on the advice of a member that knows no better.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
-      expect(await said()).toContain('It is running without m1');
+      expect(await said()).toContain('The cluster is running without m1');
       leads(2);
-      expect(await said()).toContain('but it was bootstrapped again without the data in /m1');
+      expect(await said()).toContain('but the cluster was bootstrapped again without the data in /m1');
       expect(made).toEqual([]);
     } finally {
       await running.close();
@@ -346,15 +346,15 @@ describe('it is refused', () => {
       running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex: 90 }));
       running.on(Cluster.memberList, () => ({ members: [{ ID: 9n, name: 'm1' }, third] }));
       logs = [log(1n, [1, 1, 1], { removed: new Set([9n]) })];
-      expect(await said()).toContain('but it was bootstrapped again without the data in /m1');
+      expect(await said()).toContain('but the cluster was bootstrapped again without the data in /m1');
       // Nothing tells whether a cluster that does not list m1 has its data.
       running.on(Cluster.memberList, () => ({ members: [third] }));
       expect(await said()).toMatch(
-        /It is running without m1: .*, and keep \/m1\. If the others have lost their data .* stop them/,
+        /The cluster is running without m1: .*, and keep \/m1\. If the others have lost their data .* stop them/,
       );
       logs = [log(1n, [1, 1, 1], { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
       expect(await said()).toMatch(
-        /Each side may have writes that the other lacks.* keep \/m1, .*--join\. To continue with this data/,
+        /may each have writes that the other lacks.* keep \/m1, .*--join\. To continue with this data/,
       );
       expect(made).toEqual([]);
     } finally {
@@ -383,7 +383,7 @@ describe('it is refused', () => {
       // With writes of its own, its log may be longer than that of the others.
       for (const terms of [[1], [1, 1, 2, 2]]) {
         logs = [log(1n, terms, { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
-        expect(await said()).toMatch(/Do not start m1 with \/m1: .* Each side may have writes that the other lacks/);
+        expect(await said()).toMatch(/Do not start m1 with \/m1: .* may each have writes that the other lacks/);
       }
       expect(made).toEqual([]);
     } finally {
@@ -404,7 +404,7 @@ describe('it is refused', () => {
         throw new RpcError(errors.userEmpty);
       });
       expect((await rescue(['/m1', '--yes', named])).stderr).toContain(
-        `  somebody at ${running.endpoint}: ${errors.userEmpty.message}`,
+        `  an unidentified member at ${running.endpoint}: ${errors.userEmpty.message}`,
       );
       expect(made).toEqual([]);
       // A member of another cluster says nothing about this one.

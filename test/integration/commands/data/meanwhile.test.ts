@@ -52,7 +52,7 @@ describe('a key that somebody else has written', () => {
     expect([ran.code, ran.stdout.split('\n')[1], ran.stderr]).toEqual([
       1,
       'created 2, changed 0',
-      '  b\nError: 1 key changed since the plan and left alone: run the import again\n',
+      '  b\nError: 1 key changed since the plan and therefore skipped: run the import again\n',
     ]);
     expect(await desk.pairs('')).toEqual({ a: '1', b: 'theirs', c: '3' });
   });
@@ -64,7 +64,7 @@ describe('a key that somebody else has written', () => {
     expect(await desk.run(['apply', '-f', file])).toMatchObject({
       code: 1,
       stdout: 'nothing to do\n',
-      stderr: '  A\n  B\nError: 2 keys changed meanwhile and left alone: run the command again\n',
+      stderr: '  A\n  B\nError: 2 keys changed meanwhile and therefore skipped: run the command again\n',
     });
     vi.restoreAllMocks();
     await desk.put({ 'from/a': '1', 'from/b': '2' });
@@ -72,7 +72,7 @@ describe('a key that somebody else has written', () => {
     expect(await desk.run(['copy', 'from/', 'to/'])).toMatchObject({
       code: 1,
       stdout: 'created 1\n',
-      stderr: '  to/b\nError: 1 key changed meanwhile and left alone: run the command again\n',
+      stderr: '  to/b\nError: 1 key changed meanwhile and therefore skipped: run the command again\n',
     });
     expect(await desk.pairs('to/')).toEqual({ 'to/a': '1', 'to/b': 'theirs' });
   });
@@ -142,7 +142,7 @@ describe('an import', () => {
     });
     expect(await desk.run(['import', '--overwrite'], { stdin: lines(many(150)) })).toMatchObject({
       code: 1,
-      stderr: '  k100\n  k101\nError: 2 keys changed since the plan and left alone: run the import again\n',
+      stderr: '  k100\n  k101\nError: 2 keys changed since the plan and therefore skipped: run the import again\n',
     });
     const { k101: _, ...others } = many(150);
     expect(await desk.pairs('')).toEqual({ ...others, k100: 'theirs' });

@@ -115,7 +115,7 @@ describe('a cluster is left alone', () => {
     [
       'where this member has served already',
       { others: (own) => [{ name: 'late', peerURLs: [own], clientURLs: ['http://127.0.0.1:3'] }] },
-      /\(late\) has served at these peer URLs already, but there is no data in /,
+      /\(late\) has run at these peer URLs before, but there is no data in /,
     ],
   ])('%s', async (_what, known, why) => {
     await expect((await join(known)).result).rejects.toThrow(why);
@@ -235,7 +235,7 @@ describe('the vote of a learner', () => {
   it('that would make two voters of one is asked for after a while, or when a third member is there', async () => {
     const began = performance.now();
     const { told } = askedIn([voter(1n), learner(5n)], true, undefined);
-    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toMatch(/^from now on the cluster needs both/);
+    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toMatch(/^the cluster now has two voters/);
     expect([performance.now() - began > 1200, told.at(-2)]).toEqual([
       true,
       'this member has caught up and was promoted to a voter',

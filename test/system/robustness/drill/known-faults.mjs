@@ -193,7 +193,7 @@ export const faults = [
     changes: [
       [
         'src/ops/doctor/member-rules.ts',
-        "'start one more with server --join: it has no vote until it has caught up'",
+        "'add another member with server --join; it joins as a learner, and is promoted when it has caught up'",
         "c.command('member add NAME --peer-urls=URL')",
       ],
     ],

@@ -268,7 +268,7 @@ it('keeps a backup whose first changes are on their way', () => {
 it('names changes that no listed backup leads to', () => {
   const files = [file(6, 9), file(10, 12)];
   expect(describeOrphanedChains(files, [base('other', 5, now, '11111111')])).toEqual([
-    `changes from revision 6 to 12 cannot be restored: no listed backup leads to them; if their backup lost its .json manifest, run \`backup relist\` and add "line": "${line}" to the new manifest`,
+    `changes from revision 6 to 12 cannot be restored: no listed backup leads to them; if the full backup that they follow has lost its .json manifest, run \`backup relist\` and add "line": "${line}" to the new manifest`,
   ]);
   expect(describeOrphanedChains(files, [base('first', 5, now)])).toEqual([]);
 });

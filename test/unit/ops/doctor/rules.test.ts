@@ -318,7 +318,9 @@ describe('members', () => {
       ['refused', 'refused'],
     ]);
     expect(docker.findings[0]?.what).toContain('m2 cannot be reached from here');
-    expect(docker.findings[0]?.remedy).toMatch(/^it is running: use an endpoint.*; if it was just started, wait/);
+    expect(docker.findings[0]?.remedy).toMatch(
+      /^the member is running, so use an endpoint.* If it was just started, wait/,
+    );
     // Without metrics there is a leader still, and so a majority.
     expect(report({ probes: [visitOf(1), away(2), away(3)] })).toMatchObject({ verdict: 'warning', spare: 0 });
   });
@@ -366,7 +368,7 @@ describe('members', () => {
   it('without a leader write nothing', () => {
     const visits = [1, 2, 3].map((id) => visitOf(id, {}, { leader: 0n }));
     expect(said({ probes: visits })).toContain(
-      'critical no-leader: no member leads: 3 of 3 voters are up, and nothing can be written',
+      'critical no-leader: the cluster has no leader: 3 of 3 voters are up, and nothing can be written',
     );
   });
 
@@ -600,7 +602,9 @@ describe('members', () => {
         members: membersOf({}, {}, { isLearner: true }),
         probes: [visitOf(1), visitOf(2), visitOf(3, {}, { isLearner: true, dbSize, dbSizeQuota: 1e9 })],
       }).find((f) => f.id === 'no-space')?.remedy;
-    expect(remedy(1e9)).toMatch(/^tsetcd member remove 3 .*; tsetcd compaction .* # this removes m3: a full learner/);
+    expect(remedy(1e9)).toMatch(
+      /^tsetcd member remove 3 .*; tsetcd compaction .* # this removes m3, because a learner/,
+    );
     expect(remedy(1000)).toMatch(/^tsetcd compaction /);
     // An etcd raises the alarm before it reaches its quota.
     expect(remedy(0.99e9, 3n)).toMatch(/^tsetcd member remove 3 /);
@@ -821,7 +825,7 @@ describe('the way there', () => {
   it('a refused login, and a peer without an address', () => {
     expect(said({ loginRefused: 'no' })).toEqual(['critical login: the login is refused: no']);
     expect(said({ unknownPeers: [{ member: 2n, url: 'http://gone:2380' }] })).toEqual([
-      'warning unknown-peer: m2 is known to the others as http://gone:2380, a name that does not resolve on this machine',
+      'warning unknown-peer: m2 has the peer URL http://gone:2380, whose host name does not resolve on this machine',
     ]);
   });
 
@@ -881,7 +885,7 @@ describe('the way there', () => {
     const doors = knocks('open', 'open', 'open').map((k, i) => (i === 1 ? { ...k, url: `http://${host(2)}:2379` } : k));
     expect(findings({ ...mistaken, peerProbes: doors }).map((f) => f.what)).toEqual([
       expect.stringContaining(
-        'the others know m2 as http://10.0.0.2:2379, but cannot reach it there (clients are served there)',
+        'the other members cannot reach m2 at its peer URL http://10.0.0.2:2379 (clients are served there)',
       ),
     ]);
     for (const all of [

@@ -387,7 +387,9 @@ describe('errors that pass', () => {
 
   it('a file in an archive is none of them, and the way out is told', async () => {
     service.instead = () => ({ status: 403, body: errorOf('InvalidObjectState') });
-    expect(await failure(bucket().read('a'))).toMatch(/InvalidObjectState; it is in archive storage: .*restore-object/);
+    expect(await failure(bucket().read('a'))).toMatch(
+      /InvalidObjectState; the object is in an archive storage class: .*restore-object/,
+    );
     expect(service.asked).toHaveLength(1);
   });
 });
