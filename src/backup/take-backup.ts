@@ -106,7 +106,7 @@ function describeClockSkew({ name }: BackupStorage, timeMs: number, storageTimeM
   if (!(Math.abs(storageTimeMs - timeMs) > clockSkewWarningMs) || !Number.isFinite(storageTimeMs)) return [];
   const [here, there] = [timeMs, storageTimeMs].map((ms) => new Date(ms).toISOString());
   return [
-    `the clock of this machine says ${here}, and that of ${name} ${there}: \`restore --at\` uses this machine's clock, so check which one is wrong`,
+    `the clock of this machine says ${here}, but the clock of ${name} says ${there}: \`restore --at\` uses this machine's clock, so check which one is wrong`,
   ];
 }
 

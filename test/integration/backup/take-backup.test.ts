@@ -162,7 +162,7 @@ describe('a backup', () => {
     const here = new Date(timeMs).toISOString();
     expect(notes).toEqual([
       expect.stringMatching(
-        `^the clock of this machine says ${here}, and that of ${dir} 2.*: \`restore --at\` uses this machine's clock`,
+        `^the clock of this machine says ${here}, but the clock of ${dir} says 2.*: \`restore --at\` uses this machine's clock`,
       ),
     ]);
     expect((await makeBackup(options(place))).notes).toEqual([]);
