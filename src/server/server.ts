@@ -397,9 +397,9 @@ function reportRemoval(log: Log, fatalError: FatalErrorLatch, forcedBy: MemberId
   const error = 'the member has been permanently removed from the cluster';
   if (!fatalError.removed) {
     log.warn('server error', { error });
-    // Advise deleting the data directory without reservation only after a regular removal. If a peer forced a new
-    // cluster, this member may have the only copy of the latest writes, and the remaining members may still be serving
-    // out of its reach.
+    // After a regular removal, tell the operator to delete the data directory. If a peer may have forced a new cluster,
+    // warn against deleting it: this member may have the only copy of the latest writes, and the other former members
+    // may still be serving where this one cannot reach them.
     const message = 'data-dir used by this member must be removed';
     if (forcedBy === undefined) log.warn(message);
     else if (forcedBy === noMemberId)

@@ -209,8 +209,8 @@ export interface Backend {
    */
   visible(key: Uint8Array, rev: number): StoredVersion | undefined;
   /**
-   * Adds the versions with `main` ≤ `rev` to `found`, including tombstones. Examines `max` versions, starting at the
-   * given position (undefined = the beginning).
+   * Collects one page of the key versions whose main revision is at most `rev`, including tombstones, into `found`.
+   * Examines up to `max` index entries, starting at `position` (undefined = the start of the index).
    * @returns the position at which to continue; undefined at the end
    */
   versionsUpTo(
@@ -258,9 +258,9 @@ export interface Backend {
    */
   kill(key: Uint8Array, revision: Revision): void;
   /**
-   * Lists the revisions of the rows that a finished compaction has kept below its revision. The list shows the state at
-   * the time when the promise resolves, or slightly earlier. Resolves with undefined if the list cannot be made without
-   * reading the rows at the moment.
+   * Lists the revisions of the rows that survived a finished compaction and are older than revision `below`. The list
+   * reflects the store at the time when the promise resolves, or slightly earlier. Resolves with undefined if the list
+   * cannot currently be built from the index alone.
    */
   oldRows?(below: number): Promise<OldRevisionScan | undefined>;
 

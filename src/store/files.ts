@@ -43,8 +43,8 @@ export function readFileHeadText(disk: Disk, path: string, bytesMax: number): st
 }
 
 /**
- * Removes a file that is no longer needed. Returns false when that fails; the next open tries
- * again.
+ * Deletes a file that is no longer needed. Returns false on a disk error instead of throwing, since leftover files are
+ * deleted again when the WAL or store is next opened.
  */
 export function tryUnlink(disk: Disk, path: string): boolean {
   try {

@@ -1,7 +1,7 @@
 /**
- * Starts a member on etcd's own database: `member/snap/db`, written by etcd or one of its tools.
- * Converts it to a store in place, at the same position in the raft log. Log and snapshot files
- * have the same format in both programs.
+ * Lets a member start on a database that etcd or one of its tools wrote (`member/snap/db`), by converting that file to
+ * a tsetcd store in place. The store keeps its position in the raft log. The WAL and raft snapshot files need no
+ * conversion, since both programs use the same format.
  */
 import { DiskError } from '../../base/disk.ts';
 import { DataDirLockedError, type DataDirPaths, UnusableDataError } from '../bootstrap/data-dir.ts';
@@ -13,7 +13,7 @@ import { buildStoreFromEtcdDb, readRaftState, refuseNewerEtcd } from './migrate-
 import type { OfflineToolContext } from './tool-context.ts';
 
 /**
- * The caller must hold the data directory's lock.
+ * Replaces etcd's bbolt database with a tsetcd store. The caller must hold the data directory's lock.
  * @throws DataDirLockedError, UnusableDataError, DiskError
  */
 export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {

@@ -19,8 +19,8 @@ export interface SnapshotCheckResult {
 }
 
 /**
- * How long the check runs before it yields to the event loop, ms. It may be long, since the process has little else to
- * do.
+ * How long the check runs before it yields to the event loop, ms. A long time slice is acceptable, since the process
+ * has little else to do.
  */
 const sliceMs = 50;
 

@@ -24,8 +24,9 @@ export interface LockedMemberDir {
 const lockRetryMs = 50;
 
 /**
- * @param walDir  empty when the log is inside the data directory
- * @param options  `reads`: nothing will be changed, so the file system may be read-only
+ * Finds the store in a stopped member's data directory, and locks the directory.
+ * @param walDir  the WAL directory; empty if the WAL is inside the data directory
+ * @param options  set `reads` if the caller will change nothing; a read-only file system is then accepted
  * @throws OfflineToolError, DiskError
  */
 export async function openMemberDir(

@@ -46,15 +46,15 @@ import { writeStoreAsBoltFile } from './write-bolt.ts';
 
 export interface DataDirMigrationOptions {
   readonly dataDir: string;
-  /** Empty when the log is inside the data directory. */
+  /** The WAL directory of the member to convert; empty if its WAL is inside its data directory. */
   readonly walDir: string;
   /** The new directory; must be empty or absent. */
   readonly to: string;
-  /** Empty for a log inside the new directory. */
+  /** The new WAL directory; empty to put the WAL inside the new data directory. */
   readonly toWalDir: string;
   /**
-   * Whether all members of the cluster are stopped and converted, which is required for clusters of
-   * old versions.
+   * The operator's confirmation that all members of the cluster are being stopped and converted (`--whole-cluster`).
+   * Without it, a member of a multi-member cluster older than etcd 3.6 is refused.
    */
   readonly wholeCluster?: boolean;
 }
@@ -222,7 +222,8 @@ function migrateDataDir(
     const old = await openMemberDir(tool, options.dataDir, options.walDir, { reads: true });
     let made: IncompleteDataDir | undefined;
     try {
-      // A tsetcd directory may look like etcd's: a graceful shutdown can leave a bbolt file next to tsetcd's own store.
+      // Also recognize a tsetcd directory by its store directory. A graceful shutdown can leave a bbolt file next to
+      // the store, which makes the data directory look like etcd's.
       const left = kind === 'tsetcd' && disk.stat(old.paths.backendDir) !== undefined;
       if (old.kind !== kind && !left)
         throw new OfflineToolError(
@@ -282,8 +283,9 @@ export function readRaftState(
 }
 
 /**
- * Reads the log after a snapshot, which is all that startup needs; older segments may be missing or corrupt. Undefined
- * if the log does not contain the snapshot's position.
+ * Reads the WAL from a raft snapshot on. Older segments are not read: startup does not need them, and they may be
+ * missing or corrupt.
+ * @returns undefined if the WAL has no record of the snapshot
  */
 function readWalAfterSnapshot(
   disk: Disk,
@@ -331,8 +333,9 @@ function readStorePosition(
 }
 
 /**
- * The ConfState after all entries up to `index`, derived from the store's member list. In etcd 3.5 stores, which record
- * no version, a promoted member may still be listed as a learner, so the log is consulted, too.
+ * Returns raft's ConfState as of the entry at `index`, derived from the store's member list. An etcd 3.5 store
+ * (recognized by its missing storage version) may still list a promoted member as a learner. For such a store, the
+ * roles are taken from the raft log instead.
  *
  * @throws OfflineToolError
  */

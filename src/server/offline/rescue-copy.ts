@@ -70,7 +70,7 @@ export function ensureRescueCopy(
     try {
       return copyTo(tool, paths, logIsElsewhere, location);
     } catch (error) {
-      // If the data directory's volume is full, try the next location: there may be space beside the data directory.
+      // If the copy failed for lack of space, try the next location, which may be on another volume.
       if (!(error instanceof DiskError) || (full === undefined && error.code !== 'ENOSPC')) throw error;
       full ??= error;
     }
@@ -181,7 +181,8 @@ function hasMore(kept: PersistedRaftState, own: LocalRaftLog): boolean {
   const { lastIndex } = kept.wal;
   if (lastIndex > own.wal.lastIndex) return true;
   const [last, there] = [entryAt(kept, lastIndex), entryAt(own, lastIndex)];
-  // Compare the entries' data, too: a rescue writes its entries in a term that the other members may also use.
+  // Equal terms do not prove that the entries are equal, so compare their data, too. `cluster rescue` appends entries
+  // without an election, in a term in which the other members may have written different ones.
   return last !== undefined && there !== undefined && (last.Term !== there.Term || !equalBytes(last.Data, there.Data));
 }
 
@@ -191,9 +192,9 @@ const entryAt = ({ wal, snapshotIndex }: LocalRaftLog, index: number): Entry | u
 const candidateNames = (wanted: string): string[] =>
   Array.from({ length: copiesMax }, (_, i) => (i === 0 ? wanted : `${wanted}.${i + 1}`));
 /**
- * Whether the copy can be created at this path. The parent of a data directory often belongs to root. Or the directory
- * is a mounted volume, and its parent is on another file system, which may be too small or disappear with its
- * container.
+ * Whether the path `copy` is writable and on the same file system as the data directory. The parent of a data directory
+ * often belongs to root. If the data directory is a mounted volume, its parent is on another file system, which may be
+ * too small or disappear with its container.
  */
 function canCreateCopyAt(disk: Disk, dataDir: string, copy: string): boolean {
   const [inside, beside] = [`${innerRescueCopyPath(dataDir)}.try`, `${copy}.try`];
@@ -212,8 +213,8 @@ function canCreateCopyAt(disk: Disk, dataDir: string, copy: string): boolean {
 export const rescueCopyWalPath = (copy: string): string => `${copy}.wal`;
 
 /**
- * Finds the copy that matches the directory's current state, or its state before an interrupted or just finished
- * rescue.
+ * Finds an existing copy of the data directory that is still up to date. The member's raft log (`own`) must equal the
+ * copy's, except for entries that an interrupted or just finished `cluster rescue` added.
  */
 function findMatchingCopy(
   tool: Reader,

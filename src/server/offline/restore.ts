@@ -71,8 +71,8 @@ export interface SnapshotRestoreOptions {
   readonly initialAdvertisePeerUrls: string;
   readonly skipHashCheck: boolean;
   /**
-   * Added to the newest revision, so that no client sees an earlier revision again with different
-   * content.
+   * The number to add to the snapshot's newest revision. This keeps the restored cluster from reusing revision numbers
+   * that clients have already seen with different content.
    */
   readonly bumpRevision: number;
   readonly markCompacted: boolean;
@@ -103,14 +103,15 @@ export interface SnapshotRestoreResult {
 export type RestoredMemberOptions = Omit<SnapshotRestoreOptions, 'path' | 'skipHashCheck'>;
 
 /**
- * How long the import runs before it yields to the event loop, ms. It may be long, since the process has nothing else
- * to do but show progress.
+ * How long the import runs before it yields to the event loop, ms. A long time slice is acceptable, since the process
+ * has nothing else to do but show progress.
  */
 const importSliceMs = 50;
 
 /**
- * @throws OfflineToolError with etcdutl's messages and exit codes. An incomplete directory remains,
- * which no server accepts.
+ * Creates a new member's data directory from a snapshot. A failed restore may leave a directory that is marked as
+ * incomplete; a server refuses to start on it.
+ * @throws OfflineToolError with etcdutl's messages and exit codes
  */
 export function restoreSnapshot(
   tool: OfflineToolContext,

@@ -38,7 +38,10 @@ export class SkippedCorruptionReporter {
   };
 }
 
-/** Describes the first row of a corrupt range, and notes if more than that row was lost. */
+/**
+ * Describes what a corruption destroyed: the key and revision of the first affected row, if known, and how much more
+ * data may be lost.
+ */
 function describeLoss({ key, revision, lostBytes }: StoreCorruptError): string {
   const name = key === undefined ? '' : `key ${JSON.stringify(Buffer.from(key).toString('utf8'))}, `;
   const row = revision === undefined ? '' : ` (${name}revision ${revision.main})`;

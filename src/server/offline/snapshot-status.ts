@@ -13,7 +13,7 @@ export interface SnapshotStatus {
   readonly hash: number;
   /** Revision of the newest row; 0 if there are no rows. */
   readonly revision: number;
-  /** Number of keys at that revision. */
+  /** Number of keys that exist at the newest revision. */
   readonly totalKey: number;
   /** Bytes of used pages. */
   readonly totalSize: number;

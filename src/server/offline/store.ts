@@ -21,7 +21,7 @@ export interface ReadOnlyStore extends StoreContent {
   readonly sizeBytes: number;
   /** All buckets in byte order, including those that etcd does not have. */
   readonly buckets: readonly string[];
-  /** Entries of a named bucket other than `key`. */
+  /** Iterates over the entries of any bucket except `key`, including buckets that are not in etcd's schema. */
   walkAny(bucket: string): Iterable<[Uint8Array, Uint8Array]>;
   close(): void;
 }

@@ -174,9 +174,9 @@ function readRemovedIds(store: Pick<BackendView, 'entries'>, entries: readonly E
 }
 
 /**
- * Sort comparator that puts the member with the newest raft log first. A member that was refused at its first start
- * goes last, since its store may lack its peers' data. Its log would not show that: data restored from a backup is only
- * in the store, not in the log.
+ * Sort comparator that puts the member with the newest raft log first. A member that was stopped before it ever served
+ * clients goes last, whatever its log, because its store may lack data that its peers have. Comparing logs would not
+ * reveal that, since data restored from a backup is only in the store.
  */
 export function compareByNewestLog(a: SurvivingMember, b: SurvivingMember): number {
   return (

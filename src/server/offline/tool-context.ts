@@ -9,9 +9,9 @@ import type { SkippedCorruptionReporter } from './salvage.ts';
 export interface OfflineToolContext {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** Messages for the user, as in etcdutl. */
+  /** The logger for messages to the user, like those that etcdutl prints. */
   readonly log: Log;
-  /** Messages of the store and the raft log. */
+  /** The logger that the store and the WAL write to. */
   readonly storageLog: Log;
   /**
    * How long to wait while another process uses the data directory, ms; 0 = forever. etcdutl's

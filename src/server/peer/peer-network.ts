@@ -42,8 +42,8 @@ export function createRemoteClusterClient(
 }
 
 /**
- * With the gate `SetMemberLocalAddr`, the first network address in the member's peer URLs.
- * Connections to peers start from it.
+ * Returns the source address for connections to peers, if the feature gate `SetMemberLocalAddr` is enabled. It is the
+ * first IP address in the member's advertised peer URLs that is neither loopback nor unspecified.
  */
 function memberLocalAddress(config: ServerConfig, log?: Log): string | undefined {
   if (config.featureGates.get('SetMemberLocalAddr') !== true) return undefined;
@@ -80,7 +80,7 @@ export interface PeerNetworkOptions {
   readonly serverVersion: string;
   readonly snapDir: string;
   readonly databasePath: (index: number) => string;
-  /** See `LogBackend.rowCopy`. */
+  /** Returns a row's on-disk record, for a peer whose own copy is corrupt. See `LogBackend.rowCopy`. */
   readonly rowCopy: (revision: Revision) => Uint8Array | undefined;
   readonly tls: PeerDialTls | undefined;
   readonly timesFrom: PeerRoutesOptions['timesFrom'];

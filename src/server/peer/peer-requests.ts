@@ -184,8 +184,9 @@ function parsePeerHash(text: string): PeerKvHash | undefined {
 }
 
 /**
- * @param done  gets false when the member has no such row, and undefined when it does not answer or
- * is still starting
+ * Fetches a peer's copy of the row at a revision.
+ * @param done  receives the row; false if the peer has no such row; undefined if the peer does not answer or is still
+ * starting
  */
 export function fetchPeerRow(
   client: PeerClient,

@@ -13,8 +13,8 @@ const concurrentMax = 4;
 /** Maximum number of messages in the queue; further ones are dropped. */
 const queueMax = 64;
 /**
- * Maximum number of bytes in the queue. Messages may have 1 MiB each, and a dead peer must not use
- * that much memory.
+ * Maximum number of bytes in the queue. It bounds the memory used by messages for a peer that is down, since each
+ * message may be 1 MiB.
  */
 const queueBytesMax = 64 * 1024 * 1024;
 /** Timeout of a POST request, ms, so that a hanging peer does not block all `concurrentMax` slots forever. */

@@ -55,7 +55,7 @@ export class PeerProber {
     this.#request?.cancel();
   }
 
-  /** Does nothing while a probe is under way. */
+  /** Sends a probe to the peer now, unless one is already in flight. */
   probe(): void {
     const { clock, client } = this.#options;
     if (this.#request !== undefined) return;

@@ -19,7 +19,7 @@ export interface RemoteClusterClientOptions {
   readonly log: Log;
   readonly dialMs: number;
   readonly tls?: PeerDialTls | undefined;
-  /** Like `PeerClientOptions.localAddress`. */
+  /** The source address for outgoing connections; by default, the system chooses one. */
   readonly localAddress?: string | undefined;
 }
 

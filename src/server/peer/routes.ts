@@ -297,8 +297,8 @@ class Routes {
   }
 
   /**
-   * Receives the leader's store as files, and reports which files are already here. Used only
-   * between members of tsetcd.
+   * Handles `/members/store`, over which a leader sends its store as files. GET lists the files that this member
+   * already has, and POST receives the files. etcd has no such request.
    */
   #store(request: HttpRequest, response: HttpResponse): void {
     const { inbox, member, metrics, transport } = this.#options;
@@ -499,7 +499,7 @@ class Routes {
   }
 }
 
-/** Returns true when it answered with an error. */
+/** Sends the HTTP error response for a failed lease request, and returns true. Returns false if there is no error. */
 function leaseFailed(response: HttpResponse, error: Status | undefined): boolean {
   switch (error) {
     case undefined:

@@ -17,9 +17,9 @@ const redialMs = 100;
 /** The redial interval after a peer has reported that this member was removed, ms. */
 const removedRedialMs = 1000;
 /**
- * How long a stream whose read timeout has expired stays open while its replacement is being opened, ms. Closing it
- * earlier gains nothing, and would make the peer fall back to POST requests. If the network drops all inbound traffic,
- * a new stream would not work either; otherwise the new stream soon replaces the old one.
+ * How long a stream stays open after its read timeout has expired, while a replacement is being opened, ms. Closing the
+ * old stream earlier would make the peer fall back to POST requests, and gain nothing: either the replacement opens
+ * soon, or the network drops all inbound traffic and no stream works.
  */
 const silentMaxMs = 60_000;
 /** Maximum number of bytes read from the body of an error response. */
@@ -58,7 +58,7 @@ export class PeerStreamReader {
   /** The last logged error, so that a peer that is down is logged only once. */
   #logged = '';
 
-  /** Whether the stream is open, and not silent. */
+  /** Whether the stream is connected and its read timeout has not expired. */
   isOpen = false;
 
   constructor(options: PeerStreamReaderOptions) {

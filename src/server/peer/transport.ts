@@ -280,7 +280,9 @@ export class HttpTransport implements PeerTransport, FencingTransport {
     });
   }
 
-  /** Adds a member that this one has not learned of yet, so that it can be answered. */
+  /**
+   * Adds a temporary, send-only peer, so that this member can reply to a sender that it does not know as a member yet.
+   */
   addRemote(id: MemberId, peerUrls: readonly string[]): void {
     if (this.#stopped || id === this.own.memberId || this.#peers.has(id) || this.#remotes.has(id)) return;
     if (this.#remotes.size >= remotesMax) {

@@ -116,7 +116,7 @@ class LeaseRenewer {
   readonly #identity: CallerIdentity;
   readonly #onIdle: () => void;
   readonly #sessions = new Set<KeepAliveSession>();
-  /** The sessions waiting for each lease's response. Each of them sent one request on the stream. */
+  /** By lease ID, the client streams that wait for the response to a renewal. Each has sent one request. */
   readonly #waiting = new Map<bigint, KeepAliveSession[]>();
   #stream: RenewalStream | undefined;
   /** The open streams: the one in use, and earlier ones that timed out. */
@@ -227,8 +227,8 @@ class LeaseRenewer {
   }
 
   /**
-   * After a connection failure, opens a stream to another member and repeats unanswered requests. A
-   * refusal is passed on to the clients.
+   * Handles the end of the stream to the member. After a connection failure, opens a stream to another member and
+   * repeats the unanswered renewals. Any other error, including "no leader", is passed on to the clients.
    */
   #onStreamEnd(status: Status): void {
     const lost = status.code === Code.Unavailable || status.code === Code.OK || status.code === Code.Internal;

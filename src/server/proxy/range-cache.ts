@@ -22,12 +22,12 @@ const ageMsMax = 30_000;
 interface CacheEntry {
   readonly id: string;
   readonly key: Uint8Array;
-  /** Empty for a single key. */
+  /** The end of the cached key range; empty for a single key. */
   readonly end: Uint8Array;
   /** Whether the request specified a revision, in which case the response never changes. */
   readonly pinned: boolean;
   readonly body: Uint8Array;
-  /** When it was added, on the monotonic clock. */
+  /** When the entry was cached, monotonic ms. */
   readonly addedMs: number;
 }
 

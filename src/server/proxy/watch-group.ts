@@ -39,7 +39,7 @@ export interface WatchReceiver {
    */
   events(header: Uint8Array, batch: EncodedEventBatch): void;
   progress(header: Uint8Array, revision: number): void;
-  /** Called when the members cancelled the watch; nothing follows. */
+  /** Called when the member has cancelled the upstream watch. The receiver gets no further calls. */
   canceled(header: Uint8Array, compactRevision: number, reason: string): void;
   failed(status: Status): void;
 }
@@ -276,8 +276,8 @@ export class WatchBroadcast {
       // Copy the list, since a receiver may leave while it is served.
       for (const r of [...this.#receivers]) r.events(header, encoded);
     } else {
-      // This watch has caught up only if its progress revision equals the member's revision in the response header. If
-      // the progress notification does not apply to this watch, the progress revision is older.
+      // A progress notification shows that this watch has caught up only if `batch.revision` equals the member's
+      // revision in the response header. If the notification does not apply to this watch, `batch.revision` is lower.
       const hasCaughtUp = batch.revision === responseRevision(batch.raw);
       if (hasCaughtUp && (this.#position === 'past' || batch.revision + 1 >= this.nextRevision))
         this.#position = 'present';

@@ -120,7 +120,10 @@ export class WatchProxy {
     return entry.hub;
   }
 
-  /** Requests progress notifications until the session gets one or ends. */
+  /**
+   * Asks the member for a progress notification on behalf of a client's stream (`session`). Repeats the request until
+   * the client has been sent a notification, or its stream has ended.
+   */
   requestProgressNotify(identity: CallerIdentity, session: WatchSession): void {
     const entry = this.#hubs.get(identity.key);
     if (entry === undefined) return;
@@ -359,7 +362,7 @@ class WatchSession {
   }
 }
 
-/** Clients may choose any id; negative ones are encoded as bigint. */
+/** Converts a watch ID for encoding. Clients may choose negative IDs, which the encoder takes as bigint. */
 function toWireWatchId(id: number): WireWatchId {
   return id < 0 ? BigInt(id) : id;
 }

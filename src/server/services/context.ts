@@ -238,10 +238,11 @@ export class ServiceContext {
   }
 
   /**
-   * Checks the caller's permission for this call. Returns the caller (undefined while auth is off,
-   * or when anybody may call); returns false after failing the call when it is not allowed.
+   * Checks the caller's permission for this call, and fails the call if it is denied.
    *
    * @param request  the decoded request; for a streaming method, the current message
+   * @returns the authenticated caller; undefined if auth is disabled or the call needs no user; false if the call was
+   * denied
    */
   authorize<Req, Res>(caller: RpcCaller, method: MethodDef<Req, Res>, request: unknown): AuthInfo | undefined | false {
     const { auth } = this.member;
@@ -257,7 +258,7 @@ export class ServiceContext {
     return false;
   }
 
-  /** Checks the caller again after a wait, since roles may have changed. */
+  /** Returns an error if users or roles have changed since the caller was authorized. Call this after a wait. */
   recheckAuth(info: AuthInfo | undefined): Status | undefined {
     return info !== undefined && info.revision !== 0 && info.revision !== this.member.auth.revision
       ? errors.authOldRevision
@@ -311,7 +312,7 @@ export class ProposalCall implements ProposalCallback {
   }
 }
 
-/** Returns true when `error` is undefined; otherwise fails the call. */
+/** Fails the call if there is an error. Returns true if there is none, so that the handler can continue. */
 export function failCallOnError(call: Pick<UnaryCall, 'fail'>, error: Status | undefined): boolean {
   if (error === undefined) return true;
   call.fail(error);

@@ -53,7 +53,7 @@ export function registerElectionService(calls: LockElectionContext): void {
   });
 }
 
-/** The leader key of a request, with a new lease if it has none. */
+/** Returns the request's `LeaderKey`. If the key names no lease, grants a new lease and fills in its ID. */
 async function resolveLeaderKey(client: Client, leader: LeaderKey | undefined): Promise<LeaderKey> {
   if (leader === undefined) throw new RpcError(errors.electionLeaderMissing);
   return { ...leader, lease: await ensureSessionLease(client, leader.lease) };

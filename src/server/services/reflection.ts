@@ -1,6 +1,6 @@
 /**
- * gRPC server reflection, v1 and v1alpha, for clients without .proto files (grpcurl, Postman).
- * Answers and errors are grpc-go's.
+ * gRPC server reflection, v1 and v1alpha, for clients without .proto files (grpcurl, Postman). Responses and errors
+ * match those of grpc-go.
  */
 import { fileDescriptors } from '../../api/gen/descriptors.ts';
 import {

@@ -30,7 +30,7 @@ export function parseWatchBatchDelayMs(metadata: CallMetadata): number {
   return ms > 0 ? Math.min(ms, batchDelayMsMax) : 0;
 }
 
-/** A message to be sent, with whole revisions. */
+/** One watch response in a batch. It has all events of each revision that it includes. */
 interface BatchedMessage extends WatchDelivery {
   rev: number;
   readonly events: WatchEvent[];

@@ -71,7 +71,7 @@ interface SharedWatchState {
   compacted: number;
 }
 
-/** A watcher's special options. Stored only for watchers that have some. */
+/** Extra state for a watcher that uses progress notifications, fragmentation or an aliased ID. Others have none. */
 interface WatcherExtras {
   progressNotify: boolean;
   /** Whether no event was sent since the last tick of the progress timer. */
@@ -397,8 +397,9 @@ const exactWatchRequest: ProtoCodec<WatchRequest> = createProtoCodec<WatchReques
 });
 
 /**
- * Finds the last watch_id in the last create_request (field 1, id 7) or cancel_request (field 2, id
- * 1). The body was already decoded, so it is valid.
+ * Extracts the 64-bit `watch_id` from an encoded WatchRequest. It is field 7 of `create_request` (field 1), or field 1
+ * of `cancel_request` (field 2). If a field is repeated, the last value counts. The body needs no validation, since it
+ * has already been decoded once.
  */
 function findWatchId(body: Uint8Array, isCancel: boolean): bigint | undefined {
   const r = new ProtoReader(body);

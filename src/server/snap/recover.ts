@@ -5,7 +5,7 @@ import { WAL, type OpenedWal, type WalOptions } from '../wal/wal.ts';
 import type { Snapshotter } from './snapshotter.ts';
 
 export interface RecoveredWal extends OpenedWal {
-  /** Undefined when the log is complete and has no snapshot yet. */
+  /** The raft snapshot to restart from; undefined if there is none, and the WAL was read from its beginning. */
   readonly snapshot: Snapshot | undefined;
 }
 

@@ -187,8 +187,8 @@ export class Snapshotter {
   }
 
   /**
-   * Removes received databases that are older than `index`, since the store itself is at least that
-   * new.
+   * Removes the databases received from the leader (`INDEX.snap.db`) whose raft index is below `index`, and returns
+   * their names. Call this once the member's store no longer needs them.
    */
   releaseDatabases(index: number): string[] {
     const failure = 'failed to remove old snapshot databases';

@@ -88,8 +88,9 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
     entries.length + snapshotIndex > 0 &&
     !config.skipFencing &&
     !hasServedIn(cluster.members(), memberId);
-  // The revision that came from a restore; 0 if none. A restored member has a raft snapshot, but not necessarily its
-  // first one: it may have taken more while it was not yet allowed to serve.
+  // The store's revision if the member may have been restored from a backup; otherwise 0. Any raft snapshot counts as a
+  // sign of a restore, not only the one that the restore wrote: the member may have taken later snapshots while it was
+  // not yet allowed to serve clients.
   const restoredRev = snapshotIndex > 0 ? kv.currentRev : 0;
   const member: Member = new Member({
     config,

@@ -101,7 +101,10 @@ export class CurrentStore {
     return store;
   }
 
-  /** Replaces the store by the database of a raft snapshot. Calls `swapped` in the same turn. */
+  /**
+   * Replaces the store with the database that was received with a raft snapshot. Calls `swapped` in the event-loop turn
+   * in which the new store takes over.
+   */
   swap(metadata: SnapshotMetadata, swapped: (next: Backend) => void = () => {}): Promise<void> {
     const { server, paths } = this.#options;
     const { disk, clock, log, buildStore: build } = server;
@@ -157,7 +160,9 @@ export class CurrentStore {
       );
   }
 
-  /** Resolves when the watchers have the events of the last change, which they read from this store. */
+  /**
+   * Resolves when all synced watchers have received the latest write's events, which are read from the current store.
+   */
   async #waitForWatchersNotified({ watchers }: StoreConsumers['kv']): Promise<void> {
     while (watchers.owesEvents) await sleep(this.#options.server.clock, watcherPollMs);
   }
@@ -190,9 +195,9 @@ export class CurrentStore {
 }
 
 /**
- * Refuses to start with corrupt data. A member with peers refuses for any corrupt row, since the peers have a copy;
- * every member refuses for corrupt access control or membership data. Nothing was written, so the next start gives the
- * same result.
+ * Throws if the member must not start with the corruption found in its store. A member with peers does not start with
+ * any corrupt row, since the peers have a copy. A single member refuses only if auth or membership data is corrupt. The
+ * store is left unchanged, so the next start finds the same corruption.
  */
 function refuseCorruptStore(store: LogBackend, name: string): void {
   const [corruption] = store.corruptAtOpen;

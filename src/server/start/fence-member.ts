@@ -26,7 +26,8 @@ export function fenceMember(options: FenceMemberOptions, member: Member, transpo
   const stopError = (): Error =>
     isNew ? refuseKnownMember(state) : new UnusableDataError(rebootstrappedMessage(config.dataDir));
   const past = isNew ? 'new' : hasServedIn(member.cluster.members(), state.memberId) ? 'served' : 'restored';
-  // `past` is also 'restored' for a member that is merely joining the cluster. Skip the check for such a member.
+  // `past` is 'restored' for every existing member that has not served clients yet, including one that is merely
+  // joining the cluster. Such a member needs the admission check only if it really was restored from a backup.
   const isChecked = !config.skipFencing && (past !== 'restored' || wasRestored(state.raftInitial));
   const admission: PeerFenceOptions['admission'] = {
     past,

@@ -18,8 +18,8 @@ const checkIntervalMs = 2000;
 const sliceMs = 1;
 const pauseMs = 5;
 /**
- * The times of compacted revisions are removed only after the table has grown by this many bytes. The table grows that
- * much in about 30,000 seconds of continuous writes.
+ * The times of compacted revisions are removed only once the table exceeds twice its size after the last removal, plus
+ * this many bytes. Continuous writes add this many bytes in about 30,000 seconds.
  */
 const growthBytes = 64 * 1024;
 /**
@@ -28,7 +28,10 @@ const growthBytes = 64 * 1024;
  */
 const fetchRoundsMax = 12;
 const fetchRetryMs = 1000;
-/** Interval of attempts to save times that no commit of the store has saved, ms. */
+/**
+ * Interval at which unsaved revision times are written to their file, ms. Normally they are saved with each commit of
+ * the store, but that save can fail, and an idle store does not commit.
+ */
 const retrySaveMs = 60_000;
 
 export interface RevisionTimesSyncOptions {

@@ -89,7 +89,7 @@ export class RevisionTimes {
    * write time is unknown.
    */
   #existed = { revision: 0, atMs: 0 };
-  /** The time for which `#warnIfSetBack` has last logged, seconds since 1970. */
+  /** The table's newest time when `#warnIfSetBack` last warned, seconds since 1970. Prevents repeated warnings. */
   #warnedTime = 0;
 
   /**
@@ -184,7 +184,10 @@ export class RevisionTimes {
     this.#existed = { revision: last, atMs: this.#appliedMs };
   }
 
-  /** Looks for the first revision whose time is missing. @returns false if it was not found yet, or there is none */
+  /**
+   * Advances `missingFrom` towards the first revision whose write time is unknown, doing a bounded amount of work.
+   * @returns true if `missingFrom` is now such a revision; false if there is none, or the search needs another call
+   */
   findMissing(): boolean {
     for (let i = 0; i < runsSearched && this.missingFrom !== undefined; i++) {
       // Earlier revisions were compacted.
@@ -210,8 +213,8 @@ export class RevisionTimes {
   }
 
   /**
-   * Saves what could not be saved earlier (for example on a full disk), and the times received from other members
-   * since. The store may not commit again for a long time.
+   * Writes unsaved revision times to their file without waiting for the store's next commit, which may be far off.
+   * These are times whose save failed (for example on a full disk), and times received from other members.
    *
    * @param bytesMax  see `RevisionTimesFile.write`
    */

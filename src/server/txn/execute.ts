@@ -284,8 +284,8 @@ function checkPutState({ view, scope, tally, deletes }: TxnCheckState, r: PutReq
     deletes?.put(r.key);
     return undefined;
   }
-  // `checkTxnRequest` rejects requests that need a key after deleting it. An entry that another member proposed may
-  // still contain such a request.
+  // A put with `ignore_value` or `ignore_lease` fails if this transaction has deleted its key. This member never
+  // proposes such a transaction (see `checkTxnRequest`), but another member may.
   if (deletes?.has(r.key) === true) return errors.keyNotFound;
   tally.reads++;
   return singleRow(view, r.key) === undefined ? errors.keyNotFound : undefined;

@@ -73,7 +73,7 @@ function applyLimit(r: RangeRequest, kvs: readonly Uint8Array[], count: number):
 /** Number of rows between two checks for a pause: about 0.5 ms. */
 const rowsPerStep = 1024;
 
-/** Yields the result of `change` for each row, unless it is undefined. */
+/** Maps the rows with `change`, and drops undefined results. Pauses when the time budget runs out. */
 function* mapRows<T>(
   kvs: readonly Uint8Array[],
   change: (kv: Uint8Array) => T | undefined,

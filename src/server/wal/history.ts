@@ -16,7 +16,7 @@ const bytesPerTurn = 256 * 1024;
 /** Number of bytes that the disk thread reads ahead, so that the event loop finds them in the page cache. */
 const readAheadBytes = 1024 * 1024;
 
-/** The end of the complete records: a segment, and the number of bytes in it. */
+/** The position in the WAL at which the last complete record ends: a segment's sequence number and a byte offset. */
 export interface WalEndPosition {
   readonly sequence: number;
   readonly bytes: number;
@@ -27,7 +27,7 @@ export interface WalHistoryReaderOptions {
   readonly clock: Clock;
   readonly dir: string;
   readonly thread: DiskThread;
-  /** Index of the first entry. */
+  /** Raft index of the first entry to read. */
   readonly from: number;
   readonly end: () => WalEndPosition;
 }
@@ -130,7 +130,8 @@ export class WalHistoryReader {
       this.#commit = Math.max(this.#commit, decodeWalHardState(record).commit);
     else if (record.type === WalRecordType.snapshot) {
       const { index, term } = decodeWalSnapshot(record);
-      // A snapshot that this member received replaced the whole log, so no contiguous entries follow.
+      // If no entry matches the snapshot's index and term, the snapshot came from the leader and replaced the whole
+      // log. Stop reading, since later entries do not continue the ones read so far.
       if (index >= this.#first && this.#entries[index - this.#first]?.Term !== term) this.#isFinished = true;
     }
   }

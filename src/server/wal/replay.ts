@@ -204,7 +204,7 @@ class WalContentCollector {
   }
 
   #state(state: HardState): void {
-    // A batch ends with its hard state, and none of its entries has a later term than that.
+    // A hard state is written after the entries of its batch, so no entry read so far can have a higher term.
     const last = this.#entries[this.#entries.length - 1];
     if (last !== undefined && last.Term > state.term)
       throw new MisplacedRecordError(`the hard state has a lower term than entry ${last.Index}`);

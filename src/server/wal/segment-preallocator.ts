@@ -54,8 +54,8 @@ export class WalSegmentPreallocator {
   }
 
   /**
-   * Returns the prepared file, or an empty one, and begins the next. The file is locked; the caller
-   * extends it to its full length.
+   * Hands over the file for the next segment: the preallocated one, or a new empty file if none is ready. The file is
+   * locked. The caller must extend it to the full segment size.
    */
   take(): PreallocatedWalSegment {
     this.#gaveUp = false;

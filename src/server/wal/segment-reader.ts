@@ -130,8 +130,8 @@ export class WalSegmentReader {
 
   #checksumMatches(body: Uint8Array): boolean {
     const { type, crc, from, to } = this.#parsed;
-    // A crc record contains the running checksum. Without a previous segment, it sets the initial
-    // value.
+    // A crc record has no data and must repeat the running checksum. In the first segment that is read, the running
+    // checksum is still 0, and any value is accepted as the starting point.
     if (type === WalRecordType.crc) return from === to && (this.crc === 0 || this.crc === crc);
     // For a short log, initializing WebAssembly is not worth the cost.
     const copier = to - from >= copiedBytesMin && this.offset >= windowBytes ? sharedChecksumCopier() : undefined;
@@ -216,7 +216,7 @@ export class WalSegmentReader {
 
   #isZero(from: number, to: number): boolean {
     const file = this.#file;
-    // Reading the unused part of a sparse segment normally would fill 64 MB of the page cache with zeros.
+    // Bypass the page cache for the unused part of a sparse segment. An ordinary read would cache 64 MB of zeros.
     if (to - from > windowBytes && file.onePass !== undefined && file.hasHoles?.() === true)
       return file.onePass((read) => readsZeros(read, from, to));
     return readsZeros((into, position) => file.read(into, position), from, to);
@@ -246,8 +246,8 @@ interface ParsedRecord {
 }
 
 /**
- * Accepts only `type crc [data]`, as every etcd writes it; otherwise returns false. The data may
- * end beyond `end`.
+ * Parses a `walpb.Record` into `out`. Returns false unless its fields are type, crc and optionally data, in that order,
+ * as every etcd version writes them. The data may extend beyond `end`.
  */
 function parseRecord(b: Uint8Array, start: number, end: number, out: ParsedRecord): boolean {
   let p = start;

@@ -77,7 +77,7 @@ export interface WalOptions {
 export interface WalObserver {
   /** Duration of one batch's syncs. */
   synced(ms: number): void;
-  /** Size of one batch, and the time from its submission to its end, without the syncs. */
+  /** Called after each batch is written, with its size and the time since its submission, excluding time in syncs. */
   wrote(bytes: number, ms: number): void;
 }
 
@@ -207,7 +207,7 @@ export class WAL {
       disk.syncDir(building);
       // Windows does not rename a directory that contains an open file.
       file.close();
-      // This replaces an empty directory, but fails if it contains files.
+      // The rename replaces `dir` if that is an empty directory, and fails if `dir` contains files.
       disk.rename(building, dir);
       try {
         disk.syncDir(parentDirPath(dir));
@@ -282,7 +282,8 @@ export class WAL {
           'bytes-removed': repair.bytesRemoved,
         });
       } else if (last.file.size() < segmentBytes) {
-        // Another program has closed the log and truncated the segment to its content: make it sparse again.
+        // The segment is shorter than its full size, because another program truncated it when closing the WAL. Extend
+        // it again as a sparse file.
         last.file.truncate(segmentBytes);
       }
       for (const name of disk.list(dir)) if (/^\d+\.tmp$/.test(name)) tryUnlink(disk, `${dir}/${name}`);

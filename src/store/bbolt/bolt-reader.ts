@@ -310,9 +310,8 @@ class TreeCursor implements BoltCursor {
   }
 
   /**
-   * Whether this key, rather than the next one, is the one out of order: the next key is lower than this one, but still
-   * greater than the previous one. Without this check, one corrupt key that sorts too high would cause all following
-   * keys to be skipped.
+   * Detects a corrupt key that sorts too high. Returns true if the page's next key lies between the previous key and
+   * this one. If such a key were accepted, all the valid keys after it would look out of order and be skipped.
    */
   #isOutOfOrder({ run, index, count }: Frame, start: number, keyBytes: number): boolean {
     if (index >= count) return false;
@@ -323,7 +322,7 @@ class TreeCursor implements BoltCursor {
     return compareBytes(run.subarray(from, from + bytes), run.subarray(start, start + keyBytes)) <= 0;
   }
 
-  /** Whether the previous key is lower than this one. */
+  /** Whether the key of the last accepted entry sorts before the key in `b[at, at + bytes)`. */
   #isBelow(b: Buffer, at: number, bytes: number): boolean {
     const mine = this.#keyBytes;
     if (mine < 0) return true;

@@ -227,7 +227,10 @@ export class KeyRangeCursor implements VersionCursor {
       : t.seek(this.pausedAt, mainRevisionSentinel, subRevisionSentinel);
   }
 
-  /** Advances from the current position to the next visible version. `there`: whether the position is at a cell. */
+  /**
+   * Advances to the next version that is visible at the cursor's revision; returns false if it finds none. Pass `there`
+   * = false if the tree is already past its last cell.
+   */
   #visible(there: boolean): boolean {
     const t = this.#tree;
     for (;;) {

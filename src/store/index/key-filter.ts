@@ -230,7 +230,7 @@ function blockOffset(hash: number): number {
   return (1 + (((hash & 0xffff) * blocksPerPage) >>> 16)) * blockBytes;
 }
 
-/** The top nine bits of each successive hash select a bit in the block. */
+/** Derives the next hash for a key's Bloom filter bits. The top nine bits of each hash select one bit in the block. */
 function nextBitHash(dice: number): number {
   return (Math.imul(dice, 0x2c9277b5) + 0x3c6ef35f) | 0;
 }

@@ -304,7 +304,7 @@ export class KeyIndex {
     }
   }
 
-  /** Called before a version is added. The newest key tree may be full, and is then replaced by a new one. */
+  /** Call this before adding a version. If the key tree that receives new versions is full, starts a new tree. */
   #beforeAdding(key: Uint8Array): void {
     this.#changes++;
     this.#levels.maintainLevels(key.length);
@@ -333,8 +333,8 @@ export class KeyIndex {
   }
 
   /**
-   * Like `append`, but adds a cell after the last one: keys must increase, and the newest version
-   * of each key comes first.
+   * Adds a version while bulk-loading the index. Unlike `append`, it requires the versions in index order: keys
+   * ascending, and the newest version of each key first.
    */
   load(
     key: Uint8Array,
@@ -459,7 +459,7 @@ export class KeyIndex {
     return { tree, version, flags, isNewest };
   }
 
-  /** Removes a version. The next older one in its tree takes its place. */
+  /** Removes a version. If it was the key's newest in its tree, the next older version there becomes the newest. */
   #remove({ tree, flags }: VersionCell, key: Uint8Array): void {
     tree.removeHere();
     if (flags & indexCellFlag.newest) this.#levels.newestRemoved(tree, key, (flags & indexCellFlag.olderLive) !== 0);

@@ -83,7 +83,10 @@ export class IndexLeafReader extends LeafCellView {
     return this.#enterLeaf(tree, tree.seekLeafAfter(this.#path, this.#depth));
   }
 
-  /** Whether the key is less than the end of the range, which stays the same until the next `seek`. */
+  /**
+   * Whether the current key sorts before `end`. The result is cached per leaf, so the caller must pass the same `end`
+   * until the next `seek`.
+   */
   isInside(end: Uint8Array): boolean {
     if (this.#isLeafInside === undefined) {
       const { cell } = this;

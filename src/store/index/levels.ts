@@ -48,7 +48,7 @@ export class KeyIndexLevels {
   readonly #store: IndexPageStore;
   /** All key trees (runs), newest first. The first one receives all new versions. */
   readonly runs: IndexRun[];
-  /** Caches one lookup in the older key trees: the newest version there of the key that was last looked up. */
+  /** Caches the result of the last lookup in the older key trees: the newest version that they hold of one key. */
   readonly former = new PreviousVersionCache();
   readonly #filters: BloomFilterBatchLookup;
   readonly #runBytes: number;

@@ -24,7 +24,7 @@ export class MergedCellCursor {
   readonly #order: IndexLeafReader[] = [];
   /** The number of trees that contain the current key. Their readers come first in `#order`. */
   #ties = 0;
-  /** Whether the current cell is the first one of its key since the search began. */
+  /** Whether the cursor has just arrived at a key, rather than stepped to an older version of the same key. */
   isFirst = false;
 
   /** Goes to the first cell at or after (key, main, sub). @returns false when there is none */
@@ -44,7 +44,7 @@ export class MergedCellCursor {
   get current(): IndexLeafReader {
     return this.#order[0] as IndexLeafReader;
   }
-  /** The reader of the oldest tree that has more versions of the current key. */
+  /** The reader of the oldest tree that still has unread versions of the current key. */
   get oldest(): IndexLeafReader {
     return this.#order[this.#ties - 1] as IndexLeafReader;
   }

@@ -9,7 +9,7 @@ export class HttpBodySplitter {
    */
   #then: (() => void) | undefined;
 
-  /** `take` gets the next `bytes` bytes in one separate buffer. */
+  /** Requests the next `bytes` bytes of the body, and passes them to `take` in one newly allocated buffer. */
   whole(bytes: number, take: (part: Buffer) => void): void {
     const chunks: Uint8Array[] = [];
     this.stream(
@@ -19,7 +19,7 @@ export class HttpBodySplitter {
     );
   }
 
-  /** `each` gets the next `bytes` bytes as they arrive; then `then` is called. */
+  /** Requests the next `bytes` bytes of the body. Passes them to `each` as they arrive, and finally calls `then`. */
   stream(bytes: number, each: (chunk: Uint8Array) => void, then: () => void): void {
     this.#missing = bytes;
     this.#each = each;

@@ -59,7 +59,7 @@ class RecordChecksum implements FileChecksum {
     this.#left = at - chunk.length;
   }
 
-  /** @returns the record's length */
+  /** Mixes the checksum of the record at `at` into the result, and returns that record's length. */
   #take(bytes: Uint8Array, at: number): number {
     const mixed = Math.imul(this.#sum ^ int32(bytes, at), factor);
     this.#sum = mixed ^ (mixed >>> 15);

@@ -109,7 +109,7 @@ export class StoreTransferInbox {
   }
 
   /**
-   * Starts a transfer. It replaces a running transfer from the same or an earlier leader.
+   * Starts a transfer. If another one is running from the same or an earlier raft term, that one is cancelled.
    * @returns false if the new transfer cannot start yet
    */
   begin(delivery: StoreTransferConnection): boolean {
@@ -126,8 +126,9 @@ export class StoreTransferInbox {
   }
 
   /**
-   * Removes the files that do not belong to the announced store.
-   * @returns undefined, or why the store cannot be received
+   * Prepares for the transfer that the leader's header describes: deletes previously received files that the header
+   * does not list as `kept`, and checks the free disk space.
+   * @returns the reason to reject the transfer; undefined if it can proceed
    * @throws DiskError
    */
   prepare({
@@ -155,7 +156,10 @@ export class StoreTransferInbox {
     return this.#held.has(name);
   }
 
-  /** Begins a file. @throws DiskError */
+  /**
+   * Creates the temporary file for the next incoming store file.
+   * @throws DiskError
+   */
   create(uncached: boolean, onSynced: IncomingStoreFileOptions['onSynced']): IncomingStoreFile {
     if (this.#expiry === undefined) this.#expireIn(partialTransferRetentionMs);
     const path = `${this.#path}/${++this.#files}.tmp`;
@@ -170,7 +174,7 @@ export class StoreTransferInbox {
     });
   }
 
-  /** Records progress when bytes arrive, however slowly. */
+  /** Call this whenever bytes arrive, so that a slow transfer is not taken for an abandoned one. */
   moved(): void {
     this.#lastProgressMs = this.#options.clock.mono();
   }

@@ -62,7 +62,7 @@ class StoreReceiver {
   #unsyncedBytes = 0;
   /** Number of files that have fully arrived, but are not yet synced and renamed. */
   #unfinishedFiles = 0;
-  /** The end of the body was seen. */
+  /** Whether the whole request body has arrived. */
   #isComplete = false;
   #isDone = false;
 
@@ -176,7 +176,10 @@ class StoreReceiver {
     this.#resume(undefined);
   }
 
-  /** Called when a sync or a file has finished. */
+  /**
+   * Called after disk progress, and at the end of the request body. Completes the transfer if all files are on disk;
+   * otherwise pauses or resumes reading, depending on the write backlog.
+   */
   #resume(error: DiskError | undefined): void {
     if (this.#isDone) return;
     if (error !== undefined) return this.#failOnDisk(error);

@@ -64,7 +64,11 @@ export function sendStoreFiles(
   );
 }
 
-/** While the member builds the index, it responds with status 200 and keepalive lines. The last line is the outcome. */
+/**
+ * Extracts the outcome of a transfer from the receiver's response. The receiver sends status 200 before it knows the
+ * outcome, then keepalive lines while it builds the index, and the outcome as the last line. Success is mapped to
+ * status 204, and failure to 500.
+ */
 function parseTransferOutcome({ status, text }: UploadResponse): UploadResponse {
   if (status !== 200) return { status, text };
   const last = text.trim().split('\n').at(-1) ?? '';

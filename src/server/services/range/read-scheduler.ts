@@ -118,7 +118,7 @@ export class ReadScheduler {
 
   /** Releases the slot of `read` for the next waiting read. */
   end(read: ScheduledRead): void {
-    // The read may have ended already, if this call comes from a failure in a later step.
+    // Ignore a second call for the same read. That happens when a later step fails after the read has ended.
     if (read.call === undefined) return;
     if (read.counted) {
       read.counted = false;

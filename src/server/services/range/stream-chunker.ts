@@ -48,7 +48,11 @@ export class RangeStreamChunker {
     this.rowsLeft = wanted;
   }
 
-  /** Reads a few rows. @returns their chunk if it is complete. @throws like `ResumableRangeWalk.next` */
+  /**
+   * Reads a few more rows into the current chunk.
+   * @returns the chunk once it is complete; otherwise undefined
+   * @throws the same errors as `ResumableRangeWalk.next`
+   */
   step(): RangeStreamChunk | undefined {
     const { rows, targetBytes } = this.#options;
     const chunk = (this.#gathered === undefined ? rows.known?.(this.#number) : undefined) ?? this.#read();
@@ -102,7 +106,7 @@ export function arrayRowSource(list: readonly Uint8Array[]): RangeRowSource {
   return { read: (into, rowsMax) => appendRows(() => rows.next().value, into, rowsMax) };
 }
 
-/** @returns false if `next` gave fewer rows than `rowsMax` */
+/** Appends up to `rowsMax` rows from `next`. Returns false if `next` ran out of rows first. */
 function appendRows(next: () => Uint8Array | undefined, into: RangeRowCollector, rowsMax: number): boolean {
   for (let i = 0; i < rowsMax; i++) {
     const row = next();

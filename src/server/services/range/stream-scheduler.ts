@@ -19,7 +19,9 @@ export const streamStarvationMs = 1000;
 const blockedPollMs = 5;
 
 export interface ScheduledRangeStream {
-  /** Shared by the streams of one connection; undefined without a connection. */
+  /**
+   * Identifies the stream's network connection; undefined if it has none. Streams on one connection share the object.
+   */
   readonly connection: object | undefined;
   readonly rowsLeft: number;
   /** When the stream became ready to read its next chunk, monotonic ms. */

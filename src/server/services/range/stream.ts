@@ -41,7 +41,10 @@ interface RangeStreamContext {
   readonly shared: RangeChunkCache;
 }
 
-/** @param work  schedules the sorting of rows */
+/**
+ * Registers the RangeStream method.
+ * @param work  the scheduler on which rows are sorted
+ */
 export function registerRangeStream(context: ServiceContext, work: CooperativeScheduler): void {
   const streams = {
     context,
@@ -174,7 +177,9 @@ class RangeStreamJob implements ScheduledRangeStream {
   readonly #scope: RangeStreamScope;
   readonly #turns: RangeStreamScheduler;
   readonly #plan: RangeStreamPlan;
-  /** Whether a chunk waits for a failpoint, or for the client. */
+  /**
+   * Whether the stream is paused until its last chunk has been sent. A slow client or a test failpoint can delay that.
+   */
   #isWaiting = false;
   readySinceMs: number;
 
