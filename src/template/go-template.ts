@@ -28,7 +28,7 @@ interface Pipeline {
 }
 interface Action extends Pipeline {
   readonly kind: 'print' | 'if' | 'with' | 'range';
-  /** Variables to which the value is assigned, and whether they are new. */
+  /** The variables to which the pipeline's value is assigned. `declares` is true if they are new (`:=`). */
   readonly variables: readonly string[];
   readonly declares: boolean;
   readonly body: readonly Node[];
@@ -42,14 +42,14 @@ const depthMax = 50;
 
 class Parser extends ExpressionScanner {
   #trimNext = false;
-  /** Whether a variable is used anywhere. */
+  /** Whether the template uses any variable. If it does, key-value pairs cannot be printed one by one. */
   usesVariables = false;
 
   constructor(text: string) {
     super('template', text);
   }
 
-  /** Parses up to the end of the text, `{{end}}` or `{{else`. */
+  /** Parses nodes until it reaches the end of the template, an `{{end}}` or an `{{else …}}`. */
   nodes(depth = 0): Node[] {
     if (depth > depthMax) this.fail('blocks are nested too deeply');
     const nodes: Node[] = [];

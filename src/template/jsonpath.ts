@@ -37,7 +37,7 @@ const lengthMax = 64 * 1024;
 const depthMax = 50;
 
 class Parser extends ExpressionScanner {
-  /** Whether a path begins with `$`. */
+  /** Whether any path in the expression begins with `$`. If so, key-value pairs cannot be printed one by one. */
   usesRoot = false;
 
   constructor(text: string) {
@@ -152,8 +152,8 @@ const isList = (v: JsonTree): v is readonly JsonTree[] => Array.isArray(v);
 const childrenOf = (v: JsonTree): readonly JsonTree[] => (isMap(v) ? [...v.values()] : isList(v) ? v : []);
 
 /**
- * Finds a field by its whole name; otherwise, like kubectl, treats dots as separators between
- * names.
+ * Looks up a field by its whole name, dots included. If there is no such field, treats the dots as separators of a
+ * nested path, as kubectl does.
  */
 function findField(v: JsonTree, name: string): readonly JsonTree[] {
   if (!isMap(v)) return [];

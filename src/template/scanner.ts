@@ -17,7 +17,8 @@ export class ExpressionScanner {
   }
 
   /**
-   * Reads text that matches a sticky pattern; returns the match or its first group, or undefined.
+   * Consumes text that matches a sticky pattern at the current position.
+   * @returns the first capture group, or the whole match if there is none; undefined if the pattern does not match
    */
   protected take(pattern: RegExp): string | undefined {
     pattern.lastIndex = this.at;

@@ -45,7 +45,7 @@ export class TestClusterMember {
     return this.server !== undefined && !this.isIsolated;
   }
 
-  /** Resolves once the member communicates with its peers. @throws the startup error */
+  /** Starts the member. Resolves once it can communicate with its peers, and rejects if startup fails. */
   start(): Promise<void> {
     const { config, listen, clock, leaseClock } = this.#options;
     let own: RunningServer | undefined;

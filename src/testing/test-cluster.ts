@@ -125,7 +125,10 @@ export class TestCluster {
     }
   }
 
-  /** The name of the leader. @throws Error if there is no leader because a majority is stopped or isolated */
+  /**
+   * The name of the leader.
+   * @throws Error if there is no leader because a majority is stopped or isolated
+   */
   get leader(): string {
     const leader = this.#leader;
     if (leader === undefined) throw new Error('the cluster has no leader: start or heal a majority of its members');
@@ -268,8 +271,8 @@ export class TestCluster {
   }
 
   /**
-   * Whether the cluster has settled: a majority has a leader and has applied all committed entries, and no member
-   * outside that majority has a leader.
+   * Whether the cluster has settled. The members of the connected majority must agree on a leader, and have applied all
+   * committed entries. Every other running member must have noticed that it has no leader.
    */
   get #isSettled(): boolean {
     const leader = this.#leader?.server?.member;

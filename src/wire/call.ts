@@ -20,8 +20,8 @@ export interface CallPeerInfo {
   /** `ip:port`, a socket path, or `in-process`. */
   readonly address: string;
   /**
-   * The name in a verified TLS client certificate: empty when it has none, undefined without a
-   * certificate.
+   * The common name in the client's verified TLS certificate. Empty if the certificate has no common name; undefined if
+   * there is no such certificate.
    */
   readonly commonName: string | undefined;
   /** True for calls from the JSON gateway. For these, a certificate's common name does not authenticate a user. */
@@ -109,7 +109,7 @@ export interface UnaryCall<Req = unknown, Res = unknown> extends CallBase {
   onDrain?: (() => void) | undefined;
   /** Holds the handler's own state, so that it needs no closure. */
   state: unknown;
-  /** The number of returned and of matching keys, for the slow request log. */
+  /** For the slow request log: the number of keys returned (`rows`), and the number that matched (`rowsInAll`). */
   rows?: number;
   rowsInAll?: number;
   agreedMs?: number | undefined;

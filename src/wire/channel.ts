@@ -27,8 +27,8 @@ export interface Channel {
    */
   readonly bytesRead?: number | undefined;
   /**
-   * Connects, if not connected.
-   * @throws RpcError  Unavailable and `unsent` when that fails within `connectTimeoutMs`
+   * Connects, unless the channel is already connected.
+   * @throws RpcError  Unavailable, with `unsent` set, if no connection is made within `connectTimeoutMs`
    */
   connect(): Promise<void>;
   /**
@@ -41,8 +41,8 @@ export interface Channel {
   /** Ends open calls with Cancelled. */
   close(): void;
   /**
-   * Refuses new calls with Unavailable and `unsent`, and closes once the open calls have ended;
-   * then calls `done`.
+   * Shuts the channel down gracefully. New calls fail with Unavailable, with `unsent` set. Once the open calls have
+   * ended, the channel closes and `done` is called.
    */
   drain(done: () => void): void;
 }

@@ -144,7 +144,10 @@ export class ClientTlsContext {
   }
 }
 
-/** For `checkServerIdentity`: considers only the certificate's alternative names. */
+/**
+ * A `checkServerIdentity` callback for Node's TLS. It matches the host only against the certificate's subject
+ * alternative names, and ignores the common name.
+ */
 export function verifyServerIdentity(name: string, certificate: PeerCertificate): Error | undefined {
   const x509 = new X509Certificate(certificate.raw);
   const host = { name, isAddress: isIP(name) !== 0 };

@@ -213,7 +213,7 @@ class GrpcJsChannel implements Channel {
     this.#open.drain(done);
   }
 
-  /** Reading the state also makes grpc-js reconnect, if the connection was lost while idle. */
+  /** Whether the connection is open. Reading this also makes grpc-js reconnect if an idle connection was lost. */
   get ready(): boolean {
     return !this.#open.closed && this.#client.getChannel().getConnectivityState(true) === connectivityState.READY;
   }
@@ -230,8 +230,9 @@ class GrpcJsChannel implements Channel {
   }
 
   /**
-   * @throws RpcError  with `unsent`: Unavailable; DeadlineExceeded if the call's own timeout was
-   * shorter; Canceled
+   * Waits until the channel is connected.
+   * @throws RpcError  always with `unsent` set. The code is Unavailable if connecting fails, DeadlineExceeded if the
+   * call's deadline passes first, or Canceled if the call is aborted
    */
   #connect(deadline: number, signal: AbortSignal | undefined): Promise<void> {
     if (this.#open.closed)
@@ -286,8 +287,8 @@ class GrpcJsChannel implements Channel {
   }
 
   /**
-   * Finds out why there is no connection; empty when nothing answered. grpc-js reports the reason
-   * only to a call that does not wait for a connection.
+   * Passes the reason why connecting failed to `notify`, or an empty string if nothing answered. This sends a dummy
+   * call, since grpc-js reports the reason only to a call that does not wait for a connection.
    */
   #fetchConnectError(ms: number, notify: (why: string) => void): void {
     if (this.#open.closed) {
@@ -440,7 +441,10 @@ class Connections {
   readonly #sockets = new Set<Socket>();
   #closed = false;
 
-  /** @throws Error when the channel is closed */
+  /**
+   * Tracks a new socket until it closes.
+   * @throws Error if the channel is already closed; the socket is then destroyed
+   */
   add(socket: Socket): void {
     if (this.#closed) {
       socket.destroy();
@@ -459,7 +463,8 @@ class Connections {
 
   close(): void {
     this.#closed = true;
-    // The cancellations of this turn are sent in the next one, so close the sockets after that.
+    // Calls cancelled in this event loop turn send their cancellations in the next turn. Close the sockets only after
+    // that.
     setImmediate(() =>
       setImmediate(() => {
         for (const socket of this.#sockets) socket.destroySoon();

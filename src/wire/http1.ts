@@ -42,7 +42,7 @@ interface ConnectionState {
   readonly waiting: (() => void)[];
   /** The client has closed its sending side. */
   ended: boolean;
-  /** Whether `#stopReading` has scheduled a pause of the socket, to follow the bytes that were already read. */
+  /** Whether `#stopReading` has already scheduled a pause of the socket, so that it is not scheduled twice. */
   stopping: boolean;
   /** Idle timer that closes the connection; runs while there is no request. */
   idle?: Timer | undefined;

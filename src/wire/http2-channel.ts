@@ -66,7 +66,7 @@ class Http2Channel implements Channel {
   readonly #open = new OpenCalls(() => this.close());
   #session: Http2ClientConnection | undefined;
   #connecting: Promise<Http2ClientConnection> | undefined;
-  /** Whether to connect although no call is waiting. */
+  /** True while an explicit `connect()` is waiting, so that attempts continue even though no call is open. */
   #wanted = false;
   /** Aborts the current attempt to connect: its socket, or the pause before the next attempt. */
   #giveUp: (() => void) | undefined;
@@ -108,7 +108,7 @@ class Http2Channel implements Channel {
         response = message;
       };
       stream.onEnd = (status) => {
-        // If the deadline passed before there was a connection, add the reason why there was none.
+        // If the request was never sent, attach the last connection error as the cause.
         if (status.code !== Code.OK)
           reject(
             new RpcError(status, { unsent: stream.unsent, cause: stream.unsent ? this.#lastConnectError : undefined }),
@@ -360,7 +360,7 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
   #early: Buffer[] = [];
   #halfClosed = false;
   #paused = false;
-  /** Whether the result is decided; `onEnd` may still have to be called. */
+  /** Whether the call's outcome is final. `onEnd` may not have been called yet. */
   #isOver = false;
   #ended = false;
   #status: Status | undefined;
@@ -483,7 +483,7 @@ class Http2Call<Req, Res> implements ClientStream<Req, Res> {
     this.finishSoon(status);
   }
 
-  /** Handles headers, then trailers. */
+  /** Handles the response's headers or trailers: records the gRPC status, and rejects a response that is not gRPC. */
   #fields(fields: Http2HeaderFields): void {
     const http = Number(fields[':status'] ?? 0);
     const status = parseGrpcStatus(fields['grpc-status'], fields['grpc-message']);

@@ -40,8 +40,8 @@ export class Http2Binding implements Http2ConnectionHost {
   }
 
   /**
-   * Serves an accepted socket. `head`: bytes already read from it, at least the client's preface;
-   * undefined with TLS.
+   * Serves an accepted socket.
+   * @param head  the bytes already read from the socket, which include the client's HTTP/2 preface; undefined with TLS
    */
   accept(socket: Duplex, head: Uint8Array | undefined, peer: CallPeerInfo, secure: boolean): void {
     const connection = new Http2ServerConnection(this, socket as Socket, peer, secure);

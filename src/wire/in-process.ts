@@ -40,7 +40,7 @@ export class InProcessChannel implements Channel {
   /** Cached request headers for calls without metadata, by method path. */
   readonly #heads = new Map<string, GrpcRequestHead>();
   readonly #open = new HandleList<ClientEnd>();
-  /** Once closed: the status of every call. */
+  /** The status with which new calls fail once the channel is closed; undefined while it is open. */
   #closed: Status | undefined;
 
   constructor(options: InProcessOptions) {
@@ -115,7 +115,7 @@ export class InProcessChannel implements Channel {
 
 /** The client's end of a call, which receives the handler's response. */
 abstract class ClientEnd implements CallTransport {
-  /** Undefined when the call was refused. */
+  /** The server's side of the call; undefined if the server refused the call. */
   call: ServerCall | undefined = undefined;
   connectionLoad: ConnectionLoad | undefined = undefined;
   timer: Timer | undefined = undefined;

@@ -1,7 +1,7 @@
 /**
- * Keepalive of one HTTP/2 connection: limits how often the client may ping, and decides when we
- * ping to check that it is still there. The rules are grpc-go's, with etcd's settings (a shortest
- * interval, no pings without calls).
+ * Keepalive for one HTTP/2 connection: limits how often the client may ping, and decides when the server pings to check
+ * that the client is still there. The rules are grpc-go's, with etcd's settings: a client must leave a minimum interval
+ * between pings, and must not ping while it has no open call.
  */
 import type { WireLimits } from './limits.ts';
 

@@ -240,7 +240,10 @@ export class ClientListener {
     server.emit('connection', socket);
   }
 
-  /** Checks for TLS: a TLS client begins with a handshake record, an HTTP client never does. */
+  /**
+   * Detects TLS from a connection's first byte, and dispatches the socket accordingly. A TLS client begins with a
+   * handshake record, which an HTTP client never sends.
+   */
   #sniffTls(socket: Socket, settled: () => void, server: TlsServer): void {
     socket.once('data', (chunk: Buffer) => {
       socket.pause();
@@ -476,7 +479,7 @@ function connectionId(socket: Duplex): number {
   return number;
 }
 
-/** The client of an accepted socket. Its name comes from a verified client certificate. */
+/** Describes the client of an accepted socket. `commonName` is set only if its certificate was verified. */
 export function socketPeerInfo(duplex: Duplex): CallPeerInfo {
   const socket = duplex as Socket;
   const address = formatSocketAddress(socket.remoteAddress, socket.remotePort) ?? 'unix';
@@ -486,7 +489,7 @@ export function socketPeerInfo(duplex: Duplex): CallPeerInfo {
   if (tls.encrypted && (tls.authorized || verifiedSockets.has(tls))) {
     const certificate: Partial<PeerCertificate> | null = tls.getPeerCertificate();
     const name: unknown = certificate?.subject?.CN;
-    // If there are several names, the last one counts, as in Go.
+    // If the certificate has several common names, use the last one, as Go does.
     const last: unknown = Array.isArray(name) ? name.at(-1) : name;
     // A certificate without a name still identifies a client: health checks and proxies use such
     // certificates.

@@ -62,8 +62,8 @@ export class GrpcMessageReader {
   }
 
   /**
-   * Moves to the next message; returns false when it is incomplete. Also returns true, with
-   * `tooLarge` set, when its length exceeds `limit`.
+   * Advances to the next message. Returns false if that message has not fully arrived. If its announced length exceeds
+   * `limit`, returns true at once and sets `tooLarge`.
    */
   next(limit: number): boolean {
     if (!this.#prefixDone) {

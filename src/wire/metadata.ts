@@ -33,7 +33,10 @@ export function parseRequestMetadata(authority: string, fields: readonly HeaderF
 
 const base64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
-/** Standard base64, padded or not. @throws BinaryMetadataError */
+/**
+ * Decodes the value of a `-bin` header: standard base64, with or without padding.
+ * @throws BinaryMetadataError if the value is not valid base64
+ */
 export function decodeBinaryMetadata(name: string, value: string): Uint8Array {
   const digits = value.replace(/=+$/, '').length;
   if (!base64.test(value) || digits % 4 === 1) {

@@ -14,7 +14,7 @@ export interface CompletedCallInfo {
   /** The decoded request of a unary call. */
   readonly request: unknown;
   readonly requestBytes: Uint8Array;
-  /** The encoded response or the status that was sent; available while `handled` runs. */
+  /** The encoded response, or its beginning if it was sent in parts. Set only while `handled` runs. */
   readonly answer?: readonly Uint8Array[] | undefined;
   /** The response as an object, if the handler gave one rather than bytes. */
   readonly response?: unknown;

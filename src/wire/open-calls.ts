@@ -7,7 +7,7 @@ import { channelClosedStatus, channelDrainingStatus } from './channel-options.ts
 export interface OpenCall {
   /** Called when the channel closes. */
   closed(): void;
-  /** The call's position in the list; only for `OpenCalls`. */
+  /** The call's position in the list of open calls. Only `OpenCalls` uses this field. */
   openNumber?: number;
 }
 
@@ -51,7 +51,7 @@ export class OpenCalls {
     this.#closeIfDrained();
   }
 
-  /** Ends all calls; returns false when that was already done. */
+  /** Marks the channel as closed, and ends all open calls. Returns false if it was already closed. */
   end(): boolean {
     if (this.#closed) return false;
     this.#closed = true;

@@ -33,8 +33,9 @@ import { noopCallObserver, type CompletedCallInfo, type MethodObserver, type Grp
 /** Sends a call's response on its stream. After `last`, `sendStatus` or `abortMidMessage`, nothing else is called. */
 export interface CallTransport {
   /**
-   * Sends the response headers if necessary, a message, and with `last` the trailers for OK.
-   * Returns the message's length in bytes.
+   * Sends a message, preceded by the response headers if they were not sent yet. If `last` is set, also sends the
+   * trailers with status OK.
+   * @returns the message's length in bytes
    */
   sendMessage(codec: ProtoCodec<unknown>, message: unknown, last: boolean): number;
   /**
@@ -399,7 +400,10 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     return this.#messages > 0 && !this.#entry.method.requestStream;
   }
 
-  /** Starts the deadline and the streaming handler. Called once by the binding, when the call may respond. */
+  /**
+   * Starts the deadline timer and, for a streaming method, the handler. The transport calls this once, as soon as the
+   * call is allowed to send a response.
+   */
   start(): void {
     if (this.deadline !== Infinity) {
       if (this.deadline <= this.#startedMs) {
@@ -494,7 +498,10 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     this.#notifyCancel();
   }
 
-  /** Ends the call because of the peer's error, a limit or an exception. The handler then releases what it holds. */
+  /**
+   * Fails the call because of a client error, an exceeded limit or an exception. Also calls the handler's `onCancel`,
+   * so that the handler can release its resources.
+   */
   refuse(status: Status): void {
     if (this.done) return;
     this.cancelled = true;

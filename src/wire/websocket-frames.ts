@@ -19,7 +19,10 @@ export interface FrameListener {
   close(reason: 'normal' | 'protocol' | 'tooBig'): void;
 }
 
-/** @returns a function that takes the bytes from a client, and unmasks them in place */
+/**
+ * Creates a parser for a client's frames, which reports them to `listener`.
+ * @returns a function to call with each received chunk. It modifies the chunk, by unmasking it in place
+ */
 export function createFrameReader(messageBytesMax: number, listener: FrameListener): (chunk: Buffer) => void {
   // Handlers check the text themselves, and answer invalid UTF-8 as they do over HTTP.
   const receiver = new Receiver({
@@ -40,7 +43,7 @@ export function createFrameReader(messageBytesMax: number, listener: FrameListen
   };
 }
 
-/** The parts of one frame from a server. */
+/** Encodes one server-to-client frame. Returns the buffers to write, in order. */
 export function encodeFrame(opcode: number, payload: Uint8Array): readonly Uint8Array[] {
   return Sender.frame(payload, { fin: true, opcode, mask: false });
 }

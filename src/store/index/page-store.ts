@@ -56,7 +56,10 @@ const dirty = 1;
 const pending = 2;
 const held = 4;
 
-/** The state of the page store in a checkpoint descriptor. The receiver owns the arrays. */
+/**
+ * The page table that a checkpoint stores: the file position and checksum of each index page. The arrays belong to
+ * whoever receives this object.
+ */
 export interface IndexPageTable {
   /** All page numbers in use are below this; number 0 is never used. */
   readonly pageCount: number;
@@ -98,7 +101,7 @@ export class IndexPageStore {
   onCorruption: ((error: IndexPageError) => Error) | undefined;
   /** The format version that the pages require (see `IndexPageTable.layout`). Never decreases. */
   layout: number = indexPageLayout.plain;
-  /** Incremented whenever a page becomes dirty; a page counts once per checkpoint. */
+  /** A running count of the times that a page became dirty. Further changes to a dirty page are not counted. */
   changedPages = 0;
   /** Whether the file contains a checkpoint that is durable. */
   isCheckpointed = false;
@@ -138,10 +141,11 @@ export class IndexPageStore {
 
   #checkpoint: RunningCheckpoint | undefined;
   #staging: Buffer | undefined;
-  /** Buffers that were filled since the last `takeCheckpointOps`. */
+  /** The checkpoint's write (staging) buffers that were filled since the last `takeCheckpointOps`. */
   #stagingFull: Buffer[] = [];
   /**
-   * The frames copied into each staging buffer, in order. A checkpoint copies a frame at most once.
+   * For each of a checkpoint's write (staging) buffers, the cache frames whose pages were copied into it, in order. A
+   * checkpoint copies a frame at most once.
    */
   readonly #stagedFrames = new Map<Buffer, number[]>();
   readonly #stagingFree: Buffer[] = [];
@@ -164,7 +168,10 @@ export class IndexPageStore {
     return new IndexPageStore(file, options.cacheBytes, true);
   }
 
-  /** @throws IndexPageError if the file cannot be opened, or the table is inconsistent */
+  /**
+   * Opens an existing index file with the page table of its last checkpoint.
+   * @throws IndexPageError if the file cannot be opened, or the table is inconsistent
+   */
   static open(options: { disk: Disk; path: string; cacheBytes: number; table: IndexPageTable }): IndexPageStore {
     const { path } = options;
     const { pageCount, slots, crcs, slotCount } = options.table;
@@ -251,7 +258,8 @@ export class IndexPageStore {
   }
 
   /**
-   * Returns the cache frame that holds a page, and loads the page from the file if necessary. @throws IndexPageError
+   * Returns the cache frame that holds a page, and loads the page from the file if necessary.
+   * @throws IndexPageError if the page is corrupt or unreadable
    */
   fetch(id: number): number {
     const f = this.#frameOf[id] as number;
@@ -265,7 +273,10 @@ export class IndexPageStore {
     return this.#load(id);
   }
 
-  /** Reads all pages to detect corruption. @throws IndexPageError */
+  /**
+   * Reads all pages to detect corruption.
+   * @throws IndexPageError if a page is corrupt or unreadable
+   */
   readAll(): void {
     for (let id = 1; id < this.#pageCount; id++) {
       if (this.#slotOf[id] === 0) continue;
@@ -380,7 +391,7 @@ export class IndexPageStore {
     return frames;
   }
 
-  /** Copies up to `pages` pages to staging buffers. Returns false when all are copied. */
+  /** Copies up to `pages` of the running checkpoint's pages to write buffers. Returns false once none are left. */
   stepCheckpoint(pages: number): boolean {
     const c = this.#running();
     let left = pages;
@@ -424,15 +435,16 @@ export class IndexPageStore {
     return taken;
   }
 
-  /**
-   * The table for the checkpoint's descriptor. Call this when `stepCheckpoint` has returned false.
-   */
+  /** Returns the page table to store in the checkpoint file. Call this after `stepCheckpoint` has returned false. */
   checkpointTable(): IndexPageTable {
     const c = this.#running();
     return { ...c.table, slotCount: this.#slotCount };
   }
 
-  /** Call this when the descriptor is durable: frees the slots of the previous checkpoint. */
+  /**
+   * Completes the checkpoint, and frees the file slots that only the previous checkpoint used. Call this once the new
+   * checkpoint file is durable.
+   */
   endCheckpoint(): void {
     const c = this.#running();
     this.isCheckpointed = true;
@@ -455,8 +467,8 @@ export class IndexPageStore {
   }
 
   /**
-   * Returns an operation that truncates the file if its end is unused; undefined if that is not
-   * worthwhile. Run it before all later writes.
+   * Returns a disk operation that cuts the unused end off the file; undefined if too little is unused. The caller must
+   * run the operation before any later write.
    */
   takeTruncation(): Extract<DiskOp, { kind: 'truncate' }> | undefined {
     if (this.#slotsWritten - this.#slotCount < freeSlotsKept) return undefined;
@@ -611,7 +623,7 @@ export class IndexPageStore {
     return c;
   }
 
-  /** Copies a pending page to a staging buffer and assigns it a new slot. */
+  /** Copies a page that the running checkpoint still needs to a write buffer, and assigns it a new file slot. */
   #copyOut(f: number): void {
     const c = this.#running();
     const id = this.#pageOf[f] as number;
@@ -734,8 +746,8 @@ export class IndexPageStore {
   }
 
   /**
-   * @returns false when the write fails: the cache then exceeds its limit, and the next checkpoint
-   * reports the error
+   * Writes a dirty page to the file outside a checkpoint, so that it can be evicted.
+   * @returns false if the write fails. The cache then exceeds its limit, and the next checkpoint reports the error
    */
   #writeNow(f: number): boolean {
     const id = this.#pageOf[f] as number;

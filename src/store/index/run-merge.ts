@@ -49,7 +49,10 @@ export class IndexRunMerger {
     this.#sizes = new Uint16Array(Math.ceil(sliceBytes / cellBytesMin) + 1);
   }
 
-  /** Runs one merge step. @returns false when the inputs are empty */
+  /**
+   * Runs one merge step: moves the next cells from the input trees to the output tree.
+   * @returns false if the inputs are empty
+   */
   move(output: IndexRun, inputs: readonly IndexRun[]): boolean {
     const cells = this.#cells;
     const trees = inputs.map((run) => run.tree);
@@ -60,7 +63,7 @@ export class IndexRunMerger {
     let isContinued = before !== undefined && cells.current.compareKey(before) === 0;
     let live = isLive(cells.oldest);
     if (isContinued && before !== undefined) split.push({ key: before, live });
-    /** Overflow pages of a long key that its next versions can share. */
+    /** The first overflow page of the current long key, which the key's further versions can share; 0 = none. */
     let shared = isContinued ? output.tree.keyPages : 0;
     const exchanged: { readonly former: number; readonly shared: number }[] = [];
     if (before !== undefined && output.filter?.isFull === true) {

@@ -14,7 +14,7 @@ export interface IndexRun {
   readonly tree: IndexBTree;
   /** The tree's Bloom filter. The first tree of an index, created before there were several, has none. */
   readonly filter: KeyBloomFilter | undefined;
-  /** Approximate size of the run's cells. */
+  /** The approximate total size of the entries in this key tree, in bytes. */
   bytes: number;
   /** The number of following (older) runs that are being merged into this one; 0 if none. */
   inputs: number;

@@ -54,12 +54,12 @@ import type { BucketValueVisitor } from '../backend.ts';
 /** The maximum tree depth. With at least two cells per page, 48 levels hold 2^48 cells. */
 const depthMax = 48;
 /**
- * A page with fewer used bytes is merged with a neighbour if both together have at most
+ * A page that uses fewer than `sparsePageBytes` is merged with a neighbour, provided that the two together use at most
  * `mergedBytesMax`.
  */
 const sparsePageBytes = 1024;
 const mergedBytesMax = 3072;
-/** Shorter keys are compared byte by byte, which is faster than a native call. */
+/** Keys shorter than this many bytes are compared in a loop, which is faster than a native call. */
 const shortCompare = 48;
 
 interface CellPosition {
@@ -82,7 +82,7 @@ export class IndexBTree extends LeafCellView {
   index = 0;
   #count = 0;
   #base = 0;
-  /** Value of `mutations` at the last descent. */
+  /** The value of `mutations` at the last seek, which shows whether the tree has changed since. */
   #positionMutations = -1;
   /**
    * Whether the last seek searched for a key's newest version. If not, and it stopped at the first cell of a page, its
@@ -163,8 +163,8 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Returns to an earlier position, if nothing has changed since. Loads the page again if it was
-   * evicted.
+   * Moves the cursor back to an earlier position, and reloads that page if it was evicted. The tree must not have
+   * changed since the position was found.
    */
   resume(leaf: number, index: number): void {
     this.#positionMutations = -1;
@@ -174,7 +174,10 @@ export class IndexBTree extends LeafCellView {
     this.#pointAtCell();
   }
 
-  /** Saves the path of the last seek, so that several cursors can share the tree. */
+  /**
+   * Saves the root-to-leaf path of the last seek in `into`, so that several cursors can share the tree.
+   * @returns the depth of the path
+   */
   savePath(into: Int32Array): number {
     for (let i = 0; i < this.#depth; i++) {
       into[2 * i] = this.#pathPage[i] as number;
@@ -232,7 +235,7 @@ export class IndexBTree extends LeafCellView {
     else this.bytes.copy(out, 0, at, at + out.length);
     return out;
   }
-  /** Passes the payload to `show`, without a copy unless it is in overflow pages. */
+  /** Passes the current cell's payload to `show`. The payload is copied only if it is stored in overflow pages. */
   visitValue(show: BucketValueVisitor): void {
     const at = this.payload;
     if ((this.flags & indexCellFlag.longPayload) === 0) {
@@ -308,8 +311,8 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Goes to the position for (key, main, sub), for `insertHere`. @returns true if there is a cell
-   * at that position in the same page
+   * Moves to the position at which `insertHere` will insert (key, main, sub).
+   * @returns true if the leaf already has a cell at that position, false if the position is at the leaf's end
    */
   seekInsert(key: Uint8Array, main: number, sub: number): boolean {
     this.#descend(key, main, sub);
@@ -381,7 +384,7 @@ export class IndexBTree extends LeafCellView {
     this.#shrink();
   }
 
-  // Cells that move from one tree to another.
+  // Methods that move cells from one tree to another, for merging trees.
 
   /** A copy of the greatest key; undefined if the tree is empty. */
   lastKey(): Buffer | undefined {
@@ -403,7 +406,7 @@ export class IndexBTree extends LeafCellView {
       const placed = this.#fillLeaf(cells, at, sizes, i, count);
       for (const end = i + placed; i < end; i++) at += sizes[i] as number;
       if (i === count) return;
-      // The first cell of the next leaf.
+      // The next cell does not fit in this leaf, so start a new leaf with it.
       const size = sizes[i++] as number;
       moveBytes(cells, at, this.#scratch, 0, size);
       at += size;
@@ -438,7 +441,7 @@ export class IndexBTree extends LeafCellView {
     if (i === from) return 0;
     const lower = upper - bytes;
     cells.copy(b, base + lower, at, at + bytes);
-    /** Live keys in the new cells. */
+    /** The amount by which the appended cells change the number of live keys. */
     let live = 0;
     for (let k = from, cell = lower; k < i; cell += sizes[k++] as number) {
       live += liveKeyDelta(b[base + cell] as number);
@@ -452,7 +455,10 @@ export class IndexBTree extends LeafCellView {
     return i - from;
   }
 
-  /** Removes the first cells, whose overflow pages belong to another tree now. */
+  /**
+   * Removes the given number of cells from the start of the tree, after they were moved to another tree. Their overflow
+   * pages are not freed, since the other tree owns them now.
+   */
   removeFirst(cells: number): void {
     for (let left = cells; left > 0;) {
       this.mutations++;
@@ -496,7 +502,7 @@ export class IndexBTree extends LeafCellView {
     );
   }
 
-  /** Frees the last page of an empty tree, which must not be used any more. */
+  /** Frees the root page of an empty tree. The tree must not be used afterwards. */
   drop(): void {
     invariant(this.isEmpty, 'only an empty tree is dropped', { root: this.#root });
     this.#store.free(this.#root);
@@ -741,7 +747,10 @@ export class IndexBTree extends LeafCellView {
     }
   }
 
-  /** Compares in cell order; key and cell are known to share the first `from` bytes. */
+  /**
+   * Compares a cell with a target key and revision, in the tree's sort order. Skips the first `from` bytes of the keys,
+   * which are known to be equal.
+   */
   #compareFrom(
     b: Buffer,
     v: DataView,
@@ -869,7 +878,7 @@ export class IndexBTree extends LeafCellView {
     return true;
   }
 
-  /** The page at the next level of the path. */
+  /** Returns the number of the child page that the current seek path follows from the branch page at `level`. */
   #child(level: number): number {
     const f = this.#store.fetch(this.#pathPage[level] as number);
     const v = this.#store.views[cacheFrameChunk(f)] as DataView;
@@ -1315,8 +1324,9 @@ export class IndexBTree extends LeafCellView {
   }
 
   /**
-   * Removes a branch cell. `freeKey`: also release its long key, unless another cell has taken it
-   * over.
+   * Removes a branch cell.
+   * @param freeKey  whether to release the overflow pages of the cell's long key too; false if another cell has taken
+   * them over
    */
   #removeBranch(page: number, index: number, freeKey: boolean): void {
     const f = this.#store.touch(page);
@@ -1369,7 +1379,7 @@ export class IndexBTree extends LeafCellView {
     return out;
   }
 
-  /** Compares a long key without copying it. */
+  /** Compares a long key that is stored in overflow pages with `key`, without copying it out of those pages. */
   #compareOverflow(first: number, length: number, key: Uint8Array): number {
     let at = 0;
     for (let id = first; id !== 0;) {

@@ -43,7 +43,10 @@ function verifyRun(
   }, owners);
 }
 
-/** @returns the number of live keys */
+/**
+ * Checks that the order and the flags of each key's versions are consistent across all key trees.
+ * @returns the number of live keys
+ */
 function verifyLinks(runs: readonly IndexRun[], each: IndexVersionVisitor): number {
   let live = 0;
   let previous: { readonly key: Buffer; readonly main: number; readonly sub: number } | undefined;

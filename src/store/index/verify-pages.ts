@@ -49,7 +49,7 @@ export function verifyIndexPageOwnership(store: IndexPageStore, roots: IndexRoot
     ({ root }) => root,
   );
   for (const id of trees) own(id);
-  /** First overflow pages of long keys, which cells share, and of long values. */
+  /** The first overflow page of each long key. This is a set, since several cells can share a key's pages. */
   const keys = new Set<number>();
   const values: number[] = [];
   for (let id = trees.pop(); id !== undefined; id = trees.pop()) {

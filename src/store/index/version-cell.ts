@@ -32,7 +32,12 @@ export const versionPayloadBytesMax = 20 + versionFieldBytes;
 /** The largest key `version` that a cell can store; a larger one is recorded as unknown. */
 const versionCountMax = 0xffffffff;
 
-/** Writes a payload. `lease`: 0n = none; `version`: 0 = unknown. @returns its size */
+/**
+ * Writes the payload of a key version's index entry at offset `at`.
+ * @param lease  the lease id; 0n = none
+ * @param version  the key's `version` field; 0 = unknown
+ * @returns the payload's size in bytes
+ */
 export function writeVersionPayload(
   p: DataView,
   at: number,

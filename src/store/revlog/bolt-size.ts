@@ -104,7 +104,7 @@ export class BoltSizeEstimator {
     return pages;
   }
 
-  /** Called for each commit. */
+  /** Updates the estimated size of the bbolt file for one commit. */
   commit(): void {
     const inUse = this.pagesInUse;
     if (this.#fresh) {
@@ -122,7 +122,10 @@ export class BoltSizeEstimator {
     this.#inUseBefore = inUse;
   }
 
-  /** After a defragmentation, only the pages for the next commit are free. */
+  /**
+   * Shrinks the estimate as a defragmentation would shrink the bbolt file: to the pages in use, plus the free pages
+   * that the next commit needs.
+   */
   defragment(): void {
     this.#inUseBefore = this.pagesInUse;
     this.#highWater = this.#inUseBefore + commitPages;

@@ -37,7 +37,10 @@ export class DeadRowTracker {
     this.#corrupt.delete(path);
   }
 
-  /** Lets rewrites retry all corrupt segments, since a read error may have been transient. @returns their paths */
+  /**
+   * Forgets which segments are corrupt, so that rewrites try them again: a read error may have been transient.
+   * @returns the paths of those segments
+   */
   clearCorruptMarks(): Set<string> {
     const paths = new Set(this.#corrupt.keys());
     this.#corrupt.clear();

@@ -65,8 +65,8 @@ import type { LogBackendOptions } from './log-backend-options.ts';
 export { BackendFormatError };
 
 /**
- * etcd's batch settings, and segments of 64 MiB. Replaying the log since a checkpoint takes about
- * 0.5 s on the reference machine.
+ * The defaults: etcd's batch settings, and segments of 64 MiB. With this `checkpointBytes`, replaying the log written
+ * since the last index checkpoint takes about 0.5 s on the reference machine.
  */
 export const defaultBackendOptions: BackendOptions = {
   batchIntervalMs: 100,
@@ -84,7 +84,10 @@ const dirtyPagesKept = 256;
 /** Polling interval while waiting for the background work of a store that is being replaced. */
 const idlePollMs = 5;
 
-/** Opens or creates the store in a directory. @throws StoreCorruptError, DiskError, BackendFormatError */
+/**
+ * Opens or creates the store in a directory. A corrupt index is rebuilt from the log.
+ * @throws StoreCorruptError, DiskError, BackendFormatError
+ */
 export function openBackend(options: LogBackendOptions): LogBackend {
   try {
     return new LogBackend(options);
@@ -326,8 +329,9 @@ export class LogBackend implements Backend {
   }
 
   /**
-   * A row's on-disk record, for a member whose own copy is corrupt; undefined if this member does not have the row.
-   * @throws StoreCorruptError if it is corrupt here, too
+   * Returns a row's on-disk record, so that another member can repair its corrupt copy. Returns undefined if this
+   * member does not have the row.
+   * @throws StoreCorruptError if this member's copy is corrupt, too
    */
   rowCopy(revision: Revision): Uint8Array | undefined {
     return this.#repairs.copyOf(revision);

@@ -163,7 +163,7 @@ export class LogCommitter {
     });
   }
 
-  /** Ensures that the next commit happens, even if nothing was appended. */
+  /** Marks the store as changed, so that the next commit is not skipped even if no record was appended. */
   noteState(): void {
     this.#changed = true;
   }
@@ -358,7 +358,7 @@ export class LogCommitter {
     rewrites.maybeBegin();
   }
 
-  /** Appends a commit record to everything that was appended before. */
+  /** Appends a commit record to the log, which covers all records appended before it. */
   encode(): CommitRecord {
     const { log, state, checkpoints } = this.#parts;
     this.#flushKills();

@@ -413,8 +413,8 @@ function isBadSector(error: unknown): error is DiskError {
 }
 
 /**
- * Handles a position where no intact record begins. @returns the offset at which the walk
- * continues; undefined to end it
+ * Called when a scan of a segment reaches an offset at which no intact record begins.
+ * @returns the offset at which the scan continues; undefined to end the scan
  */
 export type CorruptRecordHandler = (b: Buffer, at: number, offset: number) => number | undefined;
 

@@ -79,7 +79,7 @@ export interface RowLookupResult {
 export class SegmentStore {
   /** Current files, by segment number, ascending. */
   files: LogSegmentFile[] = [];
-  /** The result of the last `fileOf`. */
+  /** The file that `fileOf` returned last, cached for the next lookup. */
   #lastOf: LogSegmentFile | undefined;
   /** A cached list of all finished files that contain rows; reset to undefined when files are added or removed. */
   #rowFiles: LogSegmentFile[] | undefined;
@@ -181,8 +181,8 @@ export class SegmentStore {
   }
 
   /**
-   * Reserves `size` bytes at the end of the log. @returns the offset in `chunk.bytes` where the
-   * record belongs
+   * Reserves `size` bytes for a record at the end of the log.
+   * @returns the offset in `chunk.bytes` at which the caller must write the record
    */
   reserve(size: number): number {
     const tail = this.tail;
@@ -217,7 +217,10 @@ export class SegmentStore {
     record.copy((this.chunk as LogChunk).bytes, at);
   }
 
-  /** Frees the oldest written chunks beyond `keepBytes`. @returns the bytes that were freed */
+  /**
+   * Frees the oldest in-memory log chunks until at most `keepBytes` remain. Keeps chunks that are not written yet.
+   * @returns the number of bytes freed
+   */
   pruneChunks(keepBytes: number): number {
     const before = this.#chunksBytes;
     let drop = 0;
@@ -383,8 +386,8 @@ export class SegmentStore {
   }
   #recordAt = 0;
   /**
-   * Whether the caller must copy the row, because the buffer will be reused or is much larger than
-   * the row.
+   * Whether the row that `#record` last returned must be copied before it is kept, because its buffer will be reused or
+   * is much larger than the row.
    */
   #recordLent = false;
 
@@ -398,8 +401,8 @@ export class SegmentStore {
   }
 
   /**
-   * Reads up to `wanted` bytes, beginning with this row. @returns false if the row does not fit, or
-   * is not in the file yet
+   * Fills the read-ahead buffer with up to `wanted` bytes of the file, starting at the row at `offset`.
+   * @returns false if the row does not fit in the buffer, or has not been written to the file yet
    */
   #readAhead(file: LogSegmentFile, segment: number, offset: number, size: number, wanted: number): boolean {
     if (size >= readAheadBytes) return false;
@@ -551,8 +554,8 @@ export class SegmentStore {
   }
 
   /**
-   * Reads bytes [from, to) of a segment from memory or from the file. In the latter case, uses
-   * `into` if they fit.
+   * Reads bytes [from, to) of a segment, from memory if they are still there and otherwise from the file. A read from
+   * the file uses the buffer `into` if it is large enough.
    */
   readByteRange(file: LogSegmentFile, from: number, to: number, into?: Buffer): Buffer {
     if (!file.sealed || this.#memorySegment < Infinity) {

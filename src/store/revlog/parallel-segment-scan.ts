@@ -56,7 +56,10 @@ export class ParallelSegmentScan {
     this.#shares = Array.from({ length: threads - 1 }, () => ({ helper: start(), read: [], hasEnded: false }));
   }
 
-  /** Waits for a worker's result for a file. @returns undefined if the caller has to read the file itself */
+  /**
+   * Waits for a worker thread's result for the file with this index.
+   * @returns undefined if the caller has to read the file itself
+   */
   takeScanResult(number: number): SegmentScanResult | undefined {
     const postTo = Math.min(this.#files.length, number + aheadMax * (this.#shares.length + 1));
     for (; this.#posted < postTo; this.#posted++) {
@@ -92,7 +95,7 @@ export class ParallelSegmentScan {
     for (const { helper } of this.#shares) helper.close();
   }
 
-  /** Undefined for a file assigned to the calling thread. */
+  /** Returns the worker that is assigned the file with this index; undefined if the calling thread reads it. */
   #shareOf(number: number): WorkerShare | undefined {
     return this.#shares[(number % (this.#shares.length + 1)) - 1];
   }

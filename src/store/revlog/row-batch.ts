@@ -384,7 +384,7 @@ export function indexEntryBytes(view: DataView, at: number): number {
   return entryKeyOffset + view.getUint32(at, true) + view.getUint16(at + entryCellOffset + payloadLengthOffset, true);
 }
 
-/** The current entry of a run. The key is a view. */
+/** Decodes the current entry of a sorted input. The returned key shares memory with the input's buffer. */
 export function decodeIndexEntry({ bytes, view, at }: SortedEntryRun): KeyIndexEntry {
   const key = bytes.subarray(at + entryKeyOffset, at + entryKeyOffset + view.getUint32(at, true));
   const payload = at + entryKeyOffset + key.length;

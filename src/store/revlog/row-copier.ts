@@ -47,8 +47,8 @@ export class WasmRowCopier {
   #rows = 0;
 
   /**
-   * Undefined without WebAssembly, or if the 10 GiB of address space that V8 reserves for its memory
-   * are not available (`ulimit -v`).
+   * Creates a copier. Returns undefined if WebAssembly is unavailable, or if V8 cannot reserve the 10 GiB of address
+   * space that it needs for a WebAssembly memory (as under `ulimit -v`).
    */
   static make(): WasmRowCopier | undefined {
     const assembly = webAssemblyIfEnabled() as WebAssemblyApi | undefined;

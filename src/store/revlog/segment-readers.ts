@@ -27,8 +27,8 @@ export class SegmentReaderPool {
   }
 
   /**
-   * A file that is opened on demand, and may be closed between reads. It must not be renamed until it is finally
-   * closed.
+   * Returns a read-only file whose descriptor the pool opens on demand, and may close between reads. The pool reopens
+   * the file by its path, so do not rename it before calling `close` on the result.
    */
   reader(path: string): DiskFile {
     return new SegmentReader(this, path);

@@ -45,7 +45,10 @@ export interface SegmentScanResult {
 export interface SegmentScanWorker {
   /** Sends a job to the worker. `undefined` asks it to return its sorted temporary files. */
   post(job: SegmentScanJob | undefined): void;
-  /** Waits for the next result. @returns undefined if the worker has exited, in which case all its rows are lost */
+  /**
+   * Waits for the worker's next result.
+   * @returns undefined if the worker has exited. The caller must then reread all rows that the worker had read
+   */
   take(): SegmentScanResult | readonly SortedRunFile[] | undefined;
   close(): void;
 }
@@ -59,7 +62,10 @@ export class SegmentScanner {
     this.#options = options;
   }
 
-  /** Runs one job. @throws DiskError */
+  /**
+   * Scans the job's segment. Without a job, returns the sorted temporary files with all rows scanned so far.
+   * @throws DiskError
+   */
   answer(job: SegmentScanJob | undefined): SegmentScanResult | readonly SortedRunFile[] {
     if (job === undefined) return this.#sort === undefined ? [] : this.#sort.toFiles();
     // Name the temporary files after this segment. No other thread reads it, so the names are unique.

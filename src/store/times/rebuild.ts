@@ -53,8 +53,9 @@ function* rebuildTimesTable(from: RevisionTimesTable, enter: RunTransform): Gene
 }
 
 /**
- * Fills in unknown revision times from another member's table. A later revision whose own time is earlier than a
- * filled-in one is raised to that time, so that the result matches the members that never lost those times.
+ * Fills in unknown revision times from another member's table. Times must not decrease, so if a later revision's time
+ * is earlier than a filled-in time, it is raised to that time. The result then matches the tables of members that never
+ * lost those times.
  */
 export function fillUnknownTimes(
   from: RevisionTimesTable,
@@ -118,7 +119,7 @@ const rowsPerStep = 16;
 
 class LiveRevisions {
   readonly #scan: RowScan;
-  /** The first revision at or after the requested one that still has a row; Infinity if there is none. */
+  /** The lowest revision that still has a row, at or after the one last passed to `upTo`; Infinity if none does. */
   next = 0;
 
   constructor(scan: RowScan) {

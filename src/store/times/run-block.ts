@@ -55,7 +55,7 @@ export class TimeRunBlock {
     this.first = first;
   }
 
-  /** The content so far. Bytes that were returned earlier never change. */
+  /** The block's encoded content so far. The block only grows, so bytes returned earlier never change. */
   get bytes(): Uint8Array {
     return this.#bytes.subarray(0, this.#used);
   }
@@ -117,7 +117,11 @@ export class TimeRunCursor implements RevisionTimeRun {
     this.#end = bytes.length;
   }
 
-  /** Returns false at the end. @throws ProtoDecodeError */
+  /**
+   * Decodes the block's next entry into this cursor's fields.
+   * @returns false at the end of the block
+   * @throws ProtoDecodeError if the block is malformed
+   */
   next(): boolean {
     const r = this.#reader;
     if (r.pos >= this.#end) return false;

@@ -115,10 +115,8 @@ export class RevisionTimesFile {
   }
 
   /**
-   * Writes the part of the table that the file does not have yet. That may take several jobs if it
-   * is large.
-   *
-   * @param bytesMax  the size of the first job
+   * Writes the part of the table that the file does not have yet. A large part is split into several disk jobs.
+   * @param bytesMax  the size limit for the first disk job, in bytes
    */
   write(table: RevisionTimesTable, idMs: number, bytesMax = stepBytes): void {
     if (this.#isClosed || this.#options.clock.mono() < this.#retryAtMs) return;
@@ -133,12 +131,15 @@ export class RevisionTimesFile {
     }
   }
 
-  /** Whether the file was written from a different table. */
+  /**
+   * Whether the in-memory table has been replaced by `table` since the last write, for example by a rebuild. If so, the
+   * file is out of date, and the next `write` starts a new one.
+   */
   isFromOtherTable(table: RevisionTimesTable): boolean {
     return this.#table !== undefined && this.#table !== table;
   }
 
-  /** Like `write`, but only after a failure, and without waiting for the retry delay. */
+  /** Repeats `write` if the last write failed, without waiting for the retry delay. Does nothing otherwise. */
   retry(table: RevisionTimesTable, idMs: number, bytesMax?: number): void {
     if (!this.#hasFailed) return;
     this.#retryAtMs = -Infinity;
@@ -183,7 +184,7 @@ export class RevisionTimesFile {
     });
   }
 
-  /** Returns frames for the next blocks, up to `bytesMax`. */
+  /** Encodes about `bytesMax` of the table's unwritten bytes as file frames, and advances the write position. */
   #nextFrames(table: RevisionTimesTable, bytesMax: number): Uint8Array {
     const { blocks } = table;
     const out: Uint8Array[] = [];

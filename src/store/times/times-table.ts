@@ -77,7 +77,7 @@ export class RevisionTimesTable {
     if (run.time > 0) this.newestTime = run.time;
   }
 
-  /** A copy that ends with this revision. Whole blocks are shared. */
+  /** Returns a copy of the table that ends at `revision`. The copy shares all but its last block with this table. */
   upTo(revision: number): RevisionTimesTable {
     const copy = new RevisionTimesTable();
     const at = lastUpTo(this.#blocks, revision);

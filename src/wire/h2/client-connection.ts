@@ -372,7 +372,7 @@ export class Http2ClientConnection {
     if (endStream) this.#onResponseComplete(stream);
   }
 
-  /** A complete response ends the call, even if the request is not fully sent. */
+  /** Ends a stream whose response is complete. If the request is still being sent, the stream is reset. */
   #onResponseComplete(stream: Http2ClientStream): void {
     if (!this.#streams.has(stream.id)) return;
     if (!stream.sentAll) writeRstStream(this.#out, stream.id, Http2ErrorCode.cancel);

@@ -129,7 +129,10 @@ export class Http2ServerConnection implements ConnectionLoad {
   // Input.
   #prefaceSeen = 0;
   #settingsSeen = false;
-  /** An incomplete frame: at first only its header, then all of it. */
+  /**
+   * Buffers a frame that has only partly arrived. It is sized for the frame header at first, and for the whole frame
+   * once the length is known.
+   */
   #partial: Buffer | undefined = undefined;
   #partialFill = 0;
   #lastStreamId = 0;
@@ -248,7 +251,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     return this.#streams.size;
   }
 
-  /** Bytes of output that wait on the streams. */
+  /** The total number of bytes queued for sending on this connection's streams. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
@@ -473,7 +476,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (this.#partialFill < partial.length) return p + took;
     const size = http2FrameHeaderBytes + this.#frameLength(partial, 0);
     if (partial.length < size) {
-      // So far the buffer only had space for the frame header.
+      // The frame's size is now known, so replace the header-sized buffer with one for the whole frame.
       const whole = Buffer.allocUnsafeSlow(size);
       partial.copy(whole);
       this.#partial = whole;
@@ -530,7 +533,10 @@ export class Http2ServerConnection implements ConnectionLoad {
     }
   }
 
-  /** Counts a useless frame towards its limit. */
+  /**
+   * Counts a frame that does no useful work, such as PRIORITY or empty DATA, towards the rate limit for such frames.
+   * @throws H2Error if the client has exceeded the limit
+   */
   #countUselessFrame(): void {
     if (!this.#control.take(this.nowMs)) throw new H2Error(Http2ErrorCode.enhanceYourCalm, 'too many control frames');
   }
@@ -683,8 +689,8 @@ export class Http2ServerConnection implements ConnectionLoad {
       const { version } = this.#decoder;
       this.#decoder.decode(b, start, end, entries);
       if (this.#decoder.tooLarge) {
-        // HPACK decoding can expand a frame a thousandfold, so charge heavily for this: a client that repeats it is
-        // soon disconnected.
+        // HPACK decoding can expand a frame a thousandfold. Count oversized headers as many stream resets, so that a
+        // client that keeps sending them soon exceeds the reset rate limit and is disconnected.
         this.#chargeReset(oversizedHeadersCost);
         this.headers(id, 431, [], true);
         this.#resetId(id, Http2ErrorCode.noError);
@@ -864,7 +870,7 @@ export class Http2ServerConnection implements ConnectionLoad {
   #closeWhenDrained(): void {
     if (this.#goawayLast === Infinity || this.#streams.size > 0 || this.#closing) return;
     this.#closingMs = this.nowMs;
-    // Flush after the output of this turn.
+    // End the socket in the next tick, after flushing whatever else is written until then.
     process.nextTick(() => {
       this.flush();
       if (!this.#isClosed) this.#socket.end();
@@ -936,7 +942,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (stream.queuedBytes > 0) this.queued(-stream.queuedBytes);
     if (this.#deferred.size === 0) return;
     this.#deferred.delete(stream);
-    // The next flush starts the deferred calls that now fit.
+    // Schedule a flush, which starts any deferred calls if the connection is no longer congested.
     this.#markDirty();
   }
 
@@ -1093,7 +1099,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     return this.#sendAt < this.#sendList.length;
   }
 
-  /** Called when a stream has something to send. */
+  /** Adds a stream that has data to send to the round-robin send list, and schedules a flush. */
   wantSend(stream: Http2Stream): void {
     if (stream.inSendList || !stream.sendable) return;
     stream.inSendList = true;
@@ -1194,7 +1200,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (socket.writableLength === 0) this.host.writers.give(w);
   }
 
-  /** Resumes reading, unless there is another reason to wait. */
+  /** Resumes reading after yielding to other connections, unless backpressure, an error or a close has stopped it. */
   readonly #resumeReading = (): void => {
     this.#resting = false;
     if (!this.#readStopped && !this.#failed && !this.#isClosed) this.#socket.resume();

@@ -84,8 +84,8 @@ export class HpackDecoder {
   /** Incremented on each change to the dynamic table, after which the same block may decode differently. */
   version = 0;
   /**
-   * Size of the last decoded list, and whether it exceeded the limits; `out` then holds only a part
-   * of it.
+   * The size of the last decoded header list, in bytes. `tooLarge` is set if that list exceeded the limits, in which
+   * case `decode` returned only some of its fields.
    */
   listBytes = 0;
   tooLarge = false;

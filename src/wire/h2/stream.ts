@@ -94,7 +94,7 @@ export class Http2Stream implements CallTransport {
   queuedBytes = 0;
   /** Whether the stream is in the connection's list of streams with data to send. */
   inSendList = false;
-  /** When output last made progress. A peer that accepts nothing is disconnected. */
+  /** When this stream's queued output last made progress, in monotonic ms. Used to detect a stalled client. */
   progressMs = 0;
   #end: StreamEnding | undefined = undefined;
   /** Delays the end of an HTTP response that is complete before its request. */
@@ -163,8 +163,8 @@ export class Http2Stream implements CallTransport {
       this.sendStatus(call.refusal);
       return;
     }
-    // A unary call without a timeout starts only when its body arrives. Until then it costs only its stream; grpc-go
-    // does the same.
+    // Do not create a unary call without a timeout until its body arrives, as in grpc-go. Until then, the request takes
+    // no memory beyond its stream.
     if (call.entry?.unary === undefined || this.timeoutMs !== Infinity) this.#beginCall(call);
   }
 
@@ -193,8 +193,9 @@ export class Http2Stream implements CallTransport {
   }
 
   /**
-   * Handles the content of a DATA frame. `flowBytes`: its size with padding, as flow control counts
-   * it. Returns false if it violates `content-length`.
+   * Handles the content of a DATA frame.
+   * @param flowBytes  the frame's size as flow control counts it, including padding
+   * @returns false if the body's length contradicts the `content-length` header
    */
   data(chunk: Uint8Array, flowBytes: number, endStream: boolean): boolean {
     this.#uncredited += flowBytes;
@@ -397,7 +398,7 @@ export class Http2Stream implements CallTransport {
   }
 
   abortMidMessage({ code }: Status): void {
-    // Reset the stream. With REFUSED_STREAM, clients see Unavailable and retry.
+    // Reset the stream. For Unavailable, use REFUSED_STREAM, which clients report as Unavailable and retry.
     if (!this.localClosed)
       this.connection.resetStream(
         this,
@@ -537,7 +538,7 @@ export class Http2Stream implements CallTransport {
     return length;
   }
 
-  /** Whether the stream's own window allows sending. Ending the stream without data is always allowed. */
+  /** Whether the stream has queued data, and its own flow-control window allows it to send some. */
   get sendable(): boolean {
     return !this.localClosed && this.queuedBytes > 0 && this.sendWindow > 0;
   }

@@ -53,7 +53,7 @@ export class CheckpointSchedule {
     return this.#pendingRequests.length > 0 && this.#run === undefined && !this.#finalizing;
   }
 
-  /** Prevents checkpoints while a rewritten segment replaces others. */
+  /** Suspends or resumes checkpoints. None may begin while a rewritten segment is replacing the old files. */
   setSuspended(on: boolean): void {
     this.#finalizing = on;
     if (!on && this.#pendingRequests.length > 0) this.#parts.commits.defer();
@@ -86,7 +86,7 @@ export class CheckpointSchedule {
     return Math.min(Math.max(checkpointBytes, worthBytes), checkpointBytesFactorMax * checkpointBytes);
   }
 
-  /** Called with each commit: begins a checkpoint if one is due or a caller waits. */
+  /** Begins a checkpoint if one is due or has been requested. Called on each log commit. */
   maybeBegin(commit: CommitRecord): void {
     if (this.#idleTimer === undefined && this.bytesSince >= idleBytes) this.#scheduleIdleCheckpoint();
     if (this.#run !== undefined || this.#finalizing) return;

@@ -116,8 +116,8 @@ export function hasCheckpoint(disk: Disk, dir: string): boolean {
 }
 
 /**
- * `loaded` is undefined if the file is missing, unreadable, corrupt or in another layout; `why` has the reason. Never
- * throws, since the index can be rebuilt from the log.
+ * Reads the index checkpoint file. If it is missing, unreadable, corrupt or in an unknown layout, `loaded` is undefined
+ * and `why` gives the reason. Never throws, since the index can be rebuilt from the log.
  */
 export function loadCheckpoint(disk: Disk, dir: string): { loaded: LoadedCheckpoint | undefined; why: string } {
   const path = `${dir}/${checkpointFileName}`;
@@ -145,8 +145,8 @@ export function loadCheckpoint(disk: Disk, dir: string): { loaded: LoadedCheckpo
 export function decodeCheckpoint(b: Buffer): { loaded: LoadedCheckpoint | undefined; why: string } {
   const corrupt = { loaded: undefined, why: 'the index checkpoint is corrupt' };
   if (b.length < 24 || b.latin1Slice(0, 7) !== magic || b.readUInt32LE(12) !== b.length) return corrupt;
-  // Check the layout first. The checksum may be right, but this program would read the pages
-  // differently.
+  // Reject an unknown page layout before verifying the checksum. Even if such an index is intact, this release would
+  // misread its pages.
   const layout = (b[7] as number) - 0x30;
   if (!layouts.includes(layout)) return { loaded: undefined, why: 'the index checkpoint has a different layout' };
   if (crc32(b.subarray(12)) !== b.readUInt32LE(8)) return corrupt;
@@ -214,14 +214,14 @@ export class CheckpointWriter {
     else if (this.#inFlight === 0 && !this.#finishing && this.#run.commitDurable()) this.#finish();
   }
 
-  /** Abandons the checkpoint. Pending writes do no harm. */
+  /** Abandons the checkpoint. Page writes that were already submitted may still complete, which is harmless. */
   cancel(): void {
     this.cancelled = true;
   }
 
   /**
    * Finishes the checkpoint synchronously on the calling thread. Used at the end of building a store.
-   * @throws DiskError; the page store then remains usable, as when `done` reports an error
+   * @throws DiskError if a disk operation fails. The page store remains usable afterwards
    */
   runNow(): void {
     const { store, disk, dir } = this.#run;

@@ -55,7 +55,7 @@ export class IndexBulkLoader {
     this.#rows.addRow(row);
   }
 
-  /** Adds the rows in files that another thread has written. */
+  /** Adds the rows from sorted temporary files that a worker thread has written. */
   addSorted(files: readonly SortedRunFile[]): void {
     this.#rows.addFiles(files);
   }

@@ -76,7 +76,7 @@ export class LogSnapshot {
       if (file.unplacedDead !== undefined) (this.#unplacedCounts ??= new Map()).set(file, file.unplacedDead.count);
   }
 
-  /** Registers another scan of the same snapshot. */
+  /** Adds a reference to this snapshot, so that one more scan can use it. */
   share(): this {
     invariant(this.#users > 0, 'the snapshot is held');
     this.#users++;
@@ -95,7 +95,7 @@ export class LogSnapshot {
     return this.#expired !== undefined;
   }
 
-  /** @throws SnapshotExpiredError */
+  /** @throws SnapshotExpiredError if the snapshot has been invalidated */
   check(): void {
     if (this.#expired !== undefined) throw new SnapshotExpiredError(this.#expired);
   }
@@ -321,8 +321,8 @@ export class LogScan implements RowScan {
   }
 
   /**
-   * Reports a corrupt row, or throws, then continues with the next intact record. Does not report dead rows, or rows
-   * outside the wanted revisions.
+   * Handles a corrupt record, and moves on to the next intact one. If the scan may have missed a wanted row, the error
+   * is passed to `onCorrupt`, or thrown if there is no such callback.
    */
   #corrupt(at: number): void {
     const { file } = this.#snapshot.files[this.#fileIndex] as { file: LogSegmentFile };

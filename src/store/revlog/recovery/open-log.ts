@@ -96,8 +96,9 @@ function refuseNewerVersion(path: string, head: Buffer): void {
 }
 
 /**
- * Opens the valid files, and removes obsolete ones where possible.
- * @throws StoreCorruptError if a file is missing or corrupt; NewerFormatError
+ * Opens the log's current segment files, and removes obsolete ones where possible.
+ * @throws StoreCorruptError if a file is missing or corrupt
+ * @throws NewerFormatError if a later release wrote the store
  */
 export function openLogFiles(options: OpenLogOptions): OpenLogResult {
   const { disk, dir } = options;
@@ -190,8 +191,9 @@ function durableEnd(disk: Disk, dir: string): LogPosition {
 }
 
 /**
- * Reads the segment headers. A corrupt header is harmless if no durable commit is in or after its segment; those
- * segments are returned as `broken`. Otherwise it is an error, unless `toleratesCorruption` lets it be reconstructed.
+ * Reads the segment headers. If a header is corrupt and no durable commit is in or after its segment, that segment and
+ * all later ones are returned as `broken`. Any other corrupt header is an error, unless `toleratesCorruption` is set
+ * and the header can be reconstructed.
  */
 function readHeaders(
   options: OpenLogOptions,

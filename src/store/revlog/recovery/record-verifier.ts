@@ -21,7 +21,7 @@ export class SegmentRecordVerifier {
   /** Offset of the current record. Does not advance past a corrupt record. */
   offset = 0;
 
-  /** Whether all records are intact, and the last one ends with the last byte. */
+  /** Whether all records received so far are intact, and the data does not end in the middle of a record. */
   get isWhole(): boolean {
     return !this.#isCorrupt && this.#headBytes === 0;
   }
@@ -56,7 +56,10 @@ export class SegmentRecordVerifier {
     }
   }
 
-  /** Skips the intact records that lie completely in the copier's input. @returns the offset after them */
+  /**
+   * Skips the intact records that lie completely within [from, to) of the WebAssembly copier's input buffer.
+   * @returns the offset after the last of them
+   */
   #skipIntact(from: number, to: number): number {
     const copier = this.#copier;
     if (copier === undefined) return from;

@@ -30,7 +30,7 @@ export interface LogTail {
   readonly cutBytes: number;
   /** Whether the truncated bytes contain an invalid record: a torn write, or corruption of the last commit. */
   readonly isTorn: boolean;
-  /** Whether there are corrupt records before the end. */
+  /** Whether a corrupt record was found in a part of the segment that is known to have been durable. */
   readonly isCorrupt: boolean;
   /**
    * Whether the last commit was durable but is now corrupt. Its records are cut off; the raft WAL has their entries.

@@ -117,8 +117,9 @@ export class LogReplay {
   }
 
   /**
-   * Continues from the last checkpoint of the index. @throws IndexPageError if the index is
-   * unusable, StoreCorruptError
+   * Replays the part of the log that follows the last index checkpoint.
+   * @throws IndexPageError if the index is unusable
+   * @throws StoreCorruptError if the log is corrupt
    */
   fromCheckpoint(checkpoint: CheckpointState, directory: RowDirectory): void {
     const { log, state, pages, dir, options } = this.#parts;
@@ -555,7 +556,10 @@ export class LogReplay {
     log.markDead(found.file, found.row.offset, found.row.size);
   }
 
-  /** @returns false if the index has no such version */
+  /**
+   * Removes a key version from the index, and marks its row as dead.
+   * @returns false if the index has no such version
+   */
   #removeVersion(key: Uint8Array, main: number, sub: number): boolean {
     const version = this.#parts.index.forget(key, { main, sub });
     if (version === undefined) return false;

@@ -101,7 +101,7 @@ export class IndexEntrySorter {
 
   /**
    * Writes all entries to temporary files, which the caller then owns.
-   * @throws DiskError if a file cannot be written; the others are then removed
+   * @throws DiskError if a file cannot be written. The files already written are then removed
    */
   toFiles(): readonly SortedRunFile[] {
     if (!this.#batch.isEmpty) this.#endPart();
@@ -202,13 +202,13 @@ class Tournament {
     for (let node = runs.length - 1; node > 0; node--) this.#play(node);
   }
 
-  /** Undefined when all runs are at their end. */
+  /** The sorted input whose current entry is the smallest; undefined once all inputs are exhausted. */
   get first(): SortedEntryRun | undefined {
     const number = this.#tree[1] ?? 0;
     return this.#starts[number] === Infinity ? undefined : this.#runs[number];
   }
 
-  /** Advances the first run to its next entry. @returns the run that is now first */
+  /** Advances the input with the smallest entry, and returns the input that has the smallest entry afterwards. */
   next(): SortedEntryRun | undefined {
     const number = this.#tree[1] as number;
     const run = this.#runs[number] as SortedEntryRun;
@@ -243,7 +243,10 @@ interface Block {
   readonly crc: number;
 }
 
-/** @throws DiskError */
+/**
+ * Writes a sorted batch of index entries to a temporary file.
+ * @throws DiskError if the file cannot be written
+ */
 function writeSorted(
   { disk, dir, prefix = 'index-sort' }: IndexSorterOptions,
   number: number,
@@ -329,7 +332,7 @@ class FileRun implements SortedEntryRun {
     this.#next = 0;
   }
 
-  /** Closes the file without removing it. */
+  /** Closes the temporary file without removing it, and returns its description to the new owner. */
   handOver(): SortedRunFile {
     this.#file.close();
     return this.sorted;

@@ -33,8 +33,10 @@ export class LostRowFinder {
   }
 
   /**
-   * Returns the unreadable but still needed rows in and near a corrupt range. If there are none, scans skip the range.
-   * @returns undefined if this is not known yet: retry the read soon, and call this again if needed
+   * Finds the unreadable rows in and near a corrupt range that are still needed. If there are none, later scans skip
+   * the range.
+   * @returns undefined if the answer is not known yet. The caller should retry its read soon, and call this again if
+   * the read still fails
    * @throws StoreCorruptError if the file's row directory is lost as well
    */
   near({ path, offset, size = 0 }: StoreCorruptError): readonly StoreCorruptError[] | undefined {

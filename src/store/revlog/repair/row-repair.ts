@@ -40,7 +40,10 @@ export class RowRepair {
     this.#thread = options.thread;
   }
 
-  /** The record of a row; undefined if it does not exist here. @throws StoreCorruptError */
+  /**
+   * Returns a copy of a row's log record; undefined if this store does not have the row.
+   * @throws StoreCorruptError if the row is corrupt
+   */
   copyOf({ main, sub }: Revision): Uint8Array | undefined {
     const found = this.#log.findRevision(main, sub)?.row;
     return found === undefined ? undefined : Uint8Array.from(found.bytes.subarray(found.at, found.at + found.size));

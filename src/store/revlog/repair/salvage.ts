@@ -25,8 +25,8 @@ import { correctSingleByteError } from './single-byte-error.ts';
 export type SegmentRangeReader = (from: number, to: number) => Buffer;
 
 /**
- * Whether the record at `b[0]`, whose checksum is right, belongs to the log. A value may contain
- * bytes that look like a record.
+ * Decides whether the bytes at `b[0]`, which have a valid checksum, really are a log record. They could instead be part
+ * of a stored value that happens to look like one.
  */
 export type LogRecordPredicate = (b: Buffer, offset: number) => boolean;
 
@@ -306,7 +306,7 @@ export function identifyCorruptRow(
   return { revision: { main, sub: rowSubRevision(b, 0) }, key: parseRowKey(b, rowValueStart(b, 0)) };
 }
 
-/** The first field of `mvccpb.KeyValue` bytes. */
+/** Returns a copy of the key, which is the first field of an encoded `mvccpb.KeyValue`; undefined if malformed. */
 function parseRowKey(b: Buffer, start: number): Uint8Array | undefined {
   if (b[start] !== 0x0a) return undefined;
   let length = 0;

@@ -58,8 +58,8 @@ export class DiskHousekeeping {
   }
 
   /**
-   * Removes a file in the background, unless the store is closed by then, since the name may then
-   * belong to the next store. The next start removes leftovers.
+   * Removes a file in the background. Does nothing if the store is closed, since the path may belong to a newer store
+   * by now. Files left behind are removed at the next start.
    */
   remove(path: string): void {
     if (this.#parts.isDisposed) return;

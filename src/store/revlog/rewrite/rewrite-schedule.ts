@@ -108,7 +108,10 @@ export class SegmentRewriteScheduler {
     );
   }
 
-  /** Chooses the files to rewrite next. @throws DiskError if there is not enough disk space to rewrite any of them */
+  /**
+   * Chooses the files to rewrite next.
+   * @throws DiskError if there is not enough disk space to rewrite any of them
+   */
   #next(groups: readonly (readonly LogSegmentFile[])[]): readonly LogSegmentFile[] {
     const { disk, dir, options } = this.#parts;
     const { files, needed } = chooseNextRewrite(groups, options.segmentBytes, disk.freeBytes(dir));

@@ -242,7 +242,7 @@ class SegmentRewrite {
     return used === 0 ? undefined : encodeKillRecord(kept, used);
   }
 
-  /** Writes bytes. `memory`, if given, can be reused after the write. */
+  /** Appends bytes to the new file. `memory`, if given, is their buffer, which is recycled once they are written. */
   #write(bytes: Buffer, memory?: Buffer): void {
     const position = this.#out.end;
     this.#out.end += bytes.length;
@@ -381,7 +381,7 @@ class SegmentRewrite {
         over();
       });
     } catch {
-      // The disk thread has failed, too. Report only the first error.
+      // The cleanup could not be submitted, because the disk thread has failed too. Report only the original error.
       over();
     }
   }
