@@ -21,7 +21,7 @@ export interface ApplyResult {
   readonly whenCompacted: ((fn: () => void) => void) | undefined;
 }
 
-/** The user who made a request, as recorded in its header. Empty name: auth is off. */
+/** The user who made a request, as recorded in the request's header. `username` is empty if auth is disabled. */
 export interface AuthInfo {
   readonly username: string;
   readonly revision: number;

@@ -307,7 +307,7 @@ export class ProtoReader {
     return (BigInt(this.fixed32()) << 32n) | BigInt(low);
   }
 
-  /** A view of the next length-delimited field. */
+  /** Reads the next length-delimited field. The result is a view of the reader's buffer, not a copy. */
   bytes(): Uint8Array {
     const end = this.messageEnd();
     const v = this.buf.subarray(this.pos, end);

@@ -114,7 +114,7 @@ export const errors = {
   leaseTTLTooLarge: entry(Code.OutOfRange, 'etcdserver: too large lease TTL'),
   /** The server cancelled the watch: reopen it after the last revision that you received. */
   watchCanceled: entry(Code.Canceled, 'etcdserver: watch canceled'),
-  /** Two members were added at once: try again. */
+  /** A member with the new member's id already exists, because two were added at once: try again. */
   memberExist: entry(Code.FailedPrecondition, 'etcdserver: member ID already exist'),
   /** Another member already has this peer URL: see `member list`. */
   peerURLExist: entry(Code.FailedPrecondition, 'etcdserver: Peer URLs already exists'),
@@ -169,7 +169,10 @@ export const errors = {
   permissionDenied: entry(Code.PermissionDenied, 'etcdserver: permission denied'),
   /** The user does not have this role: see `user get`. */
   roleNotGranted: entry(Code.FailedPrecondition, 'etcdserver: role is not granted to the user'),
-  /** The role does not have this permission: see `role get`. Key and range end must be the same. */
+  /**
+   * The role does not have this permission: see `role get`. To revoke a permission, give exactly the key and range end
+   * with which it was granted.
+   */
   permissionNotGranted: entry(Code.FailedPrecondition, 'etcdserver: permission is not granted to the role'),
   /** Authentication is disabled: omit user and password, or enable it. */
   authNotEnabled: entry(Code.FailedPrecondition, 'etcdserver: authentication is not enabled'),

@@ -84,13 +84,13 @@ export function timeFromBackupId(backupId: string): string {
 }
 
 const fileName = /^(etcd-\d{8}T\d{6}Z-[0-9a-f]{8})\.(db|json|run)((?:\.[0-9a-f]{8})?\.part)?$/;
-/** Matches a partial change segment or chain state file (`continuous/`) left by a killed run. */
+/** Matches a partial change segment or chain state file (`continuous/`) left by a killed backup job. */
 const partialChainFilePattern =
   /^etcd-(?:\d{8}T\d{6}Z-[0-9a-f]{8}\.\d+-\d+\.changes|[0-9a-f]{8}\.line)(?:\.[0-9a-f]{8})?\.part$/;
 
 /**
- * Which backup a file belongs to, and what kind of file it is. Returns undefined for files that
- * tsetcd did not write.
+ * Extracts the backup id and the kind of file (its extension, such as `db` or `json`) from a file name. Returns
+ * undefined for files that tsetcd did not write.
  */
 export function parseBackupFileName(name: string): { readonly backupId: string; readonly kind: string } | undefined {
   const m = fileName.exec(name);
@@ -165,7 +165,7 @@ export async function readBackupCatalog(
   const stored = new Map(all.map((f) => [f.name, f]));
   const names = all.map((f) => f.name).filter((name) => parseBackupFileName(name)?.kind === 'json');
   const found: Manifest[] = [];
-  /** By file name: why a backup file does not match its manifest. */
+  /** Maps the name of each backup file that does not match its manifest to a description of the mismatch. */
   const wrong = new Map<string, string>();
   const problems = (await findBackupsWithoutManifest(storage, all)).map(
     (name) =>
@@ -268,7 +268,10 @@ export async function findBackupsWithoutManifest(
 export const normalizeBackupName = (text: string): string =>
   backupDataFileName(basename(text).replace(/\.(db|json)$/, ''));
 
-/** Reads one backup's manifest, even if other manifests are unreadable. @throws BackupError */
+/**
+ * Reads one backup's manifest, even if other manifests are unreadable.
+ * @throws BackupError
+ */
 export async function readManifestByName(storage: BackupStorage, name: string): Promise<Manifest> {
   const backupId = parseBackupFileName(normalizeBackupName(name))?.backupId;
   const manifest = backupId === undefined ? undefined : await readManifest(storage, manifestFileName(backupId));
@@ -287,15 +290,17 @@ export async function readManifestByName(storage: BackupStorage, name: string): 
   return manifest;
 }
 
-/** Whether the backup was removed the way `removeBackup` does it: manifest first. */
+/**
+ * Whether a backup's manifest is gone. `removeBackup` deletes the manifest first, so this identifies a removed backup.
+ */
 export async function wasBackupRemoved(storage: BackupStorage, { name }: Manifest): Promise<boolean> {
   return (await storage.stat(manifestFileName(parseBackupFileName(name)?.backupId ?? ''))) === undefined;
 }
 
 /**
  * Removes a backup: first its manifest, then its file.
- * @param isNeeded  the final check whether the backup must be kept. It is called after the removal marker is written,
- * so that concurrent backup jobs can already see the pending removal
+ * @param isNeeded  a last check whether the backup must be kept. It is called after the removal has been announced in
+ * the backup's `.run` file, where concurrent backup jobs can see it
  * @returns false if the backup is needed and was kept
  */
 export async function removeBackup(
@@ -305,7 +310,7 @@ export async function removeBackup(
 ): Promise<boolean> {
   const backupId = parseBackupFileName(manifest.name)?.backupId ?? '';
   // Write a removal marker first. If the process is killed between removing the manifest and the backup file, the
-  // marker tells a later run to finish. If the disk is too full for the marker, continue without it.
+  // marker tells a later backup job to finish. If the disk is too full for the marker, continue without it.
   await storage.write(heartbeatFileName(backupId), Buffer.from('removing\n', 'latin1')).catch(() => undefined);
   try {
     if (await isNeeded()) {

@@ -88,7 +88,10 @@ export class BackupJobStatus {
     this.#noteBackup(manifest);
   }
 
-  /** @param isBackupMade  only the removal of old backups failed */
+  /**
+   * Records a failed backup attempt.
+   * @param isBackupMade  true if the backup itself succeeded, and only the removal of old backups failed
+   */
   failed({ isBackupMade = false } = {}): void {
     this.#failureCount++;
     this.#hasAttemptFailed = !isBackupMade;

@@ -11,7 +11,10 @@ import { OperationError } from '../base/operation-error.ts';
 const connectionsMax = 64;
 const idleMsMax = 60_000;
 
-/** @returns a function that closes the listeners. @throws OperationError for an invalid URL, or if it cannot listen */
+/**
+ * @returns a function that closes the listeners.
+ * @throws OperationError for an invalid URL, or if it cannot listen
+ */
 export async function serveBackupMetrics(urls: readonly string[], status: BackupJobStatus): Promise<() => void> {
   const addresses = urls.map(parseListenUrl);
   const servers: Server[] = [];

@@ -32,7 +32,10 @@ export interface RebuildManifestOptions {
   check(backup: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }>;
 }
 
-/** Writes a manifest for the backup. @throws if the backup cannot be restored */
+/**
+ * Writes a manifest for the backup.
+ * @throws if the backup cannot be restored
+ */
 export async function rebuildManifest(
   storage: BackupStorage,
   name: string,

@@ -1,7 +1,7 @@
 /**
- * The heartbeat file (run file) beside each backup in progress, which the run updates periodically. It lets runs on any
- * machine distinguish the leftovers of a killed run from a backup in progress. Only the storage's clock is used, since
- * it is the same for all machines.
+ * The heartbeat file (run file) beside each backup in progress, which the backup job updates periodically. It lets
+ * backup jobs on any machine distinguish the leftovers of a killed backup job from a backup in progress. Only the
+ * storage's clock is used, since it is the same for all machines.
  */
 import { pluralizeCount } from '../base/text/plural.ts';
 import {
@@ -17,7 +17,7 @@ import { finishRunFile, isBackupRunComplete } from './run-file.ts';
 
 /** After this many consecutive failures, assume that the storage forbids removing files. */
 const removalFailuresMax = 3;
-/** Number of heartbeats within the timeout after which a run is considered dead. */
+/** How many heartbeats a backup job writes per `silenceMs`, the time after which a silent job is considered dead. */
 const heartbeatsPerTimeout = 10;
 
 export class BackupRunHeartbeat {
@@ -36,8 +36,8 @@ export class BackupRunHeartbeat {
   #quiet = 0;
 
   /**
-   * @param silenceMs  after this time without an update, a run is considered dead. Must be the same for all runs that
-   * write to the location
+   * @param silenceMs  after this time without an update, a backup job is considered dead. Must be the same for all
+   * backup jobs that write to the location
    */
   constructor(storage: BackupStorage, backupId: string, silenceMs: number) {
     this.#storage = storage;
@@ -61,7 +61,10 @@ export class BackupRunHeartbeat {
     return now;
   }
 
-  /** Records a backup that this one depends on, so that no other run removes it. */
+  /**
+   * Writes the name of the full backup that this backup depends on to the heartbeat file, so that no other backup job
+   * removes that full backup.
+   */
   async need(name: string): Promise<void> {
     this.#text = Buffer.from(`${process.pid}\n${name}\n`, 'latin1');
     await this.#writing;
@@ -93,7 +96,7 @@ export class BackupRunHeartbeat {
   }
 
   /**
-   * @param left  parts of the backup could not be removed. The heartbeat file is then kept, so that a later run
+   * @param left  parts of the backup could not be removed. The heartbeat file is then kept, so that a later backup job
    * recognizes and removes them.
    */
   async end(left = false): Promise<void> {
@@ -104,8 +107,9 @@ export class BackupRunHeartbeat {
 }
 
 /**
- * Removes the leftovers of killed runs. A run creates its heartbeat file first and removes it last, so a backup without
- * a manifest is incomplete only if it has a heartbeat file. Without one, the backup was copied there and is kept.
+ * Removes the leftovers of killed backup jobs. A backup job creates its heartbeat file first and removes it last, so a
+ * backup without a manifest is incomplete only if it has a heartbeat file. Without one, the backup was copied there and
+ * is kept.
  *
  * @param report  called if an incomplete backup could not be removed; write permission does not always include delete
  * permission. Heartbeat files without a backup are harmless and not reported
@@ -144,7 +148,7 @@ export async function cleanUpKilledBackupRuns(
       (name === data && (whole || !isLeft(name))) ||
       (name === data + partialFileSuffix && !isLeft(name));
     const left = parts.map((f) => f.name).filter((name) => !stays(name));
-    // Remove the heartbeat file last. As long as it exists, a later run can recognize the other files.
+    // Remove the heartbeat file last. As long as it exists, a later backup job can recognize the other files.
     left.sort((a, b) => Number(a === sign) - Number(b === sign));
     const isBackup = !whole && left.some((name) => name === data || name === data + partialFileSuffix);
     if (left.length > 0) remains.push({ data, names: left, isBackup });

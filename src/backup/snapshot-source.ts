@@ -26,8 +26,8 @@ interface Member {
 const corruptAlarm = /^\s*(?:memberID:\s*(\d+)\s+)?alarm:\s*CORRUPT/;
 
 /**
- * The id of the member that an alarm text reports as corrupt; 0 = all members. Empty for other
- * texts.
+ * Parses the text of a CORRUPT alarm, and returns a list with the id of the corrupt member (0 means all members).
+ * Returns an empty list for any other text.
  */
 function corruptMember(text: string): bigint[] {
   const m = corruptAlarm.exec(text);
@@ -161,7 +161,10 @@ export async function fetchClusterIdHex(cluster: ClusterAccess): Promise<string>
   }
 }
 
-/** Fetches a snapshot, or the changes since a full backup. @param findFullBackup  see `MakeBackupOptions.take` */
+/**
+ * Fetches a snapshot, or the changes since a full backup.
+ * @param findFullBackup  see `MakeBackupOptions.take`
+ */
 export async function fetchSnapshotFromBestMember(
   { cluster, reporter }: { readonly cluster: ClusterAccess; readonly reporter: Reporter },
   write: (bytes: Uint8Array) => void,
@@ -186,7 +189,8 @@ export async function fetchSnapshotFromBestMember(
         const source = { client, cluster, reporter };
         const isContinued = full !== undefined && (await tryDifferentialBackup(full, source, write, stop));
         if (!isContinued) await downloadVerifiedSnapshot(source, write, stop);
-        // A member that is not connected to the leader could not grant the lease; the call would just block.
+        // Skip the marker lease unless the member is known to be up to date (`isSure`). On a member that is not
+        // connected to the leader, the grant would just block.
         const marked =
           isSure &&
           hasQuotaForMarkerLease(status) &&

@@ -83,7 +83,7 @@ export interface MakeBackupOptions {
 
 export interface BackupResult {
   readonly entry: Manifest;
-  /** Number of incomplete backups of other runs that were removed. */
+  /** Number of incomplete backups of other backup jobs that were removed. */
   readonly cleared: number;
   /**
    * Marker leases that are no longer needed: those of earlier backups that this one contains, and of incomplete backups
@@ -99,8 +99,8 @@ const readChunkBytes = 1024 * 1024;
 export const clockSkewWarningMs = 600_000;
 
 /**
- * Compares this machine's clock with the storage's, which is the same for all machines. The user has to find out which
- * one is wrong before a restore depends on it.
+ * Returns a warning if this machine's clock differs too much from the storage's clock, which all machines share.
+ * `restore --at` relies on backup times, so the user should fix the wrong clock before a restore is needed.
  */
 function describeClockSkew({ name }: BackupStorage, timeMs: number, storageTimeMs: number): string[] {
   if (!(Math.abs(storageTimeMs - timeMs) > clockSkewWarningMs) || !Number.isFinite(storageTimeMs)) return [];
@@ -184,7 +184,7 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
       notes,
     };
   } catch (error) {
-    // If something cannot be removed now, a later run removes it.
+    // If something cannot be removed now, a later backup job removes it.
     const failed = (): boolean => (left = true);
     // Another machine may have seen the manifest and already removed earlier backups. So keep this backup unless its
     // manifest is certainly not in the storage.

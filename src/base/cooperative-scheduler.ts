@@ -64,7 +64,10 @@ export class CooperativeScheduler {
     return this.#clock.mono() < (this.#untilMs as number);
   }
 
-  /** Runs at least one step. @returns false if the time budget ran out before the task finished */
+  /**
+   * Runs a task until it finishes or the time budget is used up, but always for at least one step.
+   * @returns whether the task has finished
+   */
   #advance(work: CooperativeTask): boolean {
     do if (work.next().done === true) return true;
     while (this.#hasTime);

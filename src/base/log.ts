@@ -9,7 +9,7 @@ export interface Log {
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
-  /** Logs the last line; the caller then stops the process. */
+  /** Logs a fatal error. Does not exit: the caller must stop the process. */
   fatal(message: string, fields?: LogFields): void;
   /** The same log with a logger name, such as `raft`. */
   named(name: string): Log;

@@ -62,7 +62,7 @@ class Sorter<T> {
     return this.#less(this.#list[i] as T, this.#list[j] as T);
   }
 
-  /** Whether to pause now. */
+  /** Whether enough comparisons were made to yield. If so, restarts the count. */
   #shouldPause(): boolean {
     if (this.#compared < comparisonsPerStep) return false;
     this.#compared = 0;

@@ -20,7 +20,10 @@ export interface ReplaceFileOptions {
   readonly durable?: boolean;
 }
 
-/** Synchronous. `path` must not be open: Windows would refuse the rename. @throws errors of the disk */
+/**
+ * Synchronous. `path` must not be open: Windows would refuse the rename.
+ * @throws errors of the disk
+ */
 export function replaceFile(
   disk: ReplaceFileDisk,
   path: string,

@@ -5,7 +5,7 @@ export type SpanAttributeValue = string | number | bigint | boolean;
 export type SpanAttributes = Readonly<Record<string, SpanAttributeValue>>;
 
 /**
- * A part of the work for a sampled request. Spans that are still open end with the span of their
+ * A timed part of the work for a traced request. A span that is still open when its call finishes is ended with the
  * call.
  */
 export interface TraceSpan {

@@ -37,7 +37,7 @@ export class TxnChangeBatcher<T extends PlannedChange = PlannedChange> {
   }
 }
 
-/** Groups a whole plan. The last batch may be empty. */
+/** Groups a sequence of changes into batches that each fit into one transaction. The last batch may be empty. */
 export async function* batchChanges<T extends PlannedChange>(
   changes: AsyncIterable<T> | Iterable<T>,
 ): AsyncGenerator<{ readonly batch: readonly T[]; readonly isLast: boolean }, void> {

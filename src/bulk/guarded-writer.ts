@@ -81,7 +81,7 @@ export class GuardedChangeWriter {
     }
     if (written) this.#count(changes);
     else if (changes.length === 1) this.lost.push(...(await this.#filterUnapplied(changes)));
-    // One transaction for each key, so that changed keys do not block the others.
+    // Some key in the batch has changed. Retry each change in its own transaction, so that the rest still get written.
     else for (const one of await this.#filterUnapplied(changes)) await this.#writeSome([one]);
   }
 

@@ -68,8 +68,8 @@ interface RevisionRange extends KeyHistoryOptions {
 }
 
 /**
- * Calls `visit` for each change in [from, to], oldest first. Resolves with the compacted revision
- * when `from` is compacted.
+ * Calls `visit` for each change from revision `span.from` to `span.to` inclusive, oldest first.
+ * @returns the compaction revision if `span.from` has been compacted, otherwise undefined
  */
 export async function forEachHistoryEvent(
   client: Client,
@@ -104,8 +104,8 @@ export async function forEachHistoryEvent(
       // A batch's header has the store's newest revision even while the watch is still catching up, so use the revision
       // of the last event.
       if ((batch.events.at(-1)?.kv?.modRevision ?? batch.revision) >= span.to) return undefined;
-      // The progress notification was not trusted, since older etcd versions send it before the watch has caught up.
-      // Check with `hasCaughtUp` instead.
+      // The watch client distrusted this progress notification, because older etcd versions send one before the watch
+      // has caught up. Check with `hasCaughtUp` instead.
       if (batch.events.length === 0 && batch.revision < responseRevision(batch.raw))
         probe ??= hasCaughtUp(watches, watcher, span.to).then((has) => has && end('complete'));
     }
@@ -174,8 +174,8 @@ export async function isHistoryCostly(
 }
 
 /**
- * The changes of a key in [from, to]. When `from` is compacted, resolves with the first revision
- * that is still available.
+ * Returns the changes of a key from revision `span.from` to `span.to` inclusive. If `span.from` has been compacted,
+ * returns the first revision that is still available instead.
  */
 async function readKeyChanges(
   client: Client,

@@ -17,7 +17,10 @@ export interface KeyValueDiff {
   readonly new: KeyValue | undefined;
 }
 
-/** Yields undefined for a key that is the same on both sides. */
+/**
+ * Yields one item for each key on either side, in key order. For a key with the same value on both sides, the item is
+ * undefined unless `wanted.same` is set.
+ */
 export async function* diffKeyValues(
   left: SortedKeyValues,
   right: SortedKeyValues,

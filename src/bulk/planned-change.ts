@@ -6,7 +6,7 @@ import { compare } from '../client/client.ts';
 
 /** One planned change. A move has two operations that belong together. */
 export interface PlannedChange {
-  /** Created, deleted, changed, moved. */
+  /** What happens to the key: `+` created, `-` deleted, `~` changed, `>` moved. */
   readonly sign: '+' | '-' | '~' | '>';
   /** The key to show to users. */
   readonly key: Uint8Array;

@@ -70,8 +70,8 @@ export class BatchedKeyReader {
   readonly #caller: RpcCaller;
   readonly #splitter = new TxnSplitter();
   /**
-   * The revision at which all keys are read: the current one at the first lookup, or a later one if that gets
-   * compacted.
+   * The revision at which keys are read. Unless it is fixed, the first lookup sets it to the store's current revision,
+   * and it advances only if that revision gets compacted.
    */
   revision: number;
   readonly #isFixed: boolean;

@@ -48,7 +48,10 @@ export class EndpointBalancer {
     return this.#slots.map((s) => s.endpoint.text);
   }
 
-  /** Keeps the channels of endpoints that stay in the list. Calls on the others may finish. */
+  /**
+   * Replaces the endpoint list. An endpoint that stays in the list keeps its connection. The connection to a removed
+   * endpoint is closed once its calls in progress have finished.
+   */
   setEndpoints(texts: readonly string[]): void {
     const old = new Map(this.#slots.map((s) => [s.endpoint.text, s]));
     this.#slots = [...new Set(texts)].map((text) => {

@@ -434,7 +434,10 @@ export class Client {
     this.#leases = new LeaseKeeper(this.connection);
   }
 
-  /** The endpoints in use. Assign to replace them at any time; calls in progress on the old ones may finish. */
+  /**
+   * The endpoints in use. Assign to replace them at any time. Calls in progress on a removed endpoint are not
+   * interrupted.
+   */
   get endpoints(): readonly string[] {
     return this.connection.endpoints;
   }
@@ -745,7 +748,10 @@ export class Client {
     return this.#leases.keep(leaseId(id), ttlSeconds);
   }
 
-  /** Renews a lease once. @throws LeaseExpiredError if the lease has expired or was revoked */
+  /**
+   * Renews a lease once.
+   * @throws LeaseExpiredError if the lease has expired or was revoked
+   */
   async keepLeaseOnce(id: bigint, options: CallOptions = {}): ReturnType<LeaseKeeper['once']> {
     validateOptions(options, callOptionSchema, 'keepLeaseOnce');
     return this.#leases.once(leaseId(id), options);

@@ -1,7 +1,7 @@
 /**
- * The state of a backup chain, which another run needs to resume it. Each change segment contains the state as of its
- * end. The newest state is also kept in a separate file, which is updated even when nothing changes, so that a restore
- * knows that nothing is missing from an idle period:
+ * The state of a backup chain, which another backup job needs to resume it. Each change segment contains the state as
+ * of its end. The newest state is also kept in a separate file, which is updated even when nothing changes, so that a
+ * restore knows that nothing is missing from an idle period:
  *
  *   etcd-0a1b2c3d.line
  */

@@ -29,11 +29,11 @@ export function groupSegmentsByChain(
 }
 
 /**
- * Returns the segments that follow a revision without a gap. Chooses as few as possible, since segments from two
- * machines may overlap.
+ * Returns the segments that follow `revision` without a gap. Segments from two machines may overlap, so it chooses as
+ * few as possible.
  * @param segments  segments of one chain, sorted as in `groupSegmentsByChain`
- * @param sinceMs  a segment with an earlier time was written while a clock was wrong; it is chosen only if no other has
- * its changes
+ * @param sinceMs  a segment dated before this time was written while a clock was wrong. Such a segment is chosen only
+ * if no other segment has its changes
  * @param inexact  names of segments with inexact times, which are also chosen only as a last resort
  */
 export function contiguousSegmentsAfter(
@@ -126,8 +126,8 @@ async function ignoreUnreadable<T>(read: () => Promise<T>): Promise<T | undefine
 }
 
 /**
- * Chains with a base backup that has no readable manifest. `relist` may rebuild the manifest, and the chain's changes
- * are then needed again.
+ * Returns the ids of chains with a base backup that has no readable manifest. The changes of these chains must be kept:
+ * they are needed again if `backup relist` rebuilds the manifest.
  */
 export async function findChainsMissingManifest(
   storage: BackupStorage,

@@ -34,7 +34,9 @@ export interface ChangeStreamOptions extends Pick<AllKeysRowWatchOptions, 'clock
 export class ChangeStream {
   readonly #options: ChangeStreamOptions;
   #watch: AllKeysRowWatch | undefined;
-  /** Up to this revision, the member may omit deletions, since they were compacted. */
+  /**
+   * The compaction revision at which the watch started. Up to this revision, the watch may omit compacted deletions.
+   */
   #compacted = 0;
   /** The newest revision that arrived over the current connection. */
   #seen = 0;
@@ -84,8 +86,8 @@ export class ChangeStream {
   }
 
   /**
-   * Ends `follow` because the member delivers nothing. The next call tries another member first and toggles
-   * fragmentation; see `retryUnfragmented`.
+   * Ends `follow` because the watched member delivers no changes. The next `follow` tries another member first, and
+   * switches between fragmented and unfragmented watch messages (`retryUnfragmented` explains why).
    */
   switchMember(): void {
     this.#choose(!this.#isFragmented);
@@ -120,8 +122,8 @@ export class ChangeStream {
   }
 
   /**
-   * How many rows of the next revision have arrived. Over a slow connection, a large revision takes
-   * minutes.
+   * The number of changes that have arrived so far for a revision that is still incomplete. This shows progress on a
+   * slow connection, where a large revision takes minutes to arrive.
    */
   get incomplete(): number {
     return this.#watch?.incomplete ?? 0;

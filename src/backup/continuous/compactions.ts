@@ -30,7 +30,7 @@ export async function detectCompaction(
   timeoutMs: number,
   known: number,
 ): Promise<ObservedCompaction | undefined> {
-  /** The cluster's revision; undefined if the given one is compacted. */
+  /** Reads at `revision` and returns the cluster's current revision, or undefined if `revision` is compacted. */
   const read = async (revision: number): Promise<number | undefined> => {
     try {
       return (

@@ -7,8 +7,8 @@ import { markerLeaseTtlSeconds } from '../lineage/containment-proof.ts';
 import { type LeaseRecord, SegmentRecordType } from './segment-records.ts';
 
 /**
- * Maximum concurrent requests to the cluster. At an intercontinental 0.2 s per request, this allows 300 new leases per
- * second.
+ * Maximum number of concurrent TTL requests. Even with an intercontinental round trip of 0.2 s, this keeps up with 300
+ * new leases per second.
  */
 const concurrentRequestsMax = 64;
 /**
@@ -119,8 +119,9 @@ export class LeaseTtlCollector {
           { ID: id },
           { timeoutMs: this.#timeoutMs },
         );
-        // Omit marker leases. A backup grants one after its snapshot, and its presence later proves that a store has
-        // all data of that backup. A store restored from this chain may have less data, so it must not have the lease.
+        // Do not record marker leases. A backup job grants such a lease after each snapshot, as proof that any store
+        // with the lease has all data of that snapshot. A store restored from this chain may have less data, so the
+        // proof would be false.
         const isMarker = this.#keylessRequested.delete(id) && grantedTTL === markerLeaseTtlSeconds;
         // The TTL of an expired lease stays unknown, so that a restore warns that it guessed the TTL.
         if (!isMarker && grantedTTL > 0)

@@ -48,8 +48,8 @@ const probeMs = 5000;
 /** How often the recorder checks leases and users, and records that an idle chain is still up to date, ms. */
 const heartbeatMs = 30_000;
 /**
- * How long a new base backup waits for the watch to reach its revision, and a shutdown for the cluster to report its
- * revision, ms. `changePollMs` is the polling interval.
+ * `changeWaitMs` limits two waits: for the watch to reach the revision of a new base backup, and, at shutdown, for the
+ * cluster to report its revision. Both waits poll every `changePollMs`.
  */
 const changeWaitMs = 10_000;
 const changePollMs = 20;
@@ -180,7 +180,7 @@ class ChainRecorder {
   readonly #ended = new AbortController();
   #state: RecorderState = 'resuming';
   #base: Manifest | undefined;
-  /** Aborted to request a base before the next one is due. */
+  /** Aborting this controller requests a base backup ahead of schedule. */
   #baseWanted = new AbortController();
   #baseRetryMs: number;
   #progress: WatchProgress;
@@ -190,8 +190,9 @@ class ChainRecorder {
   /** The chain's last revision and the monotonic time when the cluster was last checked for compactions. */
   #compactionCheck = { revision: 0, atMs: 0 };
   /**
-   * When the last heartbeat ran, and the failure and compaction that it wrote to the chain state file. `fault` starts
-   * as '' to force a first write, since the file may still hold the failure of an earlier backup job.
+   * The time of the last heartbeat, and the failure and compaction that it wrote to the chain state file. `fault`
+   * starts as '', which forces the first heartbeat to write: the file may still hold the failure of an earlier backup
+   * job.
    */
   #lastHeartbeat: Pick<BackupChainState, 'fault' | 'compaction'> & { readonly atMs: number };
 
@@ -399,8 +400,8 @@ class ChainRecorder {
       ]);
       if (clusterId.toString(16) !== this.#start.clusterId || hasFewerNonRevisionEntries(idle, facts.idle))
         throw new HistoryDiverged('the cluster was restored or recreated');
-      // With no recorded change to compare, the watch would accept any cluster that has the same id. So check that the
-      // cluster still has the data of the base backup.
+      // The watch normally recognizes the cluster by comparing the last recorded changes. If there are none, it would
+      // accept any cluster with the same id, so check that the cluster still has the data of the base backup.
       if (this.#tail.isEmpty && !(await this.#containsBase()))
         throw new BackupChainEnded(
           'the cluster lacks the marker lease of its last backup, so it may have been restored or recreated',
@@ -439,8 +440,8 @@ class ChainRecorder {
     try {
       ({ revision } = await this.#fetchHeader());
     } catch (error) {
-      // `#watch` reports an unresponsive cluster. Auth errors must be reported here, since an existing watch stays open
-      // when authentication is turned on.
+      // Ignore an unresponsive cluster, which `#watch` reports. Report auth errors here, because `#watch` does not see
+      // them: an existing watch stays open when authentication is turned on.
       if (!isAuthError(error)) return probeMs;
       this.#lag.refused();
       this.#report('cluster', error);
@@ -469,8 +470,8 @@ class ChainRecorder {
   }
 
   /**
-   * Records in the storage the time up to which the chain is complete, and why newer changes are not arriving. Separate
-   * from `#probe`: if a probe waited for slow storage, changes would count as late.
+   * Writes to the chain state file the time up to which the chain is complete, and why newer changes are not arriving.
+   * This is a separate loop from `#probe`, because a probe delayed by slow storage would make the chain appear to lag.
    */
   async #heartbeat(): Promise<number> {
     const { client, timeoutMs } = this.#session;
@@ -504,8 +505,8 @@ class ChainRecorder {
     const { joined } = this.#start;
     const beganMs = clock.mono();
     try {
-      // Check the storage first. If its disk is unmounted, the backup would be written elsewhere. The disk would then
-      // lack the latest changes to users and roles, which only base backups record.
+      // Check that the storage's disk is still mounted. Otherwise the base backup would be written elsewhere, and the
+      // disk would lack the latest changes to users and roles, which only base backups record.
       await this.#writer.checkStorage();
       const access = await fetchAuthRevision(this.#session.client, this.#session.timeoutMs);
       const base = await this.#options.makeBase({
@@ -549,10 +550,10 @@ class ChainRecorder {
   }
 
   /**
-   * Waits until the watch has delivered the last change in a new base backup. That never happens if the change was
-   * compacted.
+   * Waits until the watch has reached `revision`, the revision of a new base backup. Gives up after `changeWaitMs`,
+   * since the watch never delivers a change that was compacted.
    * @returns the id of the chain
-   * @throws if the cluster was rolled back, so that the base lacks changes that the chain has
+   * @throws if the cluster was rolled back, so that the base backup lacks changes that the chain has
    */
   async #awaitRevision(revision: number): Promise<string> {
     // Do not wait if the store is empty (revision 1), since the watch has nothing to deliver.
@@ -619,7 +620,7 @@ class ChainRecorder {
     return header;
   }
 
-  /** Reports why changes do not arrive: once for each outage and kind of failure. */
+  /** Reports why changes are not arriving. During one outage, each kind of failure is reported only once. */
   #report(failing: RecorderProblemSource, error: unknown): void {
     const known = toOperationError(error);
     if (failing === 'cluster') {

@@ -8,7 +8,7 @@ export type RecorderProblemSource = 'cluster' | 'watch';
 /** A recorded time this far in the future means that the clock was set back, ms. */
 const clockSetBackMs = 60_000;
 
-/** The chain counts as lagging after this long without a response that confirms it is complete, ms. */
+/** The chain counts as lagging if no response from the cluster has confirmed for this long that it is complete, ms. */
 const lagThresholdMs = 10_000;
 
 export class ReplicationLag {
@@ -35,7 +35,7 @@ export class ReplicationLag {
     this.#coveredMs = coveredMs;
   }
 
-  /** Records that the cluster was at this revision, or at a later one, at this time. */
+  /** Records that the cluster had reached at least `revision` at the time `atMs`. */
   saw(revision: number, atMs: number): void {
     // Do not replace a pending observation (`#ahead`) until the chain has reached its revision. Under continuous writes
     // the chain is always behind the newest observation, so `coveredMs` would never advance.
@@ -83,7 +83,9 @@ export class ReplicationLag {
     this.#hasSlept = false;
   }
 
-  /** Call this when the cluster demands authentication. That response still shows that it is not hung. */
+  /**
+   * Call this when the cluster rejects a request for lack of authentication, which shows that the cluster is not hung.
+   */
   refused(): void {
     this.#refusedMs = this.#clock.wall();
   }
@@ -93,7 +95,10 @@ export class ReplicationLag {
     return this.#problem;
   }
 
-  /** Records a failure. @returns whether it is the first of its kind since changes last arrived */
+  /**
+   * Records a failure of the cluster or of the watch.
+   * @returns whether this is the first failure of `what` since changes last arrived
+   */
   fails(what: RecorderProblemSource, problem: string): boolean {
     this.#problem = problem;
     this.#failedMs = this.#clock.wall();

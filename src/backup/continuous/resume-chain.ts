@@ -1,4 +1,4 @@
-/** Finds the backup chain that a new run can resume: the most recently updated chain of this cluster. */
+/** Finds the backup chain that a new backup job can resume: the most recently updated chain of this cluster. */
 import { Auth, Lease, Maintenance } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
@@ -37,7 +37,8 @@ export interface ResumableChain {
 /**
  * Returns the approximate number of raft entries that did not change the store's revision. A decrease means that the
  * cluster was restored or re-created.
- * @param before  an earlier count. If one member reports fewer, all are queried, since that member may be partitioned
+ * @param before  an earlier count. A member that reports a lower count may just be partitioned, so all members are then
+ * queried and the highest count is returned
  */
 export async function countNonRevisionEntries(client: Client, timeoutMs: number, before = 0): Promise<number> {
   const fetchRevision = async (): Promise<number> => {
@@ -163,9 +164,10 @@ export async function findResumableChain({
     // those revisions a second time, with different content.
     if (chainBases.some((e) => lostHistories.has(backupHistoryId(e)))) continue;
     const base = chainBases.find((e) => e.corrupt !== true) ?? chainBases[0];
-    // A chain without changes has no revisions to compare, so only the marker lease of its base backup can prove that
-    // it belongs to this cluster, and not to another one with the same id. A cluster over its quota grants no lease, so
-    // an unchanged revision is accepted too; otherwise each restart would add a chain.
+    // Another cluster may have the same id. A chain without changes has no revisions to compare, so the only proof that
+    // it belongs to this cluster is the lease granted after its base backup (the marker lease). A cluster over its
+    // quota cannot grant that lease. In that case accept an unchanged revision as proof, or each restart would begin a
+    // new chain.
     const lacksProof = base === undefined || (base.unmarked === true && revision > state.revision);
     if (state.tail.length === 0 && lacksProof) continue;
     if (!(await hasMarkerLease(client, timeoutMs, entries, base))) continue;

@@ -45,8 +45,8 @@ export interface AllKeysRowWatchOptions {
 
 export class AllKeysRowWatch {
   /**
-   * Resolves after `end`, or when the connection is lost. Rejects if no member confirms the watch,
-   * if one cancels it, and with the error given to `end` or `fail`.
+   * Resolves after `end`, or when the connection is lost. Rejects if no member confirms the watch, or if a member
+   * cancels it. If `end` or `fail` is called with an error, rejects with that error.
    */
   readonly ended: Promise<void>;
   /** Whether a member has confirmed the watch. */
@@ -86,7 +86,10 @@ export class AllKeysRowWatch {
     return this.#whole.incomplete;
   }
 
-  /** Ends the watch. @param error  makes `ended` reject */
+  /**
+   * Ends the watch.
+   * @param error  makes `ended` reject
+   */
   end(error?: Error): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
@@ -155,7 +158,10 @@ export class AllKeysRowWatch {
     this.fail(this.isConfirmed ? undefined : error, hangs);
   }
 
-  /** Opens the watch again with a new token. @returns false if that would not help */
+  /**
+   * Opens the watch again with a new auth token.
+   * @returns false if the client cannot log in, or if the token was already replaced
+   */
   #login(): boolean {
     if (this.#hasNewToken || !this.#options.connection.forgetToken()) return false;
     this.#hasNewToken = true;

@@ -137,8 +137,8 @@ function sizeOf(record: SegmentRecord): number {
 }
 
 /**
- * Reads records in order, and skips those of unknown types. Rows are views of the bytes. @throws
- * BackupError if the data is truncated
+ * Reads records in order, and skips those of unknown types. Rows are views of the bytes.
+ * @throws BackupError if the data is truncated
  */
 export function* decodeSegmentRecords(bytes: Uint8Array, name: string): Generator<SegmentRecord, void> {
   let at = 0;

@@ -21,8 +21,8 @@ import type { ChainTailChecksums } from './tail-checksums.ts';
 import { sleep } from '../../base/sleep.ts';
 
 /**
- * Time span of one segment, ms. If the run is killed, at most these changes are lost, plus those in the segment being
- * written.
+ * Time span of one segment, ms. If the backup job is killed, it loses at most the changes of this span, plus those in
+ * the segment being written.
  */
 const segmentMs = 4000;
 /**
@@ -72,14 +72,14 @@ export interface SegmentWriterOptions {
   readonly clock: Clock;
   readonly storage: BackupStorage;
   /**
-   * Encrypts the segments; undefined for no encryption. All segments of a run share it, each with its own nonce, since
-   * deriving a key from a passphrase takes a second.
+   * Encrypts the segments; undefined for no encryption. All segments of a backup job share one encryptor, since
+   * deriving a key from a passphrase takes a second. Each segment has its own nonce.
    */
   readonly seal: BackupEncryptor | undefined;
   readonly line: string;
   readonly clusterId: string;
   readonly tail: ChainTailChecksums;
-  /** The newest file of the chain that the run resumes. */
+  /** When an existing chain is resumed: the name of its newest file. */
   readonly newest?: string | undefined;
   readonly facts: ChainClusterState;
   /** Names of the chain's existing base backups. */
@@ -115,7 +115,7 @@ interface PendingSegment {
 
 export class SegmentWriter {
   readonly facts: ChainClusterState;
-  /** The first change that this writer stores. */
+  /** The revision of the first change that this writer stores. */
   readonly firstRevision: number;
   readonly #options: SegmentWriterOptions;
   /** Checksums of the base backups that this writer has added, by name. */
@@ -152,7 +152,7 @@ export class SegmentWriter {
     this.#newest = options.newest;
   }
 
-  /** Writing the last segment failed. */
+  /** Whether the last attempt to write a segment failed. */
   get isFailing(): boolean {
     return this.#hasFailed;
   }
@@ -256,7 +256,10 @@ export class SegmentWriter {
     this.#options.stored?.({ revision: state.revision, untilMs: state.timeMs, bytes: 0 });
   }
 
-  /** Checks that the storage still has the file written last. @throws StorageReplaced; storage errors */
+  /**
+   * Checks that the storage still has the file written last.
+   * @throws StorageReplaced; storage errors
+   */
   async checkStorage(): Promise<void> {
     const { storage, line } = this.#options;
     if (this.#newest === undefined || (await storage.stat(this.#newest)) !== undefined) return;
@@ -280,7 +283,10 @@ export class SegmentWriter {
     );
   }
 
-  /** The latest base backups of this run, and those that another machine has added to the same chain. */
+  /**
+   * Returns the names and checksums of the chain's latest base backups, including those that another machine has added
+   * to the chain state file.
+   */
   async #allBases(): Promise<Required<Pick<BackupChainState, 'bases' | 'sums'>>> {
     const { storage, line, bases } = this.#options;
     let others: Pick<BackupChainState, 'bases' | 'sums'> = {};
@@ -296,7 +302,7 @@ export class SegmentWriter {
     return { bases: names, sums: Object.fromEntries(known) };
   }
 
-  /** Retries until the segment is stored. After `end`, tries only once. */
+  /** Writes a segment to the storage, retrying until it succeeds. Stops retrying once `#hurry` is aborted. */
   async #write({ from, to, timeMs, records }: PendingSegment, note: BackupChainState): Promise<void> {
     const { clock, storage, line, seal, beside, failed } = this.#options;
     for (const record of await beside()) records.add(record);

@@ -33,7 +33,7 @@ const formatVersion = 2;
 const headerBytes = 16;
 const digestBytes = 32;
 /**
- * The lowest quality, since backups run on machines that also run members. It takes a fourth of the
+ * Brotli's lowest quality level, to leave CPU time for members on the same machine. This level takes a quarter of the
  * CPU time of DEFLATE, and even less for values that cannot be compressed.
  */
 const compressionQuality = 0;

@@ -1,7 +1,7 @@
 /**
- * Checksums of the newest revisions of a backup chain. A run that reconnects, or resumes the chain of an earlier run,
- * first compares these revisions. If their content differs, the cluster was restored or re-created in the meantime and
- * has reused the revisions for other changes.
+ * Checksums of the newest revisions of a backup chain. A backup job that reconnects, or resumes the chain of an earlier
+ * backup job, first compares these revisions. If their content differs, the cluster was restored or re-created in the
+ * meantime and has reused the revisions for other changes.
  */
 import { crc32c } from '../../base/crc32c.ts';
 import type { ChangedRow } from './segment-records.ts';

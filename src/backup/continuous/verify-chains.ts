@@ -16,8 +16,8 @@ export interface BackupChainCheck {
 }
 
 /**
- * Describes changes that do not follow any listed backup: the run was killed before its first backup was complete, or
- * the manifest was lost.
+ * Describes changes that do not follow any listed backup: the backup job was killed before its first backup was
+ * complete, or the manifest was lost.
  */
 export function describeOrphanedChains(files: readonly StorageFileInfo[], manifests: readonly Manifest[]): string[] {
   const known = new Set(manifests.map((e) => e.line));
@@ -39,11 +39,13 @@ export function describeOrphanedChains(files: readonly StorageFileInfo[], manife
 const jobSilenceMsMax = 120_000;
 
 /**
- * Returns, by id, the chains whose recorder reported a failure and that have not been superseded.
+ * Returns, by id, the stalled chains: those whose recorder reported a failure and that have not been superseded.
  *
- * A later chain of the same cluster supersedes a stalled chain, unless it stalled first. Once the stalled job has ended,
- * so does any later backup of the same cluster, or of a cluster first backed up after the stall (as after a restore).
- * While the job is still running, such backups do not count, since they do not make up for the missing changes.
+ * A later chain of the same cluster supersedes a stalled chain, unless the later chain stalled first.
+ *
+ * Once the stalled backup job has ended, its chain is also superseded by any later backup of the same cluster, or of a
+ * cluster first backed up after the stall (as after a restore). While the job is still running, such backups do not
+ * count, since they do not make up for the missing changes.
  */
 export function findStalledChains(
   states: ReadonlyMap<string, BackupChainState>,
@@ -86,7 +88,8 @@ export async function* verifyBackupChains(
     const stall = state && describeRecorderStall(state);
     if (stall !== undefined) yield { isSound: !stalled.has(chain.id), text: stall };
     const missing = await warnOfMissingChainEnd(storage, files, chain.id, state);
-    // A copy of a location that is being written to always lacks some changes, but can still be restored.
+    // Missing final changes are only a warning. They are normal in a copy made while a backup job was writing to the
+    // location, and such a copy can still be restored.
     if (missing !== undefined) yield { isSound: true, text: missing };
     const windows = graph.windows(chain);
     const [[first], last] = [windows, lastChangeSegment(segments)?.to];

@@ -206,7 +206,10 @@ async function passphraseDecryptsAge(file: DiskFile, passphrase: string): Promis
   }
 }
 
-/** Returns the public key of an identity. @throws BackupError if the text is not an identity */
+/**
+ * Returns the public key of an identity.
+ * @throws BackupError if the text is not an identity
+ */
 export async function ageIdentityToRecipient(identity: string): Promise<string> {
   try {
     return await identityToRecipient(identity);

@@ -61,8 +61,8 @@ export class AgePassphraseIdentity implements Identity {
   async unwrapFileKey(stanzas: Stanza[]): Promise<Uint8Array | null> {
     const [stanza] = stanzas;
     const [kind, salt = '', factor = ''] = stanza?.args ?? [];
-    // The format allows no other recipient beside a passphrase. So everyone who can decrypt the
-    // file knows that someone with the passphrase made it.
+    // Reject a header with more than one recipient. age allows no other recipient beside a passphrase, so that
+    // successful decryption proves that the file's author knew the passphrase.
     if (
       stanza === undefined ||
       stanzas.length !== 1 ||

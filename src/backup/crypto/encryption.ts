@@ -21,7 +21,8 @@ export interface BackupEncryptor {
   /** The encryption metadata for the backup's manifest. */
   readonly note: { readonly keyId: string; readonly recipients?: readonly string[] };
   /**
-   * Starts the file. May be called again if the snapshot is requested again from another member.
+   * Returns a writer that encrypts one file and passes the ciphertext to `out`. Call it again to start over, as when
+   * the snapshot has to be fetched from another member.
    */
   writer(out: (bytes: Uint8Array) => void): EncryptingChunkWriter;
   /**

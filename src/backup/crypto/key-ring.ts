@@ -82,8 +82,9 @@ export class DecryptionKeyRing {
   }
 
   /**
-   * Returns the snapshot in a backup file. Closing the snapshot closes the file; if this call
-   * fails, the file stays open. @throws BackupError
+   * Returns the decrypted snapshot in a backup file. Closing the result also closes `file`. If this call fails, `file`
+   * stays open.
+   * @throws BackupError
    */
   async open(file: DiskFile, manifest: Pick<Manifest, 'name' | 'keyId' | 'recipients'>): Promise<DiskFile> {
     this.check(manifest);

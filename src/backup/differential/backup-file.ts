@@ -12,7 +12,10 @@ import { DifferentialBackup, type FullBackupRef } from './differential-backup.ts
 import { RetainedRowSet, TooManyRetainedRowsError } from './retained-rows.ts';
 import type { OfflineTools } from '../offline-tools.ts';
 
-/** The decrypted snapshot file of a full backup or, for a differential backup, of its full backup. */
+/**
+ * A backup after decryption. Reading it always yields a full snapshot: for a differential backup, the snapshot of the
+ * full backup that it is based on.
+ */
 export interface DecryptedBackup extends DiskFile {
   /** For a differential backup: what it adds to this file. */
   readonly differential?: DifferentialBackup;
@@ -80,8 +83,9 @@ export class FullBackupCache {
 }
 
 /**
- * Closing the result closes all files.
- * @param last  shares the full backup with other backups that depend on it
+ * Opens and decrypts a backup. For a differential backup, also opens its full backup. Closing the result closes all
+ * files.
+ * @param last  a cache, so that backups based on the same full backup open it only once
  * @throws BackupError
  */
 export async function openBackup(
@@ -104,7 +108,10 @@ export async function openBackup(
 const openStoredFile = async (storage: BackupStorage, { name }: Pick<Manifest, 'name'>): Promise<DiskFile> =>
   withDisplayPath(await storage.open(name), `${storage.name}/${name}`);
 
-/** Attaches the full backup if the decrypted file is a differential one. @throws BackupError if it is missing */
+/**
+ * Attaches the full backup if the decrypted file is a differential one.
+ * @throws BackupError if it is missing
+ */
 export async function attachFullBackup(
   storage: BackupStorage,
   file: DiskFile,
@@ -197,7 +204,10 @@ async function verifyFullBackupChecksum(whole: DiskFile, { since }: Differential
     throw new BackupError(checksumMismatchText);
 }
 
-/** Adds the full backup's name to errors from reading it. @throws FullBackupCorruptError */
+/**
+ * Adds the full backup's name to errors from reading it.
+ * @throws FullBackupCorruptError
+ */
 async function withFullBackupErrors<T>(
   { OfflineToolError }: OfflineTools['offline'],
   { since }: DifferentialBackup,

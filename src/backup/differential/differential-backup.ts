@@ -86,7 +86,10 @@ export class DifferentialBackup {
     this.snapshot = sliceFileFrom(file, at + keptBytes);
   }
 
-  /** Returns undefined if the file is a full backup. @throws BackupError */
+  /**
+   * Returns undefined if the file is a full backup.
+   * @throws BackupError
+   */
   static in(file: DiskFile): DifferentialBackup | undefined {
     const header = Buffer.alloc(headerBytes);
     if (file.read(header, 0) < headerBytes || !header.subarray(0, magic.length).equals(magic)) return undefined;
@@ -99,7 +102,10 @@ export class DifferentialBackup {
     return new DifferentialBackup(file, head, headerBytes + bytes);
   }
 
-  /** The store at the time of the differential backup. @param whole  the content of the full backup */
+  /**
+   * The store at the time of the differential backup.
+   * @param whole  the content of the full backup
+   */
   over(whole: StoreContent): StoreContent {
     const { snapshot } = this;
     const later = new BoltStore(new BoltReader(snapshot, { bytes: readSnapshotFileLayout(snapshot).databaseBytes }));
@@ -112,8 +118,8 @@ export class DifferentialBackup {
   }
 
   /**
-   * Checks that the full backup has all required rows.
-   * @param all  its rows, packed
+   * Checks that the full backup has every row that this differential backup lists as retained.
+   * @param all  the revisions of all rows in the full backup, in the compressed format of `retained-rows.ts`
    * @throws BackupError
    */
   checkRows(all: Uint8Array): void {

@@ -52,7 +52,8 @@ export function chooseBaseFullBackup(
   { entries }: BackupCatalog,
   { clusterId, nowMs, everyMs, note }: ChooseFullBackupOptions,
 ): Manifest | undefined {
-  // Passphrases cannot be compared without reading the full backup.
+  // With passphrase encryption, always take a full backup. Both backups would need the same passphrase, which cannot be
+  // checked without reading the existing full backup.
   if (note?.keyId === ageKeyId && (note.recipients ?? []).length === 0) return undefined;
   const mayBe = (e: Manifest): boolean =>
     e.clusterId === clusterId && e.corrupt !== true && formatKeyIds(e) === formatKeyIds(note);
@@ -72,7 +73,7 @@ export function chooseBaseFullBackup(
   return last === full || last.bytes < Math.max(smallBytes, shareMax * full.bytes) ? full : undefined;
 }
 
-/** Like `chooseBaseFullBackup`, and protects the backup from removal until the run ends. */
+/** Like `chooseBaseFullBackup`, and protects the backup from removal until the backup job ends. */
 export async function pinBaseFullBackup(
   storage: BackupStorage,
   hold: BackupRunHeartbeat,
@@ -144,7 +145,7 @@ export async function isFullBackupNeeded(
       )
         return true;
     } catch (error) {
-      // Ignore files that cannot be parsed, as the decision to remove the backup did.
+      // Ignore files that cannot be parsed. They were also ignored when the backup was selected for removal.
       if (!(error instanceof BackupError)) describeStorageError(error);
     }
   }

@@ -38,8 +38,8 @@ export interface ContainmentProofFields {
    */
   readonly contains?: string;
   /**
-   * Like `contains`, for full backups that differential backups depend on. A separate field, because older releases
-   * would remove the backups listed in `contains`.
+   * Contained backups that are still needed because differential backups depend on them, in the format of `contains`.
+   * They are listed separately because older releases would remove them if they were in `contains`.
    */
   readonly containsNeeded?: string;
 }

@@ -147,9 +147,9 @@ export class Fingerprinter {
   }
 
   /**
-   * Returns the earlier backups whose data the snapshot provably contains: it has their marker lease or matches their
-   * content checksum (`containment-proof.ts`). The lease of an `unmarked` backup proves nothing: it may be one that the
-   * backup job found unreliable but failed to revoke.
+   * Returns the earlier backups whose data the snapshot provably contains: the snapshot has their marker lease, or
+   * matches their content checksum (`containment-proof.ts`). The lease of an `unmarked` backup is ignored, since the
+   * backup job may have found that lease unreliable and then failed to revoke it.
    */
   contained(): FingerprintedBackup[] {
     const byContent = this.#content.contained;
@@ -193,9 +193,9 @@ export class Fingerprinter {
       this.#earlier.every((one) => {
         if (backupHistoryId(one) !== backupHistoryId(proven)) return true;
         if (!isBefore(one)) return canPositionPrecede(here, one);
-        // If `one` is newer than `proven`, the snapshot lacks the lease granted right after it (its marker lease). If
-        // the raft term has changed since, the cluster has lost that backup's writes. Within one term nothing is lost,
-        // so the snapshot was simply taken just before the lease was granted.
+        // If `one` is newer than `proven`, this snapshot lacks the marker lease that was granted right after backup
+        // `one`. If the raft term has changed since `one`, assume that the cluster has lost that backup's writes.
+        // Within one term no writes are lost, so the snapshot was simply taken just before the lease was granted.
         const isLost =
           one.trace.index > proven.trace.index && one.unmarked !== true && one.trace.term !== here.trace.term;
         return canPositionPrecede(one, here) && !isLost;

@@ -43,7 +43,10 @@ type HistoryMatch = Pick<Manifest, 'revision' | 'history' | 'contains' | 'contai
   readonly markersServed: readonly bigint[];
 };
 
-/** Reads a snapshot completely. @throws errors of `check`; BaseMismatch */
+/**
+ * Reads a snapshot completely.
+ * @throws errors of `check`; BaseMismatch
+ */
 export async function identifyBackupHistory(snapshot: DiskFile, options: BackupHistoryOptions): Promise<HistoryMatch> {
   const { storage, clusterId, corrupt = false, unmarked = false, lostChains, since, check, report } = options;
   const catalogue = await readBackupCatalog(storage);
@@ -59,8 +62,9 @@ export async function identifyBackupHistory(snapshot: DiskFile, options: BackupH
       `${storage.name} contained no backup, although this cluster was backed up before: if you expected earlier backups there, check that its disk is mounted and its name is correct`,
     );
   const proven = tracer.contained().filter((e) => !corrupt || e.corrupt === true);
-  // The marker leases of earlier backups (`markersServed`) are revoked only if this backup is from a healthy member and
-  // has its own. Otherwise the next backup needs them to prove that it contains those backups.
+  // `markersServed` lists the marker leases of earlier backups that can now be revoked. Leave it empty if this backup
+  // is from a corrupt member or has no marker lease itself: the next backup then needs those leases to prove that it
+  // contains the earlier backups.
   const proof = {
     ...buildContainmentFields(proven, manifests, since?.name),
     markersServed: corrupt || unmarked ? [] : tracer.foundMarkerLeases,

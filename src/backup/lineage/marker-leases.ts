@@ -16,10 +16,11 @@ import type { ClusterAccess } from '../../ops/cluster-access.ts';
 const headroomBytes = 64 * 1024;
 
 /**
- * @returns whether the cluster has the marker lease
+ * Grants the marker lease of a backup whose snapshot has just been taken.
  * @param client  connection to the member that delivered the snapshot
- * @param term  raft term before the snapshot. If it has changed since, the member may have been forced into a new
- * cluster from an older state
+ * @param term  the raft term before the snapshot. If the term has changed, the lease is revoked again, since the member
+ * may have been forced into a new cluster from an older state
+ * @returns whether the lease was granted in that same term
  */
 export async function grantMarker(client: Client, lease: bigint, term: number, timeoutMs: number): Promise<boolean> {
   try {

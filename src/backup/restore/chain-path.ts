@@ -35,8 +35,8 @@ export const segmentsAfter = (
   contiguousSegmentsAfter(segments, backupRevision(manifest), manifest.timeMs - segmentNameResolutionMs, inexact);
 
 /**
- * Returns the next segment if changes before it are missing. Changes contained in a later base backup do not count as
- * missing, since `--keep` removes the changes before a retained base.
+ * Returns the first segment after a gap in the recorded changes, or undefined if there is no gap. Changes that a later
+ * base backup contains do not count as a gap, since `--keep` removes their segments on purpose.
  * @param segments  segments of one chain, sorted as in `groupSegmentsByChain`
  * @param reached  the last reachable revision
  * @param bases  base backups of the chain, sorted by revision

@@ -33,8 +33,8 @@ function selectNeededSegments(
     return revision > manifest.revision ? way.filter((segment) => segment.from <= revision) : [];
   if (atMs === undefined) return way;
   const next = indexOfSegmentAfterTime(way, manifest, atMs);
-  // A segment's name contains the time of its last change. Read one more segment, since the clock may have been set
-  // back after the next change.
+  // Include the first segment that ends after the target time, and one more. If the clock was set back, that extra
+  // segment may still hold changes dated before the target.
   return next < 0 ? way : way.slice(0, next + 2);
 }
 
@@ -64,12 +64,12 @@ function findUnreachableSegment(
 const lookaheadSegmentsMax = 3;
 
 /**
- * If some changes were recorded late, their times are inexact, and the restore retries with another backup job's
- * segments. This limits the number of retries, each of which reads all segments.
+ * Limit on how often a restore retries with another backup job's segments to get exact times for changes that were
+ * recorded late. Each retry reads all segments.
  */
 const exactAttempts = 3;
 
-/** Names of the segments that a run wrote while catching up after a gap in its watch. */
+/** Names of the segments that a backup job wrote while catching up after its watch was down. */
 function findLateSegments(segments: readonly ParsedSegmentName[], all: readonly LateRecordedChanges[]): Set<string> {
   const names = new Set<string>();
   for (const { segment, until } of all) {
@@ -170,7 +170,7 @@ export async function readChangesToTarget(
       throw error;
     });
     if (changes instanceof SegmentCorruptError) {
-      // Retry without this segment, since another run may have written the same changes.
+      // Retry without this segment, since another backup job may have written the same changes.
       corrupt.set(changes.segment, changes);
       continue;
     }

@@ -12,13 +12,16 @@ export interface RecoveryWindow {
   readonly from: number;
   readonly to: number;
   readonly since: string;
-  /** No further changes were made up to this time. */
+  /** The end of the window: revision `to` is known to have been the newest one up to this time. */
   readonly until: string;
   /** Why the recorder is not receiving newer changes. */
   readonly fault?: string;
 }
 
-/** Sorted from oldest to newest. @param manifests  the manifests in the catalog */
+/**
+ * Sorted from oldest to newest.
+ * @param manifests  the manifests in the catalog
+ */
 export async function findRecoveryWindows(
   storage: BackupStorage,
   files: readonly StorageFileInfo[],

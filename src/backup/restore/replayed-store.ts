@@ -71,7 +71,7 @@ export interface LateRecordedChanges {
   readonly until: number;
 }
 
-/** Revisions that were created while no run was watching the cluster. */
+/** A range of revisions that were created while no backup job was watching the cluster. */
 interface WatchGap {
   readonly from: number;
   readonly to: number;
@@ -110,7 +110,7 @@ export interface BackupChangeLog {
   readonly doubtfulFrom: number | undefined;
   /** TTLs of leases that were granted, revoked or expired after the base backup; 0 if the lease no longer exists. */
   readonly leases: ReadonlyMap<bigint, number>;
-  /** Leases of changed keys whose TTLs are not in the changes. They may be in the base. */
+  /** Leases attached to changed keys for which no TTL was recorded. The base backup may have their TTLs. */
   readonly untimed: ReadonlySet<bigint>;
   /** The cluster's compaction revision at the restore target; 0 if no compaction was recorded. */
   readonly compacted: number;
@@ -253,7 +253,7 @@ export async function readWholeStorageFile(storage: BackupStorage, name: string)
   }
 }
 
-/** Leaves out unreadable segments, since the changes are complete without them. */
+/** Decrypts the segments after the restore target. Skips unreadable ones, since they hold no changes to restore. */
 async function openFurtherSegments({ storage, keys, scratch, further = [] }: ChangeLogOptions): Promise<DiskFile[]> {
   const files: DiskFile[] = [];
   for (const { name } of further)

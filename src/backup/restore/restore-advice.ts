@@ -12,7 +12,10 @@ import {
 } from './restore-planner.ts';
 import { backupHistoryId, canPositionPrecede } from '../lineage/fingerprint.ts';
 
-/** One line for each piece of advice. @param others  the other plans, best first */
+/**
+ * One line for each piece of advice.
+ * @param others  the other plans, best first
+ */
 export function adviseOnRestorePlan(
   graph: RestoreGraph,
   { atMs, revision }: RestoreTarget,
@@ -62,7 +65,7 @@ export function adviseOnRestorePlan(
   return lines;
 }
 
-/** A rebuilt manifest does not say which member the backup is from. */
+/** Says that a backup is from a corrupt member, or "may" be if its manifest was rebuilt and so names no member. */
 const describeCorruptSource = ({ memberId }: Manifest): string =>
   `it ${memberId === 'unknown' ? 'may come' : 'comes'} from a member whose data differed from that of other members`;
 

@@ -84,9 +84,9 @@ export class RestoreGraph {
 }
 
 /**
- * @param location  for messages
- * @returns the plans, best first
- * @throws BackupError if there is none, or if the target may mean several clusters
+ * Returns the possible plans for restoring the target, best first.
+ * @param location  name of the backup location, for messages
+ * @throws BackupError if no plan reaches the target, or if it is unclear which of several clusters is meant
  */
 export function planRestore(
   graph: RestoreGraph,
@@ -140,8 +140,9 @@ export const backupContainsRevision = (e: Manifest, revision: number): boolean =
   e.revision > revision && e.trace !== undefined && e.trace.compacted <= revision;
 
 /**
- * A restored cluster reuses revisions, so the newest history ranks first. Within a history: the nearest base before the
- * revision, then the nearest after it, and backups of corrupt members last.
+ * Ranks the plans that can restore `revision`, best first. A restored cluster reuses revision numbers, so backups from
+ * the newest cluster history come first. Within a history, the nearest backup before the revision comes first, then the
+ * nearest one after it. Backups of corrupt members come last in their history.
  */
 export function rankRestorePlansByRevision(
   graph: RestoreGraph,
@@ -212,8 +213,8 @@ export function sortMisdatedBackupsLast(manifests: readonly Manifest[], nowMs = 
     );
   const inOlder = new ContainedBackupSet(manifests);
   /**
-   * Whether an older backup contains a given one, by SHA-256. Identical backups appear to contain one another, so all
-   * of them use the result for the oldest.
+   * Maps a backup's SHA-256 to whether a backup with an earlier date contains it. Backups with identical files appear
+   * to contain one another, so only the oldest of them is checked, and the rest share its result.
    */
   const isContained = new Map<string, boolean>();
   for (const one of manifests.toReversed()) {

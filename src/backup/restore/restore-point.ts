@@ -34,8 +34,8 @@ export interface RestoreSelection {
 }
 
 /**
- * Reports which backup was chosen, and any advice for the user.
- * @param prepare  throws if the restore cannot work, before gigabytes are downloaded
+ * Chooses the backup to restore and reads the changes after it. Logs the choice, and any advice for the user.
+ * @param prepare  called before gigabytes are downloaded, so that it can throw if the restore cannot work
  * @throws BackupError
  */
 export async function openRestorePoint(

@@ -49,8 +49,8 @@ export function clockSkewWarnings(
 }
 
 /**
- * Returns a warning if a run wrote later changes that are not in the location. This happens if the location was copied
- * while a run was writing to it, or if only the backups were copied.
+ * Returns a warning if the last changes that a backup job wrote are missing from the location. This happens if the
+ * location was copied while the job was writing to it, or if the backups were copied without the change segments.
  * @param state  undefined if the location has neither the chain state file nor any segment
  */
 export async function warnOfMissingChainEnd(
@@ -65,7 +65,7 @@ export async function warnOfMissingChainEnd(
   const lastIn = (files: readonly StorageFileInfo[]): number =>
     lastChangeSegment(groupSegmentsByChain(files).get(chainId) ?? [])?.to ?? 0;
   if (lastIn(listed) >= revision) return undefined;
-  // List the files again, since a run may have written more before it updated the state.
+  // List the files again, since a backup job may have written more before it updated the state.
   const files = await storage.list();
   const bases = (await readBackupCatalog(storage, files)).entries.filter((e) => e.line === chainId).map(backupRevision);
   const last = Math.max(lastIn(files), ...bases);

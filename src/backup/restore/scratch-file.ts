@@ -13,7 +13,10 @@ export class SegmentScratchFile {
     this.#file = openAnonymousDiskFile(disk, 'segments');
   }
 
-  /** Appends bytes. @returns them as a readable file; closing it does nothing */
+  /**
+   * Appends bytes.
+   * @returns them as a readable file; closing it does nothing
+   */
   add(bytes: Uint8Array, path: string): DiskFile {
     const from = this.#used;
     this.#file.write(bytes, from);

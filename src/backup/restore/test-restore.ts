@@ -33,7 +33,7 @@ export interface TestRestoreResult {
 }
 
 const name = 'rehearsal';
-/** A single member never connects to its own peer URL. */
+/** A placeholder peer URL for the restored member. As the only member, it never connects to this URL. */
 const peerUrl = 'http://127.0.0.1:2380';
 /**
  * Timeout for calls to the restored member, ms. It is long because a member with a large store may still be busy after

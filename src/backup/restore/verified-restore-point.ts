@@ -17,7 +17,10 @@ export interface VerifiedRestorePoint extends RestorePoint {
   readonly content: StoreContent;
 }
 
-/** Runs `work` with the selected state. @param prepare  see `openRestorePoint` */
+/**
+ * Runs `work` with the selected state.
+ * @param prepare  see `openRestorePoint`
+ */
 export async function withVerifiedRestorePoint(
   selection: RestoreSelection,
   all: StorageContext,

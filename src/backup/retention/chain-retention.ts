@@ -47,7 +47,7 @@ export function planChainRetention(
   const bases = new Set<string>();
   const expired: ParsedSegmentName[] = [];
   const reachMs = Math.min(...rules.map(({ unit, count }) => count * unitMs[unit]));
-  // Keep segments without a base backup, since they may be needed: their first base may still be in progress.
+  // `chains` omits chains without a base backup, so their segments are kept: the first base may still be in progress.
   const { chains } = new RestoreGraph(manifests, files);
   for (const { id: chainId, segments, bases: chainBases } of chains) {
     const ofCluster = chains.filter((one) => one.bases[0]?.clusterId === chainBases[0]?.clusterId);
@@ -85,7 +85,7 @@ function findOldestNeededBase(
     if (timeMs <= newestMs) isRecent = timeMs > fromMs;
     if (isRecent) first = i;
   }
-  // A corrupt member's backup may lack data that the changes before it contain.
+  // Skip base backups from corrupt members. They may lack data, so they cannot replace the changes before them.
   const sound = steps.slice(0, first).findLast(({ base }) => base !== undefined && base.corrupt !== true);
   return sound?.base ?? bases[0];
 }

@@ -99,7 +99,10 @@ export async function removeExpiredFiles(
   return { removed, failed: left.size };
 }
 
-/** Removes what the rules do not keep. @returns the number of backups and change segments */
+/**
+ * Removes the backups and change segments that the retention rules do not keep.
+ * @returns the number of removed backups plus the number of expired change segments
+ */
 export async function pruneBackups(
   backups: BackupToolsModule,
   storage: BackupStorage,

@@ -121,7 +121,7 @@ export class DirectoryStorage implements BackupStorage {
     return {
       file,
       keep: async () => {
-        // Syncing gigabytes is slow. Do it off the event loop, so that this run keeps writing its heartbeat.
+        // Syncing gigabytes is slow. Do it off the event loop, so that this backup job keeps writing its heartbeat.
         const again = await open(path + partialFileSuffix, 'r+');
         await again.datasync().finally(() => again.close());
         file.sync();

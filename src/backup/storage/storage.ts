@@ -34,8 +34,8 @@ export interface BackupStorage {
   list(): Promise<StorageFileInfo[]>;
   stat(name: string): Promise<StorageFileInfo | undefined>;
   /**
-   * Reads a small file; undefined if it does not exist. @throws BackupError if it is larger than
-   * `smallFileBytesMax`
+   * Reads a small file; undefined if it does not exist.
+   * @throws BackupError if it is larger than `smallFileBytesMax`
    */
   read(name: string): Promise<Uint8Array | undefined>;
   /** Writes a small file atomically and durably. */

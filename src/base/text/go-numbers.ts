@@ -45,7 +45,10 @@ export function parseBool(text: string): boolean {
 /** Converts a counter to a JavaScript number, clamped to the safe integer range as in the protobuf decoder. */
 export const counter = (value: bigint): number => clampToSafeInteger(Number(value));
 
-/** Parses durations like `1h2m3.5s` to milliseconds. @throws NumberParseError */
+/**
+ * Parses durations like `1h2m3.5s` to milliseconds.
+ * @throws NumberParseError
+ */
 export function parseDuration(text: string): number {
   const ms = parseDurationOrError(text);
   if (typeof ms === 'string') throw new NumberParseError(ms);

@@ -165,7 +165,7 @@ interface DateFields {
 
 const months = 'january february march april may june july august september october november december'.split(' ');
 
-/** Dates such as `01/03/2026` are refused: their order depends on the country. */
+/** Parses a date. Refuses forms like `01/03/2026`, in which the order of day and month depends on the country. */
 function parseDate(given: string): DateFields | undefined {
   const text = given.toLowerCase().replace(/^(?:mon|tues?|wed(?:nes)?|thu(?:rs)?|fri|sat(?:ur)?|sun)(?:day)?,? /, '');
   if (text === '') return {};

@@ -24,7 +24,7 @@ export interface CsvLayout {
   readonly headLine: number;
   readonly key: number;
   readonly value: number;
-  /** Number of cells per line. More cells mean an unquoted separator in a value. */
+  /** The expected number of cells per row. A row with more cells suggests an unquoted separator in a value. */
   readonly cells: number;
   /** The lease column, in a table from `-w csv`. */
   readonly lease: number | undefined;
@@ -128,7 +128,7 @@ interface Row extends InputLine {
 }
 
 /**
- * Whether the first line of a row is a comment that cannot be a key-value pair.
+ * Whether a line that starts a row should be skipped: true for a comment that cannot be read as a key-value pair.
  * @throws OperationError for a comment or heading that could also be a key-value pair
  */
 function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
@@ -194,7 +194,10 @@ function parseRow(cells: readonly string[], shape: CsvLayout, where: string): Fi
   };
 }
 
-/** The key-value pairs of a table. @throws OperationError */
+/**
+ * The key-value pairs of a table.
+ * @throws OperationError
+ */
 export async function* readCsvKeyValues(
   lines: AsyncIterable<InputLine>,
   name: string,

@@ -21,7 +21,8 @@ export class CsvRowReader {
 
   /**
    * Reads a line. Returns the cells of the row that it completes; undefined while a cell is open.
-   * @param where  the position of the row, for messages. @throws OperationError
+   * @param where  the position of the row, for messages.
+   * @throws OperationError
    */
   read(line: string, where: string): string[] | undefined {
     const length = line.length - (line.endsWith('\r') ? 1 : 0);

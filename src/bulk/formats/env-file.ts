@@ -16,7 +16,7 @@ const assignment =
 const rest = /^(?:[ \t\r]*|[ \t]+#.*)$/;
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$' };
 
-/** Whether a file with this line contains environment variables. */
+/** Whether a line is a `NAME=value` assignment, which suggests a file of environment variables. */
 export function isDotenvLine(line: string): boolean {
   return assignment.test(line);
 }
@@ -63,7 +63,10 @@ function plainValue(text: string, where: string): string {
   throw invalidInputError(`${where}: this value is ambiguous between .env parsers: put it in ${how}`);
 }
 
-/** The key-value pairs of a file. A quoted value may span several lines. @throws OperationError */
+/**
+ * The key-value pairs of a file. A quoted value may span several lines.
+ * @throws OperationError
+ */
 export async function* readDotenvKeyValues(
   lines: AsyncIterable<InputLine>,
   name: string,

@@ -23,7 +23,10 @@ export interface KeyValueWithLine {
 
 const withLine = (line: number, entry: FileKeyValue): KeyValueWithLine => ({ line, entry });
 
-/** A key-value pair from a map like `{"config/a": "1"}`. @throws OperationError for a nested map */
+/**
+ * A key-value pair from a map like `{"config/a": "1"}`.
+ * @throws OperationError for a nested map
+ */
 function parseMapKeyValue({ name, value, line }: DocumentField, file: string): KeyValueWithLine {
   const where = `${file}:${line}`;
   if (name === '') throw invalidInputError(`${where}: no key`);
@@ -157,7 +160,10 @@ function parseKubernetesObjects(o: DocumentMap, file: string): KeyValueWithLine[
   });
 }
 
-/** The data of a ConfigMap or a Secret. @throws OperationError */
+/**
+ * The data of a ConfigMap or a Secret.
+ * @throws OperationError
+ */
 function objectData(o: DocumentMap, kind: string, file: string): KeyValueWithLine[] {
   const where = `${file}:${o.line}`;
   if (kind !== 'ConfigMap' && kind !== 'Secret')

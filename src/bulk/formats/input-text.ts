@@ -91,8 +91,9 @@ function* asUtf8(fd: number, encoding: string): Generator<Uint8Array, void> {
 }
 
 /**
- * Returns a descriptor that always reads UTF-8 with newlines.
- * @param name  a file, or `-` for standard input; with `content`, only a name for messages
+ * Opens the input and returns a file descriptor from which it can be read as UTF-8. Other encodings and line endings
+ * are converted if necessary.
+ * @param name  a file path, or `-` for standard input. If `content` is given, the name is used only in messages
  */
 export function openInputAsUtf8(name: string, content?: Uint8Array): number {
   const chunks = content !== undefined ? [content] : name === '-' ? readChunks(0) : undefined;
@@ -163,7 +164,11 @@ export async function* readInputLines(fd: number, name: string, wanted?: 'blank 
 const invalidUtf8Error = (where: string): OperationError =>
   invalidInputError(`${where}: invalid UTF-8: save the file as UTF-8, and write binary data as base64 (value_base64)`);
 
-/** @throws OperationError with `advice` when the file is longer than `bytesMax`; for invalid UTF-8 */
+/**
+ * Reads a whole file as text, without a byte order mark.
+ * @throws OperationError if the file is not valid UTF-8, or is longer than `bytesMax`. For a file that is too long, the
+ * message includes `advice`
+ */
 export function readInputText(
   fd: number,
   name: string,

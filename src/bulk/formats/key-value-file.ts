@@ -41,7 +41,10 @@ const truncatedFileError = (name: string): OperationError =>
 
 type PositionedJsonValue = JsonTreeWithLine & { readonly at: number };
 
-/** Whether the object is an export header; later versions may write a shorter one. */
+/**
+ * Whether the object is the header of an export file. Also accepts a bare `{"export": N}`, which later versions may
+ * write.
+ */
 const isHeader = (o: DocumentMap): boolean =>
   isExportHeader(o) || (o.size === 1 && /^\d+$/.test(String(o.get('export'))));
 
@@ -104,7 +107,10 @@ function tryParseJson<T>(read: () => T): T | undefined {
   }
 }
 
-/** JSON lines, which may have any size. Undefined unless the first two lines are complete values. */
+/**
+ * Reads a file with one JSON value per line, without loading it all into memory. Returns undefined if the first two
+ * lines do not look like complete JSON objects.
+ */
 function readJsonLines(
   fd: number,
   name: string,

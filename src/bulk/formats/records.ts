@@ -39,14 +39,20 @@ export function tryDecodeBase64(text: DocumentTree | undefined): Uint8Array | un
 /** Whether a text has an unpaired surrogate, which UTF-8 cannot encode. */
 export const hasLoneSurrogate = (text: string): boolean => /[\ud800-\udfff]/u.test(text);
 
-/** Parses a lease ID in hexadecimal. @throws OperationError */
+/**
+ * Parses a lease ID in hexadecimal.
+ * @throws OperationError
+ */
 export function parseHexLeaseId(text: DocumentTree, where: string): bigint {
   if (typeof text !== 'string' || !/^[0-9a-fA-F]{1,16}$/.test(text))
     throw invalidInputError(`${where}: lease is not a hexadecimal ID`);
   return BigInt(`0x${text}`);
 }
 
-/** Undefined when the object has no such field. @throws OperationError */
+/**
+ * Undefined when the object has no such field.
+ * @throws OperationError
+ */
 function parseBytesField(o: DocumentMap, name: string, where: string): Uint8Array | undefined {
   const text = o.get(name);
   const coded = o.get(`${name}_base64`);
@@ -89,7 +95,10 @@ function checkFields({ names }: DocumentMap, where: string): void {
     );
 }
 
-/** @param where  the position for messages. @throws OperationError */
+/**
+ * @param where  the position for messages.
+ * @throws OperationError
+ */
 export function parseKeyValueRecord(o: DocumentMap, where: string): FileKeyValue {
   checkFields(o, where);
   const key = parseBytesField(o, 'key', where);
@@ -110,7 +119,10 @@ export function parseKeyValueRecord(o: DocumentMap, where: string): FileKeyValue
 /** Whether the object is an export header. */
 export const isExportHeader = (o: DocumentMap): boolean => /^\d+$/.test(String(o.get('export'))) && o.has('revision');
 
-/** The exported prefix. @throws OperationError for a file from a later version */
+/**
+ * The exported prefix.
+ * @throws OperationError for a file from a later version
+ */
 export function parseExportPrefix(head: DocumentMap, where: string): Uint8Array {
   if (head.get('export') !== String(exportFormatVersion))
     throw invalidInputError(`${where}: unsupported export format version ${String(head.get('export'))}`);
@@ -121,6 +133,9 @@ export function parseExportPrefix(head: DocumentMap, where: string): Uint8Array 
 export interface KeyValueFileContent {
   /** The exported prefix, if the file contains it. */
   readonly prefix: Uint8Array | undefined;
-  /** All key-value pairs, in file order. @throws OperationError */
+  /**
+   * All key-value pairs, in file order.
+   * @throws OperationError
+   */
   read(): AsyncGenerator<PositionedKeyValue, void>;
 }

@@ -134,8 +134,8 @@ export class Election {
   }
 
   /**
-   * Resigns as leader or withdraws as a candidate. If no member responds, this rejects, and another candidate can be
-   * elected as soon as a member responds again.
+   * Resigns as leader, or withdraws as a candidate. If no member responds, the call rejects but keeps trying in the
+   * background, so another candidate can be elected as soon as a member responds again.
    */
   async resign(options: CallOptions = {}): Promise<void> {
     validateOptions(options, callOptionSchema, 'resign');
@@ -148,7 +148,7 @@ export class Election {
         .if(compare.createRevision(key, '=', revision))
         .then(op.delete(key))
         .commit(call);
-    // `campaign` may be called again on this object before the deletion completes.
+    // Detects whether `campaign` was called again during the deletion. The new campaign's state must not be cleared.
     const isSame = (): boolean => this.#revision === revision;
     try {
       await (this.#held?.giveUp(() => remove(options)) ?? remove(options));

@@ -114,8 +114,9 @@ export function releaseLocalLock(session: Session, key: Uint8Array, owner: objec
 }
 
 /**
- * Releases the local lock only after `remove` has deleted the key, because the next owner uses the same key. Returns
- * false if no member has responded yet; the deletion then continues in the background.
+ * Calls `remove` to delete the lock's key, then releases the in-process lock. The order matters because the next owner
+ * uses the same key.
+ * @returns false if no member has responded yet; the deletion then continues in the background
  */
 export function releaseLocalLockAfterDelete(
   session: Session,

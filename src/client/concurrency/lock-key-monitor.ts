@@ -45,7 +45,10 @@ export class LockKeyMonitor {
     return this.#lost.signal.aborted;
   }
 
-  /** Asks the store whether the key is still there, without a watch. @throws EtcdError */
+  /**
+   * Asks the store whether the key is still there, without a watch.
+   * @throws EtcdError
+   */
   async check(options: WaitOptions): Promise<void> {
     const own = await this.#session.client.getOne(this.key, { signal: options.signal });
     if (own?.createRevision !== this.revision) this.#end(new LeaseExpiredError("the lock's key was deleted"));
@@ -108,7 +111,7 @@ export class LockKeyMonitor {
       try {
         for await (const { events } of this.#watcher)
           if (events.length > 0) this.#end(new LeaseExpiredError("the lock's key was deleted"));
-        // The client was closed; the session reports that too.
+        // The watch ended without an error, so stop monitoring. If the client was closed, the session reports the loss.
         return;
       } catch (error) {
         // Keep retrying during an outage: the lock counts as lost only when the session's TTL runs out.

@@ -53,7 +53,10 @@ export class Mutex {
   /** This holder's key in the store. */
   readonly key: Uint8Array;
   #held: LockKeyMonitor | undefined;
-  /** An earlier `lock` or `tryLock` failed: the key may belong to another Mutex of this session. */
+  /**
+   * Set while the latest `lock` or `tryLock` has not succeeded. `unlock` then checks that it does not delete the key
+   * while another Mutex of this session uses it.
+   */
   #refused = false;
 
   constructor(session: Session, name: Bytes) {

@@ -135,7 +135,10 @@ export async function awaitKeyDeletionBriefly(done: Promise<void>): Promise<bool
   return isDone;
 }
 
-/** Deletes the key of an abandoned wait. Returns false if no member has answered yet. */
+/**
+ * Deletes the key of a waiter that has given up. Returns false if no member has responded yet; the deletion then
+ * continues in the background.
+ */
 export function leaveLockQueue(session: Session, key: Uint8Array): Promise<boolean> {
   return awaitKeyDeletionBriefly(deleteAbandonedKey(session, (options) => session.client.delete(key, options)));
 }
@@ -185,7 +188,10 @@ export async function findPrecedingWaiter(
   }
 }
 
-/** Waits until the queue has no key older than `revision`. @throws the signal's reason */
+/**
+ * Waits until the queue has no key older than `revision`.
+ * @throws the signal's reason
+ */
 export async function waitForEarlierWaiters(
   client: Client,
   prefix: Uint8Array,

@@ -62,7 +62,10 @@ export interface S3RequestOptions {
   readonly query?: Readonly<Record<string, string>>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | undefined;
-  /** Timeout for each attempt. Omit it if the request is small, or if only its body is large. */
+  /**
+   * Timeout for each attempt, ms. The default allows for the size of the request body, but assumes a small, prompt
+   * response.
+   */
   readonly timeoutMs?: number;
 }
 
@@ -74,11 +77,14 @@ export interface S3Response extends S3HttpResponse {
 /** Clock, pauses and random numbers, which tests replace. */
 export interface S3RetryClock {
   now(): number;
-  /** Keeps the process alive during the pause. @throws if `stop` is aborted */
+  /**
+   * Keeps the process alive during the pause.
+   * @throws if `stop` is aborted
+   */
   pause(ms: number, stop: AbortSignal | undefined): Promise<void>;
   /** Returns a signal that is aborted after this time. */
   limit(ms: number): AbortSignal;
-  /** Returns a number from 0 to 1, so that several machines do not retry at the same moment. */
+  /** Returns a random number from 0 to 1. It adds jitter to retries, so that machines do not retry all at once. */
   random(): number;
 }
 
@@ -261,7 +267,10 @@ export class S3Client {
   }
 }
 
-/** Also checks the error code, since S3 may send status 200 before it knows whether the operation succeeds. */
+/**
+ * Whether a response has an expected status. Status 200 with an error code counts as a failure, since S3 may send the
+ * status before it knows whether the operation succeeds.
+ */
 const isSuccess = ({ status, code }: S3Response, statuses: readonly number[]): boolean =>
   statuses.includes(status) && !(status === 200 && code !== '');
 

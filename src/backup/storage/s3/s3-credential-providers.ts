@@ -60,7 +60,7 @@ async function fromProcess(
       signal: timeoutSignal(commandMs, stop),
     });
     const fail = (why: string): void => {
-      // A child of the shell may keep the pipe open.
+      // Close the pipe explicitly, since a process started by the command may still hold its other end open.
       child.stdout.destroy();
       reject(new BackupError(`${issuer} failed (${why})`));
     };

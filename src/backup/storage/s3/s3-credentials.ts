@@ -55,7 +55,8 @@ export function chooseCredentialSource(env: AwsEnvironment, profile: AwsProfile)
   if (setting('role_arn') !== '') {
     const isChained = setting('source_profile') !== '' || setting('credential_source') !== '';
     const tokenFile = setting('web_identity_token_file') || (isChained ? '' : variable('AWS_WEB_IDENTITY_TOKEN_FILE'));
-    // The profile's own keys serve only to assume the role.
+    // A role can be assumed only with a web identity token. Do not fall back to the profile's access keys: they are
+    // meant for assuming the role, not for accessing the bucket.
     if (tokenFile === '')
       throw new BackupError(
         `the profile ${name} assumes a role with other credentials, which is not supported`,

@@ -106,8 +106,8 @@ interface Options {
 const clientFor = ({ protocol }: URL): typeof http | typeof https => (protocol === 'https:' ? https : http);
 
 /**
- * Opens a connection to the service through the proxy, with CONNECT (RFC 9110 §9.3.6). @throws
- * BackupError if the proxy refuses
+ * Opens a connection to the service through the proxy, with CONNECT (RFC 9110 §9.3.6).
+ * @throws BackupError if the proxy refuses
  */
 async function tunnel(proxy: URL, { hostname, port }: URL, signal: AbortSignal): Promise<Duplex> {
   const path = `${hostname}:${port || 443}`;

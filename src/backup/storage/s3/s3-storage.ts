@@ -74,8 +74,8 @@ export class S3Storage implements BackupStorage {
   }
 
   /**
-   * @param next  how to request the next page: the names of the parameters, and of the elements
-   * that contain their values
+   * Yields the XML of each page of a listing of objects or multipart uploads.
+   * @param next  maps each query parameter that selects the next page to the XML element that holds its value
    */
   async *#pages(
     query: Readonly<Record<string, string>>,
@@ -123,8 +123,8 @@ export class S3Storage implements BackupStorage {
   }
 
   /**
-   * Not all services encode the names in a listing when asked to, and some encode them without
-   * saying so.
+   * Decodes an object name from a listing. Tries the name both as given and URL-decoded, since some services ignore the
+   * request to encode names, and others encode them without saying so.
    */
   #decodeListedKey(page: string, given: string): string {
     const names =
@@ -230,7 +230,7 @@ export class S3Storage implements BackupStorage {
         try {
           if (uploadId !== undefined) await this.#abortUpload(name, uploadId);
         } finally {
-          // The upload may have succeeded although its response was lost.
+          // Remove the object too: the upload may have succeeded although its response was lost.
           await this.remove(name);
         }
       },
