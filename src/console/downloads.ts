@@ -161,7 +161,10 @@ async function sendSnapshot(
   response.end();
 }
 
-/** The prefix of the exported keys, which `import --to` replaces; empty unless the export is exactly one prefix. */
+/**
+ * Returns the prefix of the exported keys, which `import --to` replaces. Empty unless the export covers exactly one
+ * prefix.
+ */
 function prefixOf([first, ...others]: readonly WireRange[]): Uint8Array {
   const isFolder = first !== undefined && others.length === 0 && equalBytes(first.rangeEnd, prefixEnd(first.key));
   return isFolder ? first.key : emptyBytes;

@@ -35,7 +35,7 @@ const proxyHeaders = [
   'via',
 ];
 
-/** Whether a proxy forwarded the request. Then its address is the proxy's, not the visitor's. */
+/** Whether a proxy forwarded the request. If so, the request's remote address is the proxy's, not the client's. */
 export function isForwardedByProxy({ headers }: Pick<HttpRequest, 'headers'>): boolean {
   return proxyHeaders.some((name) => headers.has(name));
 }

@@ -53,7 +53,7 @@ export class Job {
   isOffered = false;
   /** The keys that the job skipped, in latin1. An undo skips them, too. */
   readonly skipped = new Set<string>();
-  /** The revisions written by the undo. */
+  /** The revisions that were written while undoing this job. */
   readonly undoRevisions = new Set<number>();
   /** All changes that were sent, by key; undefined if they are not kept. */
   recorded: Map<string, ReversibleChange> | undefined = new Map();
@@ -123,7 +123,7 @@ export class JobStore {
     return job;
   }
 
-  /** Adds an already completed job, without running it. */
+  /** Adds a job in the state `done`, to record a change that was already written. */
   addDone(spec: JobSpec): Job {
     const job = this.add(spec);
     job.state = 'done';
@@ -148,7 +148,10 @@ export class JobStore {
     this.all = this.all.filter((one) => one !== job);
   }
 
-  /** Records changes that are about to be sent. If they exceed the memory limit, the job records none. */
+  /**
+   * Keeps key changes that are about to be sent, so that the job can be undone even after a compaction. If all jobs
+   * together then exceed the memory limit, this job drops all its recorded changes.
+   */
   record(job: Job, changes: readonly ReversibleChange[]): void {
     for (const change of changes) {
       const key = bytesToLatin1(change.key);

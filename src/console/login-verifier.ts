@@ -80,9 +80,10 @@ export class LoginVerifier {
   }
 
   /**
-   * Detects whether authentication is enabled by reading a key anonymously. If it is, a member rejects the read
-   * immediately, even without a leader. A successful read is inconclusive, since a client certificate may identify a
-   * user, so a login with an empty name is tried next. That request needs a quorum, and is logged as a failed login.
+   * Detects whether authentication is enabled, by reading a key anonymously. With authentication enabled, a member
+   * rejects the read immediately, even without a leader. A successful read is inconclusive, since a client certificate
+   * may identify a user. In that case a login with an empty name is tried, which needs a quorum and is logged as a
+   * failed login.
    */
   async #probeAuthEnabled(): Promise<boolean> {
     try {

@@ -1,5 +1,6 @@
 /**
- * The page as one text, with its scripts and its style. `scripts/build.mjs` makes it from `page/`.
+ * The console's HTML page as one string, with its scripts and styles inlined. `scripts/build.mjs` builds it from
+ * `page/`.
  */
 declare module '*/page.html' {
   const text: string;

@@ -141,7 +141,7 @@ export interface FeedChangeBatch {
 }
 
 export interface FeedMessage extends FeedChangeBatch {
-  /** The revision of the store when this line was sent. */
+  /** The store's revision when this message was sent. */
   readonly revision: number;
   /** Set on the first message of a feed. */
   readonly opened?: boolean | undefined;
@@ -159,9 +159,12 @@ export interface FeedMessage extends FeedChangeBatch {
    * from a backup or recreated. Its revisions are lower, so a watch would deliver nothing.
    */
   readonly replaced?: boolean | undefined;
-  /** The id of the cluster in which the changes happen; absent if its server does not name it. */
+  /** The ID of the watched cluster; absent if the etcd endpoint does not report it. */
   readonly clusterId?: string | undefined;
-  /** Identifies the cluster and its history, to distinguish clusters with the same ID. Set when it has changed. */
+  /**
+   * A hash of the cluster's history, which distinguishes clusters with the same ID (see `cluster-identity.ts`). Sent
+   * only when the hash has changed.
+   */
   readonly proof?: string | undefined;
   /** The running batches; absent if there are none. */
   readonly running?: readonly RunningBatch[] | undefined;
@@ -189,7 +192,10 @@ export interface SearchQuery {
 }
 
 export interface SearchProgressMessage {
-  /** `secret`: the excerpt overlaps a secret, which may not be recognisable from the excerpt alone. */
+  /**
+   * The matching keys. `secret` is set if the excerpt of the value overlaps a secret, since the page may not be able to
+   * tell that from the excerpt alone.
+   */
   readonly found?:
     | readonly (KeyMetadata & { readonly excerpt?: string | undefined; readonly secret?: true })[]
     | undefined;
@@ -222,7 +228,7 @@ export interface ClusterOverview {
 
 export interface LeaseSummary {
   readonly id: string;
-  /** Seconds; -1 for an expired lease. */
+  /** The remaining TTL in seconds; -1 for an expired lease. */
   readonly ttl: number;
   readonly granted: number;
   readonly keys: readonly JsonBytes[];
@@ -291,7 +297,7 @@ export type AdminOperation =
       readonly keyCount: number;
     };
 
-/** A value that the page showed. */
+/** Identifies the version of a key that the page showed to the user. */
 export interface DisplayedKeyRevision {
   readonly key: JsonBytes;
   /** The revision at which the value was written. */
@@ -300,7 +306,7 @@ export interface DisplayedKeyRevision {
 
 export interface CopyMoveBatch {
   readonly what: 'copy' | 'move';
-  /** All keys with this prefix; with `one`, this key alone. */
+  /** The source prefix, or a single source key if `one` is set. */
   readonly from: JsonBytes;
   readonly to: JsonBytes;
   readonly one: boolean;
@@ -310,7 +316,7 @@ export interface CopyMoveBatch {
 export interface DeleteBatch {
   readonly what: 'delete';
   readonly ranges: readonly AccessRange[];
-  /** Keys in these ranges whose values the page showed. */
+  /** The keys in `ranges` whose values the page showed to the user, each with the revision that was shown. */
   readonly seen?: readonly DisplayedKeyRevision[] | undefined;
 }
 
@@ -386,7 +392,7 @@ export interface BatchProgressMessage {
   readonly lost: number;
   /** The skipped keys that no earlier progress message has listed, up to a limit. */
   readonly lostKeys: readonly JsonBytes[];
-  /** Set on the first line if another batch on the same keys has to finish first. */
+  /** Set on the first progress message if this batch has to wait for another batch on the same keys. */
   readonly waits?: boolean | undefined;
   readonly end?: boolean | undefined;
 }
@@ -459,7 +465,10 @@ export interface ConsoleMethods {
     params: { readonly ranges: readonly AccessRange[] };
     answer: { readonly counts: readonly KeyCountAtRevision[] };
   };
-  /** The first keys of some ranges. `total` counts all their keys; `next` is the start of the next page. */
+  /**
+   * Returns table rows for the first `limit` keys in `ranges`. `total` is the number of all keys in the ranges; `next`
+   * is the start of the next page.
+   */
   rows: {
     params: { readonly ranges: readonly AccessRange[]; readonly limit: number };
     answer: {
@@ -525,7 +534,7 @@ export interface ConsoleMethods {
     params: KeyBatchOperation & { readonly asOf?: number | undefined; readonly withDiff?: boolean };
     answer: BatchPlan;
   };
-  /** Applies the changes that were planned at a revision. With `back`, undoes those that were applied. */
+  /** Applies a batch as it was planned at `revision`. With `back`, undoes the applied changes instead. */
   carryOut: {
     params: {
       readonly batch: KeyBatchOperation;
@@ -540,7 +549,7 @@ export interface ConsoleMethods {
   stop: { params: { readonly id: string }; answer: object };
   /** This user's changes that were interrupted, or whose outcome no page has received. */
   interrupted: { params: object; answer: { readonly changes: readonly KeyBatchJobSummary[] } };
-  /** The user does not want to finish or undo this change. */
+  /** Dismisses an interrupted change that the user wants neither to finish nor to undo. */
   forget: { params: Pick<KeyBatchJobSummary, 'batch' | 'revision'>; answer: object };
   /** The changes of this user, the newest first. */
   recent: { params: object; answer: { readonly changes: readonly RecentChange[] } };
@@ -550,7 +559,7 @@ export interface ConsoleMethods {
     params: { readonly left: JsonBytes; readonly right: JsonBytes };
     answer: KeyDiffList & { readonly same: number };
   };
-  /** The newest revision at a time, in seconds since 1970. */
+  /** Returns the revision that was current at a given time. `second` is that time, in seconds since 1970. */
   revisionAt: { params: { readonly second: number }; answer: { readonly revision: number } };
   history: {
     params: { readonly key: JsonBytes };
@@ -569,7 +578,10 @@ export interface ConsoleMethods {
     };
     answer: FeedMessage;
   };
-  /** With `brief`, the connections between members are not checked as long as all of them respond. */
+  /**
+   * Returns an overview of the cluster's members. With `brief`, skips checking the connections between members, unless
+   * one of them does not respond or has no leader.
+   */
   cluster: { params: { readonly brief?: boolean | undefined }; answer: ClusterOverview };
   figures: { params: object; answer: { readonly members: readonly MemberMetricsSample[] } };
   leases: {

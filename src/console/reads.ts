@@ -12,8 +12,8 @@ import { type WireRange } from './bytes.ts';
 import { hasAlternativeEndpoints, isClusterLeaderless, useEndpointsWithLeader } from './methods/cluster-health.ts';
 
 /**
- * How long a user's reads may skip the linearizable attempt after one has failed for lack of a quorum, ms. During this
- * time, each read first checks for a leader, and is serializable if there is none.
+ * After a read has failed for lack of a quorum, the session's reads check for a leader first for this long, ms. If
+ * there is none, they are sent as serializable reads without trying a linearizable one.
  */
 const leaderlessMs = 5_000;
 /**
@@ -27,12 +27,12 @@ const pageKeysMax = 4_096;
  */
 const pageBytes = 128 * 1024;
 
-/** The monotonic time until which a user's reads do not wait for a quorum. */
+/** For each session, the monotonic time until which its reads check for a leader first (see `leaderlessMs`). */
 const leaderlessUntil = new WeakMap<ClusterAccess, number>();
 
 /**
- * Sessions whose last read had a quorum. For other sessions, a read first checks for a leader: without one, members
- * block reads until they time out.
+ * Sessions whose last linearizable read succeeded. In all other sessions, a read also checks for a leader, so that it
+ * can fail fast: without a leader, members block reads until they time out.
  */
 const lastReadHadQuorum = new WeakSet<ClusterAccess>();
 
@@ -76,7 +76,10 @@ export async function readRangeWithStaleFallback(
   return answer;
 }
 
-/** @param key  a key that the user may read; empty for the first possible key */
+/**
+ * Returns the cluster's current revision, taken from the header of a read.
+ * @param key  a key that the user is permitted to read; empty for the lowest possible key
+ */
 export async function readCurrentRevision(
   access: ClusterAccess,
   key: Uint8Array,
@@ -86,7 +89,7 @@ export async function readCurrentRevision(
   return (await readRangeWithStaleFallback(access, request, signal)).header?.revision ?? 0;
 }
 
-/** Whether a read was not answered, or only a learner could answer it. */
+/** Whether a read's error suggests that no quorum is reachable: a timeout, Unavailable, or a learner's rejection. */
 function isWithoutQuorum(error: unknown): boolean {
   if (!(error instanceof RpcError)) return false;
   return (

@@ -32,7 +32,7 @@ export const isSecretKey = (key: JsonBytes): boolean => typeof key === 'string' 
 
 /**
  * Returns the value with its secrets masked, or the value itself if it has none. Valid JSON stays valid.
- * @param mask  returns the mask for a secret, which it gets together with its field name
+ * @param mask  returns the replacement for one secret. Its argument is the matched text, including the field name
  */
 export function maskSecrets(key: JsonBytes, value: JsonBytes, mask = (_secret: string) => secretMask): JsonBytes {
   if (value === '') return value;
@@ -47,7 +47,10 @@ export function maskSecrets(key: JsonBytes, value: JsonBytes, mask = (_secret: s
 
 export type ValueChange = Readonly<Record<'before' | 'after', JsonBytes>>;
 
-/** Masks both sides of a diff. A secret that only `after` has gets another mask, so that its change stays visible. */
+/**
+ * Masks the secrets on both sides of a diff. A secret that appears only in `after` gets a different mask, so that the
+ * diff still shows a change.
+ */
 export function maskChangedSecrets(key: JsonBytes, { before, after }: ValueChange): ValueChange {
   const known = new Set<string>();
   const remember = (secret: string): string => {

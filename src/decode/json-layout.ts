@@ -74,7 +74,7 @@ export function jsonTokenEnd(text: string, at: number): number {
 export function* indentedJsonChunks(text: string, length: number): Generator<string, void> {
   let out = '';
   let indent = '\n';
-  /** The punctuation before this token; 0 after a name, number or string. */
+  /** The character code of the previous token if that was punctuation; 0 after a name, number or string. */
   let before = 0;
   for (let at = skipJsonWhitespace(text, 0); at < text.length;) {
     const end = jsonTokenEnd(text, at);

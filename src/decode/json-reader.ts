@@ -4,12 +4,12 @@
  * allowed: they have only one possible meaning.
  */
 
-/** Maximum number of values in one text, since all are in memory; below the limit of a Map. */
+/** Maximum number of values in one text, since all are held in memory. It is below the size limit of a `Map`. */
 const valuesMax = 16_000_000;
 const word = /[^\s,:[\]{}/#"]+/y;
 const literal = /^(?:true|false|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
 const blanks = /\s*/y;
-/** Characters of a string that stand for themselves. */
+/** Matches the characters of a JSON string that need no escaping. */
 const plain = /[^"\\\0-\x1f]*/y;
 const escape = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
 
@@ -43,7 +43,7 @@ export class JsonReader<Value, Fields extends Value> {
     this.#nextLine = text.indexOf('\n');
   }
 
-  /** The values of the text, each with the line in which it begins. */
+  /** Parses all top-level values in the text. Returns each with the number of the line in which it begins. */
   all(): { tree: Value; line: number }[] {
     const values: { tree: Value; line: number }[] = [];
     while (this.#peek() !== '') values.push({ line: this.#line, tree: this.#tree(0) });

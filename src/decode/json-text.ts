@@ -63,8 +63,8 @@ function toJsonTree(content: unknown, depth: number): JsonTree {
 }
 
 /**
- * Writes decoded content as one line of JSON. Accepts objects, maps and integers of any size;
- * numbers that JSON does not have become strings.
+ * Writes decoded content as one line of JSON. Accepts objects, maps and integers of any size. NaN and the infinities
+ * are written as strings.
  * @throws ProtoDecodeError
  */
 export function stringifyDecodedJson(content: unknown): string {

@@ -52,7 +52,7 @@ interface Collection {
 export function* jsonToYamlChunks(json: string, length: number): Generator<string, void> {
   const around: Collection[] = [];
   let out = '';
-  /** The next item follows the `- ` of the surrounding list on the same line. */
+  /** Whether the next item is written on the current line, after the `- ` of the enclosing list. */
   let inline = true;
   for (let at = skipJsonWhitespace(json, 0); at < json.length;) {
     const sign = json.charCodeAt(at);

@@ -4,8 +4,8 @@ import { asBuffer } from '../base/bytes.ts';
 const [lineFeed, carriageReturn] = [10, 13];
 
 /**
- * The saved text, without a final line end that the original did not have. If the original was
- * empty, the text stays as saved.
+ * Returns `saved` without its final newline if the original (`before`) had none. If the original was empty, returns
+ * `saved` unchanged.
  */
 export function stripAddedFinalNewline(before: Uint8Array, saved: Uint8Array): Uint8Array {
   if (before.length === 0 || before.at(-1) === lineFeed || saved.at(-1) !== lineFeed) return saved;

@@ -1,6 +1,6 @@
 /**
- * Decodes MessagePack to what JSON can express, and encodes it again. Libraries turn its maps into
- * objects, which reorder keys that look like numbers, and allow only strings as keys.
+ * Decodes MessagePack to JSON-compatible values, and encodes them again. Existing libraries are not used because they
+ * decode maps to objects, which reorder numeric keys and allow only string keys.
  */
 import { ProtoDecodeError, ProtoWriter } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';

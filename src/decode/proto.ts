@@ -1,6 +1,7 @@
 /**
- * Decodes an application's protobuf messages with its `.proto` file. Any user of the console can supply the file, so it
- * is only parsed as text: no name in it becomes code, or a property of any object but the result.
+ * Decodes an application's protobuf messages with its `.proto` file. The file is untrusted, since any user of the
+ * console can supply it. So no code is generated from it, and its names are used as property names only in the decoded
+ * result.
  */
 import { ProtoDecodeError, ProtoReader } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';
@@ -279,7 +280,10 @@ class Decoder {
     return this.#nameIn(this.#schema.enums, scope, type);
   }
 
-  /** A value whose type the schema imports from another file: bytes as base64, or a number. */
+  /**
+   * Reads a field whose type is unknown because the schema imports it from another file. Length-delimited data is
+   * returned as base64, a varint as a number.
+   */
   #unknownValue(wire: number): unknown {
     const reader = this.#reader;
     if (wire === 2) return asBuffer(reader.bytes()).toString('base64');

@@ -73,8 +73,8 @@ export function createValueDecoder(form: ValueFormat, proto?: ProtoSchemaSource)
 }
 
 /**
- * Maximum nesting depth of a decoded value. It is limited because the output formats recurse, and add levels of their
- * own.
+ * Maximum nesting depth of a decoded value. The code that prints values is recursive, and some output formats add
+ * further levels of nesting.
  */
 const depthMax = 400;
 
@@ -126,7 +126,10 @@ function encrypted(encryption: KubernetesEncryptionInfo): DecodedValue {
   };
 }
 
-/** Decodes the binary formats of an API server, which all have a prefix; undefined without one. */
+/**
+ * Decodes the binary formats that a Kubernetes API server stores (protobuf, CBOR, encrypted), which are recognised by
+ * their prefixes. Returns undefined for any other value.
+ */
 function decodeApiServerValue(value: Uint8Array): DecodedValue | undefined {
   if (isKubernetesProtobuf(value)) return kubernetes(value);
   if (isCbor(value)) return cbor(value);

@@ -4,7 +4,7 @@ import { ProtoDecodeError } from '../api/proto-io.ts';
 
 /** Deepest nesting that is accepted. */
 const depthMax = 500;
-/** Characters that aliases may add to a text, since a short one could expand without limit. */
+/** Maximum number of characters that alias expansion may add, since aliases can make a short text grow enormously. */
 const aliasCharsMax = 16 * 1024 * 1024;
 /** Number of characters that each value counts towards `aliasCharsMax`, in addition to its content. */
 const valueChars = 8;

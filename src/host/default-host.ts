@@ -22,10 +22,9 @@ const systemRouteSources: RouteTableSources = {
 const routeRejectFlag = 0x200;
 
 /**
- * The first address of the interface with the default route; an IPv4 address if there is such a
- * route. Undefined without a default route, and on systems other than Linux. If there are several
- * default routes, the last one counts. Source: etcd's `pkg/netutil`, "GetDefaultHost", which reads
- * the same tables from the kernel by netlink.
+ * Returns the first address of the network interface with the default route, preferring the IPv4 route. If there are
+ * several default routes, the last one is used. Returns undefined without a default route, and on systems other than
+ * Linux. Source: etcd's `pkg/netutil`, "GetDefaultHost", which reads the same kernel tables by netlink.
  */
 export function findDefaultRouteAddress({ readFile, interfaces }: RouteTableSources = systemRouteSources):
   | string

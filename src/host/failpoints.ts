@@ -204,7 +204,10 @@ export class Failpoints implements FailpointController {
     else next(term?.action === 'return' ? (term.value ?? '') : undefined);
   }
 
-  /** Chooses the term that applies, and carries out its action unless that has to wait. */
+  /**
+   * Evaluates a failpoint: picks the first of its terms that applies, and returns that term. Performs `panic` and
+   * `print` actions here; `sleep` and `return` are left to the caller.
+   */
   #run(name: string): FailpointTerm | undefined {
     const point = this.#points.get(name);
     if (point === undefined) return undefined;

@@ -12,8 +12,8 @@ import type { Clock, Timer } from '../base/clock.ts';
 const heapGrowthPercent = 60;
 
 /**
- * The size at which V8's young generation is kept from doubling again, in bytes. It doubles from 4 to 8 MB, and then
- * stays there. V8 would allow up to 50 MB, but most calls on a busy member finish before 8 MB is allocated, and a young
+ * V8's young generation may double only while it is smaller than this many bytes, so it grows from 4 to 8 MB and stays
+ * there. V8 would allow up to 50 MB, but most calls on a busy member finish before 8 MB is allocated, and a young
  * generation that fits in the CPU cache is faster.
  */
 const youngGenerationBytesMax = 6 * 2 ** 20;
@@ -49,7 +49,7 @@ const idleCpuFraction = 0.03;
 /** Number of consecutive idle checks before memory is freed. */
 const idleChecksMin = 4;
 /**
- * Memory is collected only when at least this much can be freed, in caches and in the young
+ * An idle member forces a garbage collection only if it can free at least this many bytes from caches and the young
  * generation.
  */
 const collectedBytesMin = 4 * 2 ** 20;
@@ -93,9 +93,9 @@ const v8ExternalGrowthBytes = 64 * 2 ** 20;
 const externalCheckIntervalMs = 50;
 
 /**
- * Collects garbage whenever the memory in buffers has grown by `growthBytes`. Large values leave
- * dead buffers behind, and a small container cannot hold as many as V8 would.
- * @returns undefined if V8 collects early enough by itself
+ * Collects garbage whenever buffer memory has grown by `growthBytes`. Large values leave unreachable buffers behind,
+ * and in a small container these could exhaust the memory before V8 collects them.
+ * @returns the timer; undefined if V8 collects early enough by itself
  */
 export function collectGarbageOnBufferGrowth(
   clock: Clock,

@@ -1,7 +1,7 @@
 /**
- * Limits the freed memory that the C library retains: after megabytes are freed, it keeps that much for reuse. The
- * single executable configures this itself, through Node's foreign function interface. For other installations, the
- * service unit sets it in the environment.
+ * Limits how much freed memory the C library keeps for reuse, which by default can be megabytes. tsetcd's single
+ * executable sets the limit itself, through Node's foreign function interface. In other installations, the systemd unit
+ * sets it through the environment.
  */
 import { isLinux } from './platform/os.ts';
 import { readEmbeddedAsset } from './single-executable.ts';
@@ -23,9 +23,8 @@ export interface MallocFfi {
 }
 
 /**
- * Limits the free memory from now on.
- * @returns a function that returns all currently free memory to the system, which takes about a
- * millisecond
+ * Configures `malloc` to keep little freed memory for reuse.
+ * @returns a function that returns all currently free memory to the system, which takes about a millisecond
  */
 export function limitMallocRetention(ffi: MallocFfi | undefined = loadExecutableFfi()): () => void {
   if (ffi === undefined) return () => {};

@@ -97,7 +97,8 @@ function sortByPriorityAndWeight(records: readonly SrvRecord[]): SrvRecord[] {
 }
 
 /**
- * Looks up the addresses of a host; returns an address unchanged. @throws Error with Go's message
+ * Resolves a host name to its IP addresses. If `host` is already an IP address, it is the only result.
+ * @throws Error with Go's message
  */
 export async function lookupHost(host: string): Promise<string[]> {
   if (isIP(host) !== 0) return [host];

@@ -25,7 +25,7 @@ export interface StoreBuildJob {
    * store's defaults apply.
    */
   readonly memory?: StoreMemory | undefined;
-  /** Set only if this thread is a helper of the thread that runs the job. */
+  /** The channel to the thread that runs the job. Set only in that thread's helper threads. */
   readonly helper?: HelperThreadChannel;
 }
 

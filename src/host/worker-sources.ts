@@ -1,8 +1,7 @@
 /**
- * The code of the workers, by name. It is part of the program, so that no file is needed at run
- * time: a user's bundle has none, and a build may replace files under a running member.
- * `scripts/build.mjs` replaces this module by a generated one; the version here, for tests, reads
- * the files of the last build.
+ * The code of the worker threads, by name. The build embeds it in the program, because worker files may be unavailable
+ * at run time: a user's bundle has none, and a rebuild may replace them while a member is running. `scripts/build.mjs`
+ * replaces this module by a generated one. This version is for tests, and reads the files of the last build.
  */
 import { existsSync } from 'node:fs';
 

@@ -46,8 +46,9 @@ export const probeMemberPresence = async (
 ): Promise<readonly MemberHealth[]> => (await probeClusterHealth(...of)).members;
 
 /**
- * Returns the members that are not connected to the new member `next`, if that would reduce fault tolerance once `next`
- * replaces `old`. Empty if there is no reduction, as when `old` is not connected to those members either.
+ * Returns the members that the new member `next` is not connected to, if those missing connections would reduce fault
+ * tolerance once `next` replaces `old`. Otherwise returns an empty list, for example when `old` lacks the same
+ * connections.
  */
 export function peersMissingFromSuccessor(
   next: MemberHealth,

@@ -1,6 +1,6 @@
 /**
- * Detects running members by their connection attempts: they try to reach their peers, even if this
- * machine does not know their present address.
+ * Detects running members by listening for their connection attempts. A running member keeps dialling its peers, so
+ * this works even if its own current address is unknown here.
  */
 import { createServer, type Server } from 'node:net';
 import { waitAtMost } from '../client/timers.ts';

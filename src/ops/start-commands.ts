@@ -42,7 +42,8 @@ export interface ClusterAuthMethod {
 
 function tlsFileFlags(clientUrl: string, peerUrls: readonly string[], how: ClusterAuthMethod | undefined): string {
   const isPeerSecure = isSecure(peerUrls);
-  // Without a peer CA, the new member verifies the others with the client CA.
+  // Pass the client CA (`--trusted-ca-file`) unless clients are known to connect without certificates. Also pass it if
+  // the peer URLs have no TLS: without a peer CA, the new member uses the client CA to verify the other members.
   const asksClients = how?.certificate !== false || !isPeerSecure;
   const forClients = isSecure([clientUrl]) ? `${clientFiles}${asksClients ? clientCaFlag : ''}` : '';
   return `${forClients}${isPeerSecure ? peerFiles : ''}`;
@@ -74,8 +75,8 @@ export function reachableClientUrls(clientUrls: readonly string[], peerUrls: rea
 const parsePort = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
 
 /**
- * The client port of a new member: a preferred one, unless a member on the same machine already uses it. The fallback
- * is the port before its peer port, as in 2379 and 2380.
+ * Chooses a new member's client port: the first `preferred` port that no member on the same machine uses. The fallback
+ * is the new member's peer port minus one, as in 2379 and 2380.
  */
 function chooseClientPort(
   preferred: readonly number[],

@@ -35,7 +35,7 @@ export interface WriteLoadResult {
  * sides.
  */
 const connectionsMax = 16;
-/** Interval at which further puts are allowed, ms. */
+/** How long a caller sleeps when it has reached the rate limit, ms. */
 const tickMs = 10;
 
 export async function runWriteLoad(

@@ -245,7 +245,10 @@ export class RaftLog {
 
   // --- to the state machine ----------------------------------------------------------------------
 
-  /** Whether there are entries to apply. @param limit  the highest commit index to use */
+  /**
+   * Whether there are committed entries to apply.
+   * @param limit  entries above this index are ignored, even if they are committed
+   */
   hasCommitted(limit: number): boolean {
     return (
       this.#applying < Math.min(limit, this.#committed, this.#stable) &&

@@ -169,8 +169,8 @@ export interface RaftMachine {
   proposeBatch(data: readonly Uint8Array[]): StepResult;
   proposeConfChange(change: ConfChange | ConfChangeV2): StepResult;
   /**
-   * Call this when a committed configuration entry is applied. If it was refused, pass a change
-   * with nodeId 0n.
+   * Call this when a committed configuration entry is applied. If the application rejected the change, pass a change
+   * with nodeId 0n instead.
    */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState;
   readIndex(context: Uint8Array): StepResult;

@@ -67,10 +67,7 @@ export function isLocalMessage(type: MessageType): boolean {
   }
 }
 
-/**
- * Whether a message is a response. These count only if they come from a member of the
- * configuration.
- */
+/** Whether a message type is a response. Raft ignores responses from senders outside the current configuration. */
 export function isResponseMessage(type: MessageType): boolean {
   switch (type) {
     case MessageType.MsgAppResp:

@@ -260,7 +260,7 @@ export class Raft {
     }
   }
 
-  /** Enters the higher term of a message. */
+  /** Becomes a follower in the message's term, which is higher than ours. */
   #follow(m: Message, lead: MemberId): void {
     const from = m.from.toString(16);
     this.config.log.info(
@@ -477,7 +477,7 @@ export class Raft {
     else for (const member of this.tracker.members) if (member.id !== this.id) sendAppendTo(this, member, false);
     if (this.leadTransferee !== noMemberId && !this.tracker.isVoter(this.leadTransferee))
       this.leadTransferee = noMemberId;
-    // Waiting reads may be confirmed by the new quorum.
+    // The acknowledgements received so far might form a quorum in the new configuration, confirming pending reads.
     releaseConfirmedReads(this);
     if (this.isLeaving) handOffLeadership(this);
   }

@@ -57,8 +57,8 @@ export class ReadIndexQueue {
   }
 
   /**
-   * Records that a member answered a heartbeat with this context. @returns false when we never sent
-   * it
+   * Records that a member responded to a heartbeat with this context.
+   * @returns false if this leader never sent that context
    */
   answered(id: MemberId, context: Uint8Array): boolean {
     if (context.length !== 8) return false;

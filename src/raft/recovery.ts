@@ -22,9 +22,9 @@ export interface RecoveredRaftState {
 }
 
 /**
- * Determines term and commit index. A HardState may be older than the log: a commit index alone is
- * not synced, and after a crash a batch may contain entries of a term without that term's
- * HardState. The term is then raised. If the HardState is newer than the log, entries were lost.
+ * Determines the initial term and commit index. The HardState may lag behind the log: a change of only the commit index
+ * is not synced, and a crash may persist entries of a new term without that term's HardState. In the latter case, the
+ * term is raised to that of the last entry. A commit index beyond the log means that entries were lost.
  *
  * @throws RaftStateError if the log has a gap, or ends before what is committed or applied
  */
@@ -78,8 +78,8 @@ function commitImpliedByConfChange(entries: readonly Entry[]): number {
 }
 
 /**
- * Removes entries after a snapshot whose term is older than the snapshot's. They are leftovers,
- * since terms never decrease in a leader's log.
+ * Truncates the entries after a snapshot at the first one whose term is lower than that of the snapshot or of the
+ * previous entry. Such entries are left over from an overwritten log, since terms never decrease in a leader's log.
  */
 function dropStaleTail(entries: readonly Entry[], snapshotIndex: number, snapshotTerm: number): readonly Entry[] {
   let index = snapshotIndex;

@@ -188,10 +188,10 @@ function respondToReadIndex(r: Raft, read: ReadIndexResult): void {
 // --- leadership ----------------------------------------------------------------------------------
 
 /**
- * Steps down if no quorum has responded since the last check, and asks one of the voters to campaign. The followers may
- * still be receiving this leader's messages. Without the request, they would elect a new leader only one or two
- * election timeouts after this one stepped down. (etcd's leader steps down silently.) A late or lost request does no
- * harm, since it is valid only in this term.
+ * CheckQuorum: steps down if no quorum has responded since the last check. Unlike etcd's leader, it also asks a voter
+ * to campaign (MsgTimeoutNow). The followers may still be receiving this leader's messages, and would otherwise wait
+ * one or two election timeouts before electing a new leader. A late or lost MsgTimeoutNow does no harm, since it is
+ * valid only in this term.
  */
 export function stepDownIfQuorumInactive(r: Raft): void {
   const active = r.tracker.isQuorumActive();

@@ -1,4 +1,4 @@
-/** Changes users, roles and permissions. The page has asked for confirmation. */
+/** Changes users, roles and permissions. The page has already asked the user to confirm each change. */
 import { Auth } from '../../api/gen/methods.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';

@@ -120,8 +120,8 @@ async function findOrAddJob({ access, params, runs, signal }: ConsoleRequest<'ca
       'outdated',
     );
   const known = runs.jobs.find(spec.user, spec.plan);
-  // Apply an undone plan again as a new job. The check above passed, so the undo restored no keys and the plan is still
-  // valid.
+  // A plan that was undone and is now applied again gets a new job. The plan is still valid: if the undo had restored
+  // any keys, the check above would have thrown.
   if (known?.state === 'undone' && !isUndo) return runs.jobs.add(spec);
   if (known !== undefined && !(await isConnectedToOtherCluster(access, known.spec.cluster, signal))) return known;
   if (known !== undefined && isUndo) throw new ClusterMismatchError();

@@ -152,8 +152,8 @@ async function findRespondingUrls(
 }
 
 /**
- * Returns the URLs at which members of the same cluster answer. What a member advertises, such as
- * `http://localhost:2379`, may lead to another cluster from here.
+ * Returns the known member URLs that respond with this cluster's ID. The ID is checked because an advertised URL such
+ * as `http://localhost:2379` may lead to another cluster from this machine.
  */
 async function findSameClusterUrls(
   access: ClusterAccess,

@@ -31,7 +31,10 @@ export function reachableMemberUrls(access: ClusterAccess, member: Member): read
   return access.detours.get(member.ID) ?? member.clientURLs;
 }
 
-/** A gRPC proxy lists itself in place of the members, without an id. Any member may answer behind it. */
+/**
+ * Whether a member list entry is a gRPC proxy. A proxy lists itself, with ID 0, in place of the real members. Calls to
+ * it may be answered by any member.
+ */
 export const isGrpcProxyMember = ({ ID }: Member): boolean => ID === 0n;
 
 /**
@@ -175,9 +178,9 @@ interface Diagnosis {
 const diagnoses = new WeakMap<ClusterAccess, Diagnosis>();
 
 /**
- * Determines whether members that are not serving are down, partitioned, rejecting this user, or only unreachable from
- * here, and whether the serving members can reach each other. This takes seconds and many connections, so the result is
- * cached for a while, as long as it concerns the same members.
+ * Finds out why members are not serving: they may be down, partitioned, rejecting this user, or only unreachable from
+ * here. Also checks whether the serving members can reach each other. This takes seconds and many connections, so the
+ * result is cached briefly, as long as the members and the leaders that they report stay the same.
  */
 function diagnoseMembers(
   access: ClusterAccess,

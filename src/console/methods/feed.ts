@@ -21,7 +21,7 @@ import { detectClusterProblem } from './cluster-health.ts';
 const batchWindowMs = 200;
 const changesMax = 100;
 const focusedMax = 1_000;
-/** Without changes, a line is sent after this time, ms, so that no proxy closes the connection. */
+/** Idle time after which the feed sends a message without changes, so that no proxy closes the connection, ms. */
 const keepAliveMs = 15_000;
 /** Interval between cluster health checks, ms. */
 const healthCheckMs = 2_000;
@@ -73,10 +73,14 @@ class FeedSession {
   #problem: ClusterProblem | undefined;
   #sentProblem: ClusterProblem | undefined;
   /**
-   * Set whenever a watch is opened, until it is checked that the cluster was not restored or replaced in the meantime.
+   * Whether `#checkStore` still has to verify that the cluster was not restored or replaced. Set whenever a watch is
+   * opened.
    */
   #isDoubtful = false;
-  /** A member opened a watch at an older revision than one that was seen before. */
+  /**
+   * Whether a member opened a watch at a revision lower than one already seen. The member may be lagging, or the
+   * cluster may have been restored.
+   */
   #isBehind = false;
   #isReplaced = false;
   /** A hash that identifies the cluster and its history (see `cluster-identity.ts`); empty while unknown. */
@@ -115,8 +119,9 @@ class FeedSession {
     const ranges = mergeOverlappingRanges(requireArrayField(params.ranges, 'ranges', rangesMax).map(parseWireRange));
     this.#unopened = ranges.length;
     signal.addEventListener('abort', () => this.#end(undefined), { once: true });
-    // Start the watches at `since`, not after it. They all share one stream, and a member sends no progress
-    // notifications on a stream while one of its watches starts at a future revision.
+    // Start the watches at revision `since` rather than `since + 1`, which may be a future revision. A member sends no
+    // progress notifications on a stream while one of its watches starts in the future, and all these watches share one
+    // stream.
     const startRevision = params.since === undefined ? undefined : requireUintField(params.since, 'the revision');
     this.#watchers = ranges.map((range) => access.client.watchRange(range, { signal, startRevision }));
     for (const watcher of this.#watchers) this.#follow(watcher);

@@ -1,4 +1,7 @@
-/** Reads the rows of a prefix's table, and the details that are only fetched for the visible ones. */
+/**
+ * Reads the rows of the table that lists the keys under a prefix. Details such as the time of the last write are
+ * fetched separately, and only for the visible rows.
+ */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { keyAfter } from '../../base/bytes.ts';
 import { fetchRevisionTimesAndUsers } from '../../client/revision-metadata.ts';
@@ -22,7 +25,7 @@ const rowsMax = 10_000;
 const valueBytesMax = 8 * 1024 * 1024;
 const leasesMax = 500;
 const rangesMax = 1_000;
-/** Rows whose details one request may ask for: more than fit on a screen. */
+/** Maximum number of rows in one request for details. This is more than fit on a screen. */
 const detailsMax = 200;
 const callsAtOnce = 8;
 

@@ -76,7 +76,8 @@ export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<Co
     const found = responses[0]?.responseRange?.kvs[0];
     return found === undefined ? { saved, revision } : { saved, revision, pair: toJsonKeyValue(found) };
   } catch (error) {
-    // If the write may have been applied to an existing key, keep the new lease: revoking it would delete that key.
+    // If the failed write may still have attached an existing key to the new lease, keep the lease: revoking it would
+    // delete that key.
     mayHaveLease = expected !== 0 && mayWriteHaveApplied(error);
     throw error;
   } finally {
@@ -87,8 +88,8 @@ export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<Co
 }
 
 /**
- * Adds the save of a single key to the user's list of recent changes. It is stored as a completed job whose plan has
- * the revision just before the write.
+ * Adds a single-key write to the user's list of recent changes. The list holds jobs, so the write is recorded as a
+ * completed job that was planned at the revision just before `written`.
  */
 function recordSave({ access, params, clock, cluster, runs }: ConsoleRequest<'save'>, written: number): void {
   const [batch, revision] = [{ what: 'put', key: params.key } as const, written - 1];

@@ -23,7 +23,7 @@ export interface ConsoleRequest<M extends ConsoleMethodName = ConsoleMethodName>
    * @throws ClusterMismatchError, RpcError
    */
   checkCluster(): Promise<void>;
-  /** Sends a line of a stream; resolves when the next line can be written. */
+  /** Sends one JSON line of a streaming response. Resolves when the next line can be written. */
   send(line: ConsoleResponse<M>): Promise<void>;
 }
 

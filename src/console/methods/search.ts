@@ -8,7 +8,7 @@ import { readRangePages } from '../reads.ts';
 import { maskSecrets } from '../secrets.ts';
 import { requireArrayField, type ConsoleRequest, requireStringField } from './request.ts';
 
-/** Maximum number of matches in one search. Nobody reads more. */
+/** Maximum number of matches in one search. A longer list would be too long to read. */
 const matchesMax = 1_000;
 /** Maximum number of ranges in one search. A user's roles may grant that many. */
 const rangesMax = 1_000;

@@ -109,7 +109,7 @@ export async function handleCheckPermission({
 }
 
 export interface UserPermissions {
-  /** The user who has these permissions, if named by a token or a certificate. */
+  /** The name of the user with these permissions; set if a token or a client certificate identifies the user. */
   readonly user?: string;
   readonly needsLogin: boolean;
   readonly unsure?: boolean;
@@ -123,7 +123,7 @@ const everything: AccessRange = { start: '' };
 /** Timeout for fetching the user's permissions, ms. The page shows nothing until then. */
 const permissionsTimeoutMs = 2_000;
 
-/** The last permissions that the cluster was able to report. */
+/** Each session's most recently fetched permissions, used while the cluster cannot report them. */
 const cachedPermissions = new WeakMap<ClusterAccess, UserPermissions>();
 
 /** Determines what a user may see and do. Without a quorum, the last known permissions are used. */

@@ -260,8 +260,8 @@ export async function logout(): Promise<void> {
 }
 
 /**
- * Delivers each line of a stream; resolves when the stream ends.
- * @throws ConsoleRequestError also in the middle of the stream
+ * Calls a streaming API method, and passes each line of the response to `onLine`. Resolves when the stream ends.
+ * @throws ConsoleRequestError if the request fails, even after some lines were received
  */
 export async function streamConsoleApi<M extends 'search' | 'feed' | 'carryOut'>(
   method: M,
@@ -372,7 +372,7 @@ function streamOverWebSocket(
   });
 }
 
-/** Lets the browser save a file. */
+/** Requests a download link from the server and opens it, so that the browser saves the file. */
 export async function startDownload(what: ConsoleParams<'ticket'>): Promise<void> {
   const { path } = await callConsoleApi('ticket', what);
   const link = document.createElement('a');

@@ -8,7 +8,10 @@ import type { ChangeFeedClient } from './feed.ts';
 
 /** Maximum number of changes kept. */
 const keptMax = 5_000;
-/** Changes are rendered in groups, each only once. The newest group grows until it has this many changes. */
+/**
+ * The list of changes is rendered in groups, so that older groups need not be rendered again. A new group is started
+ * once the newest one has this many changes.
+ */
 const groupMin = 100;
 
 export interface ReceivedChange {
@@ -54,7 +57,7 @@ function matches({ key, preview }: FeedKeyChange, { prefix, part }: ChangeFilter
 export class RecentChangeLog {
   /** Sorted from newest to oldest. */
   groups: readonly ChangeGroup[] = [];
-  /** The number of all changes in the store, including those that are not kept. */
+  /** The number of key changes that the feed has reported, including those that were skipped or are not kept. */
   count = 0;
   #filter: ChangeFilter = { prefix: '', part: '' };
   #nextId = 0;

@@ -14,9 +14,9 @@ const pauseMs = 1_000;
 const focusDebounceMs = 200;
 
 /**
- * After this time without a line, ms, the connection is considered lost and is reopened. The server sends a line every
- * 15 s, but the browser may never notice that the connection was dropped (for example while the machine slept), or that
- * a proxy is buffering the lines.
+ * Time without a message after which the feed's connection counts as lost and is reopened, ms. The server sends a
+ * message every 15 s. The timeout is needed because the browser may never notice a dropped connection (for example
+ * after the machine slept), or a proxy that buffers the messages.
  */
 const idleTimeoutMs = 40_000;
 
@@ -87,8 +87,8 @@ export class ChangeFeedClient {
   }
 
   /**
-   * Restarts the idle timer, which reopens the feed if no message arrives in time. While a login is pending, the timer
-   * only restarts, since no message can arrive then.
+   * Restarts the idle timer, which reopens the feed if no message arrives in time. The feed is not reopened while a
+   * request is waiting for a login, since no message can arrive then.
    */
   #expectLine(): void {
     clearTimeout(this.#idleTimer);

@@ -4,7 +4,7 @@ export class ConsoleRequestError extends Error {
   readonly reason: ConsoleErrorResponse['reason'];
   /** The server did not answer. */
   readonly away: boolean;
-  /** The requested change may have been applied. */
+  /** Whether the requested change might have been applied despite this error. */
   readonly mayBeDone: boolean;
 
   constructor(failure: ConsoleErrorResponse, down = false) {

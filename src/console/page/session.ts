@@ -6,7 +6,10 @@
  */
 import type { ConsoleRequestError } from './request-error.ts';
 
-/** The path of the page, with a final slash. A proxy may serve several consoles under one name. */
+/**
+ * The URL path of the page, with a trailing slash. It is not always `/`, since a proxy may serve several consoles under
+ * one host name.
+ */
 export const pageBasePath = location.pathname.replace(/\/?$/, '/');
 /** Matches a URL hash that contains a session token, or a single-use code (`once`) that is exchanged for one. */
 export const tokenUrlHashPattern = /^#(token|once)=([\w-]+)$/;
@@ -92,7 +95,10 @@ export function saveLoginToken(token: string): void {
   saveSessionToken(token, earlierToken() ?? currentToken());
 }
 
-/** Returns to the token from before the login. Returns whether there is one. */
+/**
+ * Switches back to the token that this tab had before the login. Returns false if there is none, or if it is the
+ * `refused` token.
+ */
 function restorePreviousToken(refused: string | null): boolean {
   const earlier = earlierToken();
   if (earlier === null || earlier === refused) return false;
@@ -206,7 +212,7 @@ export async function renewLoginSession(refused: ConsoleRequestError, isChange: 
   await signIn(refused, isChange).finally(() => waiting.delete(one));
 }
 
-/** Requests that are waiting for a login. They have had no effect. */
+/** Requests that were rejected without any effect, and are waiting for a login to be retried. */
 const waiting = new Set<{ readonly isChange: boolean }>();
 
 export const isRequestAwaitingLogin = (): boolean => waiting.size > 0;

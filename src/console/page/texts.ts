@@ -392,7 +392,7 @@ export const englishTexts = {
     waits: 'Waiting for another change of these keys…',
     finish: 'Finish',
     soFar: (n: number) => `${plural(n, 'key')} so far…`,
-    /** Changes that stopped halfway. */
+    /** Messages for a batch (a change of many keys) that was interrupted, by kind of operation. */
     interrupted: {
       delete: (n: number) =>
         n === 0
@@ -416,7 +416,7 @@ export const englishTexts = {
     notFinished:
       'The history was compacted meanwhile, so this cannot be finished here. Start again for the remaining keys.',
     notUndone: 'The history was compacted meanwhile, so this cannot be undone.',
-    /** Batches started by another page. */
+    /** Progress messages for a batch (a change of many keys) that another browser tab is running. */
     elsewhere: {
       delete: (n: number) => `Another tab is deleting keys: ${formatThousands(n)} so far.`,
       copy: (n: number) => `Another tab is copying keys: ${formatThousands(n)} so far.`,
@@ -596,7 +596,7 @@ export const englishTexts = {
     },
   } satisfies Record<HealthFinding['kind'], { readonly text: string; readonly remedy: string }>,
 
-  /** Texts for members that do not serve. */
+  /** Label, explanation and remedy for each reason why a member is not serving. */
   presence: {
     'cut-off': {
       label: 'cut off',

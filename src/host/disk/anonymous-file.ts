@@ -10,7 +10,7 @@ import type { Disk, DiskFile } from '../../base/disk.ts';
  */
 const temporaryPath = (name: string): string => join(tmpdir(), `tsetcd-${crypto.randomUUID()}-${name}`);
 
-/** Returns a descriptor for reading and writing; the file's name is already deleted. */
+/** Creates a temporary file and unlinks it at once. Returns its descriptor, open for reading and writing. */
 export function openAnonymousTempFile(): number {
   const path = temporaryPath('data');
   const fd = openSync(path, 'wx+', 0o600);

@@ -1,6 +1,6 @@
 /**
- * A disk thread emulated on libuv's thread pool: jobs run sequentially, and may have to wait for other work in the
- * process. A real worker thread takes 6 MB and 20 ms of CPU time to start, so one is used only for jobs that clients
+ * Emulates a disk thread on libuv's thread pool. Jobs run sequentially, and may be delayed by other work in the pool.
+ * Starting a real worker thread costs 6 MB and 20 ms of CPU time, so real threads are reserved for jobs that clients
  * wait for.
  */
 import * as fs from 'node:fs';

@@ -1,10 +1,10 @@
 /**
- * The event loop's side of a disk thread.
+ * Submits disk jobs from the event loop to a worker thread, and collects their results.
  *
- * A job costs the event loop a few memory writes and one futex wake-up; all jobs that finish at
- * about the same time are reported by one message. Bytes in a `SharedArrayBuffer` are written
- * directly; others are first copied into shared memory (20 ns for 300 bytes with many jobs). This
- * memory is limited, so a long job is passed to the thread in parts.
+ * Submitting a job costs a few memory writes and one futex wake-up. The worker reports all jobs that finish at about
+ * the same time in one message. Data in a `SharedArrayBuffer` is written to disk directly; other data is first copied
+ * into shared memory (20 ns for 300 bytes with many jobs). Shared memory is limited, so a long job is submitted in
+ * parts.
  */
 import { SHARE_ENV, type Worker } from 'node:worker_threads';
 import { DiskError, type DiskOp, type DiskThread } from '../../base/disk.ts';
@@ -28,9 +28,9 @@ const stagingBuffersMax = 16;
 const partBytesMax = 1 << 20;
 
 /**
- * Default limit on the average sync time, ms, up to which brief jobs (a small write and a sync) run inline on the
- * calling thread. Waking the disk thread and then the event loop takes about 30 µs each, which on a fast device is as
- * much as the sync itself. A device counts as fast until a sync is slow.
+ * Brief jobs (a small write and a sync) run on the calling thread while the average sync takes at most this long, ms
+ * (default value). Handing a job to the disk thread takes two wake-ups of about 30 µs each, which on a fast device is
+ * as long as the sync itself. A device is assumed to be fast until a slow sync is seen.
  */
 export const inlineSyncMsDefault = 0.5;
 /** The number of recent jobs over which the sync time is averaged. */
@@ -44,9 +44,7 @@ const quickSyncsGrowth = 8;
 
 interface StagingBuffer {
   readonly bytes: Uint8Array;
-  /**
-   * The number of job parts in the ring buffer whose bytes are in this staging buffer. A long job has several parts.
-   */
+  /** Reference count: the number of submitted jobs, or parts of long jobs, that have bytes in this buffer. */
   parts: number;
 }
 
@@ -86,8 +84,8 @@ export interface SharedDiskThreadOptions {
 }
 
 /**
- * One worker, shared by all handles with the same name. It takes 6 MB and about 50 ms to start,
- * when the first job arrives that does not run on the calling thread.
+ * A disk worker thread, shared by all handles with the same name. Starting it takes 6 MB and about 50 ms, so it is
+ * started only when a job cannot run on the calling thread.
  */
 export class SharedDiskThread {
   readonly name: string;
@@ -239,7 +237,10 @@ export class SharedDiskThread {
     if (started) this.#publish();
   }
 
-  /** Returns whether this was the job's last part; undefined when there is no space. */
+  /**
+   * Puts the next part of a job into the ring buffer.
+   * @returns whether that was the job's last part; undefined if there is no space for it
+   */
   #startPart(job: DiskJob): boolean | undefined {
     if (this.#running.length === this.#runningFrom) this.#stagingUsed = 0;
     // One slot is reserved for the operation that stops the thread.
@@ -248,7 +249,7 @@ export class SharedDiskThread {
     const first = this.#submitted;
     let bytes = 0;
     if (free > 0 && (job.ops.length === 0 || job.error !== undefined)) {
-      // Skip the rest of a failed job, and mark its end for the thread.
+      // The job is empty or has failed: skip its remaining operations, and submit a no-op that marks its end.
       job.next = job.ops.length;
       this.#setOp(ring.diskOpCode.nothing, -1, undefined);
     }
@@ -279,7 +280,7 @@ export class SharedDiskThread {
     Atomics.notify(control, ring.submittedCounterIndex, 1);
   }
 
-  /** Fills the next slot; returns its number. */
+  /** Writes an operation into the next slot of the ring buffer, and returns the slot's index. */
   #setOp(code: number, fd: number, op: DiskOp | undefined): number {
     const slot = this.#submitted & (ring.ringOpSlotCount - 1);
     this.#slotOps[slot] = op;

@@ -1,7 +1,7 @@
 /**
  * Exclusive locks on open files, as etcd takes them on WAL segments: `fcntl(F_OFD_SETLK)` on Linux, `flock` on macOS,
- * `LockFileEx` on Windows. Each belongs to one `open` of the file, so a second member is refused even in the same
- * process. The kernel releases them when the process ends in any way.
+ * `LockFileEx` on Windows. A lock belongs to one `open` of the file, not to the process, so it also excludes a second
+ * member in the same process. The kernel releases the locks however the process exits.
  */
 import { isLinux, isWindows } from '../platform/os.ts';
 import { readEmbeddedAsset } from '../single-executable.ts';
@@ -127,7 +127,7 @@ function loadWindowsFfiLocks(): RangeLocks {
     dlopen<K extends string>(path: string, functions: Record<K, unknown>): { functions: Record<K, Call> };
   };
   const node = ffi.dlopen(process.execPath, { uv_get_osfhandle: { return: 'pointer', arguments: ['int32'] } });
-  // The handle, then offset and length, each as low and high half.
+  // Arguments of LockFile and UnlockFile: the file handle, then offset and length, each as low and high 32 bits.
   const range = { return: 'int32', arguments: ['pointer', 'uint32', 'uint32', 'uint32', 'uint32'] };
   const { functions } = ffi.dlopen('kernel32.dll', { LockFile: range, UnlockFile: range });
   const call = (name: keyof typeof functions) => (fd: number, offset: number, length: number) =>
@@ -182,8 +182,8 @@ interface DenoFfi {
 }
 
 /**
- * Deno crashes when it loads the native package, which needs more of libuv than Deno has. Use
- * Deno's foreign function interface in the form of Node's.
+ * Adapts Deno's foreign function interface to look like Node's; undefined outside Deno. Deno cannot use the native
+ * locking package: it crashes on loading it, since it implements only part of libuv.
  */
 function loadDenoFfi(): FcntlFfi | undefined {
   const { Deno: deno } = globalThis as { readonly Deno?: DenoFfi };

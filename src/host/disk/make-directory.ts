@@ -3,9 +3,9 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 
 /**
- * @returns the first directory that was created; undefined when all existed
- * @throws the system's error. On a read-only file system, Node's own error would be "no such file
- * or directory".
+ * @returns the first directory that was created; undefined if all existed
+ * @throws the system's error with the real cause. Node's recursive `mkdir` alone would report a read-only file system
+ * as "no such file or directory".
  */
 export function makeDirectory(path: string, mode: number): string | undefined {
   try {

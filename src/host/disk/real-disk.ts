@@ -182,8 +182,8 @@ class RealFile implements DiskThreadFile {
 
   onePass<T>(pass: (read: DiskFile['read']) => T): T {
     const ahead = new UncachedReadAhead();
-    // Open a direct I/O descriptor for this pass only: the file may stay open for a long time, and should not keep a
-    // second descriptor.
+    // Open the direct I/O descriptor only for the duration of this call. The file may stay open for a long time, and
+    // should not hold a second descriptor meanwhile.
     let fd = openUncached(this.#open(), false);
     try {
       return pass((into, position) => {

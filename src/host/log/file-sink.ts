@@ -183,7 +183,7 @@ export class FileLogSink implements LogSink {
    */
   #handleWriteFailure(bytes: Buffer, withinLine: boolean, why: string): void {
     const cut = withinLine ? bytes.indexOf(lineEnd) + 1 : 0;
-    // Copied, so that the rest of the batch can be freed.
+    // Keep the rest of the partly written line. Copy it, so that the buffer of the whole batch can be freed.
     if (withinLine) this.#rest = Buffer.from(bytes.subarray(0, cut));
     const lost = [...bytes.subarray(cut).toString('utf8').split('\n').slice(0, -1), ...this.#lines];
     this.#lines = [];

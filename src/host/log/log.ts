@@ -360,7 +360,7 @@ class ZapLog implements HostLog {
   }
 }
 
-/** Formats a time like Go's RFC 3339. */
+/** A `replace` callback that drops a timestamp's fractional seconds, and writes its zone as in RFC 3339. */
 function wholeSeconds(_all: string, hours: string | undefined, minutes: string | undefined): string {
   return hours === undefined ? 'Z' : `${hours}:${minutes}`;
 }

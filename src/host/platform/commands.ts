@@ -86,7 +86,10 @@ function cmdCommand(line: string, env: NodeJS.ProcessEnv, words: readonly string
   };
 }
 
-/** A quote is doubled rather than escaped, so that the rest of the word stays quoted when a batch file passes it on. */
+/**
+ * Quotes one argument for cmd.exe. An embedded `"` is doubled rather than escaped, so that the rest of the argument
+ * stays quoted when a batch file passes it on.
+ */
 function quoteForCmd(word: string): string {
   if (/[\r\n]/.test(word))
     throw Object.assign(new Error('cmd.exe cannot pass on an argument that contains a line break'), { code: 'EINVAL' });

@@ -4,8 +4,8 @@ import { isIP } from 'node:net';
 import { hostsFilePath } from './paths.ts';
 
 /**
- * The addresses of a name, IPv4 first, as the resolver returns them for a peer that listens on
- * both; empty if the file does not have the name.
+ * Returns the addresses of a name in the hosts file; empty if it has none. IPv4 addresses come first, as the resolver
+ * orders them for a peer that listens on both IPv4 and IPv6.
  */
 export function lookupInHostsFile(name: string, path = hostsFilePath): string[] {
   const wanted = name.toLowerCase().replace(/\.$/, '');

@@ -1,10 +1,12 @@
 /**
- * Sends messages to systemd, such as that the service is ready. By default, systemd accepts them
- * only from the main process, but Node cannot open unix datagram sockets. So a short-lived child
- * process (perl or python, one of which every system with systemd has) opens one, and passes it
- * over its channel to Node. Node does not recognise the descriptor but leaves it open; this module
- * finds it by its inode and writes to it. If that fails, `systemd-notify` sends the message, which
- * needs `NotifyAccess=all` unless the member runs as root.
+ * Sends notifications to systemd, such as that the service is ready.
+ *
+ * By default, systemd accepts them only from the main process, but Node cannot open unix datagram sockets. So a
+ * short-lived child process opens the socket, and passes its descriptor to this process over the IPC channel. The child
+ * runs perl or python, one of which every system with systemd has. Node does not recognise the descriptor but leaves it
+ * open, so this module can find it by its inode and write to it.
+ *
+ * The fallback is to run `systemd-notify`, which needs `NotifyAccess=all` unless the member runs as root.
  */
 import { execFile, spawn } from 'node:child_process';
 import { readdirSync, readlinkSync, writeSync } from 'node:fs';
@@ -13,9 +15,9 @@ import { readdirSync, readlinkSync, writeSync } from 'node:fs';
 const childMs = 5000;
 
 /**
- * Each script connects a datagram socket to its first argument, sends it over descriptor 3 with a
- * line of JSON, and waits until the channel is closed. Perl has no function for that, and calls
- * sendmsg by number, with the data layout of 64-bit Linux.
+ * The Perl and Python scripts connect a datagram socket to the address in their first argument. They pass the socket to
+ * the parent over descriptor 3, together with a line of JSON, and wait until that channel is closed. Perl has no
+ * `sendmsg` function, so its script makes the system call by number, with the data layout of 64-bit Linux.
  */
 const perl = `use Socket; my ($to, $call) = @ARGV; $to =~ s/^@/\\0/;
 socket(my $s, AF_UNIX, SOCK_DGRAM, 0) or exit 1; connect($s, pack_sockaddr_un($to)) or exit 1;

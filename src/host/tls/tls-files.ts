@@ -148,9 +148,11 @@ export class TlsFiles {
   }
 
   /**
-   * Checks the server after the handshake of an outgoing connection. Returns the reason for rejecting it, if its
-   * certificate is revoked or has none of the allowed names. With `host`, also verifies the chain and host name; Node's
-   * own verification is then disabled.
+   * Checks the server's certificate after the handshake of an outgoing connection: it must not be revoked, and must
+   * have one of the allowed names.
+   * @param host  if given, the chain and the host name are verified too, for connections on which Node's own
+   * verification is disabled
+   * @returns the reason for rejecting the server; undefined if it is accepted
    */
   verifyServer(socket: TLSSocket, host?: string): string | undefined {
     // Read the name first: on the client side, Node returns the certificate only once.
@@ -242,8 +244,8 @@ export class TlsFiles {
   }
 
   /**
-   * Checks again, by Go's rules, a certificate that OpenSSL refused. Returns the reason for a
-   * refusal, or undefined when it is trusted.
+   * Rechecks, by Go's rules, a certificate that OpenSSL has rejected.
+   * @returns the reason for rejecting it; undefined if it is trusted
    */
   #checkChain(
     socket: TLSSocket,

@@ -343,9 +343,9 @@ function seemsToLag(probes: readonly EndpointProbe[]): boolean {
 }
 
 /**
- * Probes again, concurrently, the members that seemed to be serving, since the cluster may have lost quorum after the
- * first probe. Behind a load balancer, the new probe may reach a different member; if that member hangs, both probe
- * results are kept. A member that is merely busy gets a retry.
+ * Probes the members that had a leader once more, since the cluster may have lost quorum after the first probe. If the
+ * new probe hangs, it is retried once, since the member may only be busy. But if the endpoint may be a load balancer,
+ * the hung probe may have reached a different member, so both results are kept instead.
  */
 async function reprobeServingMembers(
   probes: readonly EndpointProbe[],

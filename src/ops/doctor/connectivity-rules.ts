@@ -48,8 +48,8 @@ export function* findConnectivityProblems(c: RuleContext): Generator<DoctorFindi
 }
 
 /**
- * Finds members whose peer URL is unreachable, so that only their outgoing connections link them to the others. If this
- * machine cannot reach any other member's peer URL either, an unreachable URL proves nothing.
+ * Finds members whose peer URL is unreachable, so that they participate only through their own outgoing connections.
+ * Reports nothing if no member's peer URL is reachable from this machine, since that proves nothing about the members.
  */
 function* checkPeerUrlsReachable(c: RuleContext): Generator<DoctorFinding, void> {
   const members = c.facts.members ?? [];

@@ -23,7 +23,10 @@ const roundMs = 1000;
 const roundsMax = 3;
 /** Slow operations are significant once there are this many, or once they total this many seconds. */
 const slowOperationThresholds = { times: 3, seconds: 1 };
-/** Number of timed reads of each kind. The fastest is used, to exclude momentary load. */
+/**
+ * Number of linearizable reads, and of serializable reads, that are timed. The fastest of each is used, to exclude
+ * momentary load.
+ */
 const readsTimed = 3;
 
 export interface MemberLatencySample {
@@ -75,7 +78,7 @@ export function detectSlowDisk(
   return found.find((f) => f.isSure) ?? found[0];
 }
 
-/** The probes, updated with the latest metrics. */
+/** Returns the probes with their metrics replaced by the newer ones from the latency measurement. */
 export function probesWithLatestMetrics(
   probes: readonly EndpointProbe[],
   latencies: readonly MemberLatencySample[],

@@ -49,7 +49,7 @@ export function* findMemberProblems(c: RuleContext): Generator<DoctorFinding, vo
   yield* checkUsers(c);
 }
 
-/** Findings that the console shows, too, with remedies for the command line. */
+/** Yields the health findings that `doctor` shares with the web console, adding command-line remedies. */
 function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
   const lines = c.lines();
   const voters = lines.filter((m) => !m.learner);
@@ -240,7 +240,8 @@ function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFin
 function describeDisconnectedMembers(c: RuleContext, a: bigint, b: bigint): [what: string, remedy: string] {
   const urlOf = (id: bigint): string =>
     quoteIfUnprintable(argumentToBytes(c.facts.members?.find((m) => m.ID === id)?.peerURLs[0] ?? ''));
-  // Find members whose failure would leave enough voters running, but none connected to a quorum.
+  // Find the members that the cluster now depends on: if one of them failed, no remaining voter would be connected to a
+  // quorum.
   const { members } = c.health;
   const needed = members.filter(
     ({ id, takesPart }) =>
@@ -442,8 +443,8 @@ function reportedLeader(probe: EndpointProbe): bigint | undefined {
 }
 
 /**
- * Finds endpoints that have this cluster's id but are not its members: members that were removed while partitioned, and
- * members that were rescued or forced into a new cluster of their own.
+ * Finds endpoints that report this cluster's id but no longer belong to it: members that were removed while
+ * partitioned, and members that now form a separate cluster after a rescue or a forced new cluster.
  */
 function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[]): Generator<DoctorFinding, void> {
   const isMember = (id: bigint | undefined): boolean => members.some((m) => m.ID === id);

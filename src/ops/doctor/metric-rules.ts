@@ -7,7 +7,8 @@ import { pluralizeCount } from '../../base/text/plural.ts';
 import { type DiskLatencyLimits, detectSlowDisk } from './latency.ts';
 
 /**
- * Disk latency thresholds in seconds. At the warning level leaders are lost; at the critical level clients time out.
+ * Disk latency thresholds in seconds. Latency at the warning level can cost a member its leadership; at the critical
+ * level, client requests time out.
  */
 export const diskLatencyThresholds: readonly (DiskLatencyLimits &
   Pick<DoctorFinding, 'id' | 'remedy'> & { readonly verb: string })[] = [

@@ -2,7 +2,7 @@
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 
 export interface DoctorConnectionArgs {
-  /** The flags of the command line, ready to be typed again. */
+  /** The connection flags that `doctor` was called with, formatted for pasting into a shell. */
   readonly flags: readonly string[];
   /** The endpoints, if they were given on the command line rather than by environment variables or the CLI context. */
   readonly typed?: string | undefined;

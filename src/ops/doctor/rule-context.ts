@@ -123,7 +123,7 @@ export class RuleContext {
     return (this.health.members.length > 1 ? (this.probeAtAdvertisedUrl(id) ?? probe) : probe).endpoint;
   }
 
-  /** The endpoints of all voters that answered; if none did, the given ones. */
+  /** The endpoints of all voters that responded; if none did, the endpoints that `doctor` was called with. */
   #voterEndpoints(): string[] {
     const voters = this.met.filter(({ status }) => !status.isLearner).map((m) => this.#exclusiveEndpoint(m));
     return voters.length === 0 ? this.facts.probes.filter((v) => v.given).map((v) => v.endpoint) : voters;

@@ -141,7 +141,10 @@ async function resolveHost(host: string): Promise<string[]> {
   }
 }
 
-/** The scheme of this member's own URL, if the record refers to it. */
+/**
+ * If an SRV record points to one of this member's own peer URLs, returns that URL's scheme; otherwise undefined. A
+ * failed DNS lookup is returned as an Error, not thrown.
+ */
 async function matchOwnScheme(
   record: SrvRecord,
   own: ReadonlyMap<string, string>,
@@ -241,8 +244,8 @@ class Registry {
   }
 
   /**
-   * The registered members, in order of registration.
-   * @throws DiscoveryError if this member is not among the first `size` and no longer can be
+   * Reads the expected cluster size and the registered members, in order of registration.
+   * @throws DiscoveryError if the cluster is full: `size` other members have registered before this one
    */
   async #check(): Promise<{ size: number; members: RegistryEntry[]; revision: number }> {
     return this.#untilDone('cluster status check', async () => {

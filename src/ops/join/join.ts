@@ -39,8 +39,8 @@ const retryMs = 500;
 const callMs = 7000;
 const peerMs = 3000;
 /**
- * Timeout for fetching the member list, ms. It applies to a member that already has its data, and only needs the
- * addresses of the others.
+ * Timeout for fetching the member list, ms. Used only when the member already has its data, and just needs the
+ * addresses of the other members.
  */
 const memberListTimeoutMs = 2000;
 
@@ -74,8 +74,8 @@ export async function joinCluster(options: JoinOptions): Promise<ServerConfig> {
 }
 
 /**
- * Asks the cluster for its present members, for a member whose own data may not contain them yet,
- * or may belong to another cluster.
+ * Asks the cluster for its current members. This member's own data may not list them all yet, or may belong to another
+ * cluster.
  */
 export async function fetchCurrentMembership({
   config,
@@ -400,8 +400,9 @@ function unreachableText({ initialAdvertisePeerUrls, listenPeerUrls }: ServerCon
 const permanentErrors: readonly (ErrorName | 'unknown')[] = ['stopped', 'memberNotFound', 'memberNotLearner'];
 
 /**
- * How long a member must run before it becomes the second voter, ms. With two voters, both are needed for a quorum. So
- * a second member that is only a trial, fails soon after starting or restarts repeatedly would stop the first one.
+ * How long a member must run before it becomes the second voter, ms. With two voters, both are needed for a quorum. The
+ * delay protects the first member from one that is started only as a test, fails soon after starting, or restarts
+ * repeatedly.
  */
 const secondVoterUptimeMs = 30_000;
 
@@ -483,7 +484,10 @@ function peerUrlUpdateHint(
   return `. The cluster keeps the peer URLs of the first start; to change them: tsetcd member update ${formatIdAsHex(memberId)} --peer-urls=${advertised.join(',')}`;
 }
 
-/** Whether there is only one voter, and no third member is running that will be promoted too. */
+/**
+ * Whether promoting this member would leave the cluster with just two voters: there is one voter now, and no other
+ * learner is connected that will be promoted too.
+ */
 function wouldBeSecondVoter(member: RunningServer['member']): boolean {
   const others = member.cluster.members().filter((m) => m.id !== member.memberId);
   return (

@@ -1,6 +1,6 @@
 /**
- * Finds voters that are not connected to a learner in both directions. Promoting the learner would then reduce fault
- * tolerance: if either of the two became leader, it could not count the other towards a quorum.
+ * Finds voters that are not connected to a learner in both directions. Promoting such a learner would reduce fault
+ * tolerance: if the learner or that voter became leader, it could not count the other one towards a quorum.
  */
 import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';

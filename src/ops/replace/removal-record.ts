@@ -128,8 +128,9 @@ export function readRemovalRecordEndpoints(
 }
 
 /**
- * Removes the record of a completed replacement.
- * @param now  the cluster's current endpoints, to be recorded if the given ones no longer reach it
+ * Deletes the removal record once the replacement is complete.
+ * @param now  the cluster's current endpoints. Pass them if the endpoints on the command line no longer reach the
+ * cluster; they are then saved for a repeated command
  */
 export function completeMemberRemovalRecord(
   removal: MemberRemovalKey,

@@ -97,8 +97,9 @@ export class ReplacementPlanner {
     const isNoted = last?.urls.join() === this.urls.join();
     const isAnother =
       last !== undefined && last.id !== '' && named !== undefined && last.id !== formatUnpaddedHexId(named.ID);
-    // The member with the requested name may already be the replacement from an earlier run: it has the new URLs, and
-    // not the id of the removed member. If it has gone down since its promotion, it is replaced again instead.
+    // Detect whether the member found under the old name is already the replacement from an earlier run: it has the new
+    // URLs, and its id differs from the removed member's. If that replacement has gone down since, it is treated as the
+    // old member and replaced again.
     const isNext =
       isNoted &&
       isAnother &&
@@ -140,7 +141,8 @@ export class ReplacementPlanner {
     const health = await probeClusterHealth(this.#cluster, members, clusterId);
     const isDown = health.members.some((m) => m.id === old?.ID && !m.learner && m.takesPart === false);
     if (!isDown) return health;
-    // Probing a machine that drops packets has already used up the grace period.
+    // Wait for the rest of the grace period. The first probe may have used it up, if the member's machine drops
+    // packets.
     await sleep(this.#clock, Math.max(0, sinceMs + electionGraceMs - this.#clock.mono()));
     return probeClusterHealth(this.#cluster, members, clusterId);
   }
@@ -199,8 +201,8 @@ export class ReplacementPlanner {
   }
 
   /**
-   * A member that was rescued or forced into a new cluster leads its own cluster with the same id. If the endpoints
-   * reached both clusters, any step could change the wrong one.
+   * Checks that the endpoints do not lead to two clusters, since any step could then change the wrong one. That can
+   * happen after a member was rescued or forced into a new cluster, which keeps the same cluster id.
    *
    * @throws OperationError
    */
@@ -221,7 +223,8 @@ export class ReplacementPlanner {
   }
 
   /**
-   * Checks everything that would fail later or affect another member, before anything is changed.
+   * Checks the requested names and peer URLs before anything is changed. Rejects those that would make a later step
+   * fail, or affect a member other than the old one.
    * @throws OperationError
    */
   #checkNames(

@@ -41,7 +41,7 @@ export interface ReplacementOptions extends ReplacementRequest {
   /** How long to wait for the new member, ms. With 0, the command does not wait for it to start. */
   readonly waitMs: number;
   readonly isDryRun: boolean;
-  /** Whether to go ahead. Calls `preview` only if it shows the steps to the user. */
+  /** Resolves to whether the replacement should proceed. Calls `preview` only if it shows the steps to the user. */
   confirm(preview: () => Promise<ActionPreview>): Promise<boolean>;
   /**
    * Returns how this command authenticated to the cluster. The printed start command of the new member needs the same.
@@ -160,8 +160,9 @@ export class Replacement {
   }
 
   /**
-   * @returns false when the old member has gone down in the meantime. It must then be removed
-   * first, so plan again
+   * Adds the new member as a learner.
+   * @returns false if the old member has gone down in the meantime. The caller must then plan again, since the old
+   * member has to be removed first
    */
   async #add(): Promise<boolean> {
     let isToGoFirst = false;
@@ -184,7 +185,10 @@ export class Replacement {
     return !isToGoFirst;
   }
 
-  /** Reports once which down member prevents adding a new one. The user may have meant to replace that member. */
+  /**
+   * Logs, only once, that the cluster accepts no new member because the member `down` is down. The user may have meant
+   * to replace that member.
+   */
   #reportBlockingMember(down: MemberHealth | undefined): void {
     if (down === undefined || this.#isBlockerReported) return;
     this.#isBlockerReported = true;

@@ -1,4 +1,4 @@
-/** Finds the most frequently changed recent keys and prefixes, using bounded memory. */
+/** Finds the keys and prefixes that have recently changed most often, using bounded memory. */
 import { bytesToLatin1 } from '../../base/bytes.ts';
 
 /** Maximum number of distinct keys or prefixes that are counted in one interval; above this, rare ones are dropped. */
@@ -45,7 +45,7 @@ export class HotKeyTracker {
   readonly #kept: number;
   #intervals: { readonly keys: HeavyHitterCounter; readonly folders: HeavyHitterCounter }[] = [newInterval()];
 
-  /** @param kept  number of intervals */
+  /** @param kept  the number of recent intervals whose counts are kept */
   constructor(kept: number) {
     this.#kept = kept;
   }

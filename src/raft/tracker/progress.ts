@@ -79,8 +79,8 @@ export class Progress {
   }
 
   /**
-   * Whether entries may be sent. If not, an empty MsgApp is still allowed, which reveals lost
-   * messages.
+   * Whether the inflight window has space for a MsgApp with entries. Even if it is full, the leader is allowed to send
+   * an empty MsgApp, whose response reveals lost messages.
    */
   get hasRoom(): boolean {
     return this.state !== 'replicate' || !this.inflights.full;
@@ -107,8 +107,8 @@ export class Progress {
   }
 
   /**
-   * Call this when the follower has all entries up to `index`. @returns false if that was already
-   * known
+   * Records that the follower has all entries up to `index`.
+   * @returns false if the leader already knew that
    */
   acknowledged(index: number): boolean {
     if (index <= this.match) return false;

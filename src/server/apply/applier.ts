@@ -144,7 +144,10 @@ export class Applier implements TxnCheckContext {
     return step.value;
   }
 
-  /** Starts a request whose work grows with the number of keys. */
+  /**
+   * Starts a request that can touch many keys, and so might have to pause: a writing transaction, a range delete or a
+   * lease revoke. Returns undefined for all other requests.
+   */
   #startLongRequest(request: InternalRaftRequest, budget: TimeSliceBudget): PausableSteps<ApplyResult> | undefined {
     if (request.txn !== undefined) return isReadOnlyTxn(request.txn) ? undefined : this.#txn(request.txn, budget);
     if (request.deleteRange !== undefined) return this.#deleteRange(request.deleteRange, budget);
@@ -382,7 +385,10 @@ function successResult(rev: number, body: readonly Uint8Array[]): ApplyResult {
   return { error: undefined, rev, body, whenCompacted: undefined };
 }
 
-/** Adds a revision to a result. Does not read the body, since a token is signed lazily when the response is sent. */
+/**
+ * Returns a result with its revision set. `body` stays a getter, since reading it can sign an auth token, which should
+ * happen only when the response is sent.
+ */
 function withRevision(rev: number, result: ApplyResult): ApplyResult {
   return {
     error: undefined,

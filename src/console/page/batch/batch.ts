@@ -105,13 +105,13 @@ const newId = (): string =>
 export interface BatchRunner {
   /** Identifies the batch on the server. */
   readonly id: string;
-  /** The progress, with all keys that were skipped; undefined before the change begins. */
+  /** The latest progress report, with the skipped keys of all reports so far; undefined before the batch starts. */
   readonly state: BatchProgressMessage | undefined;
   readonly error: Error | undefined;
   readonly busy: boolean;
-  /** Whether keys may have been changed, even if no answer has arrived. */
+  /** Whether the batch may have changed keys. Can be true before the server has responded. */
   readonly begun: boolean;
-  /** Resolves to the last state, or to undefined after an error or a stop. */
+  /** Runs the batch. Resolves to its final progress report, or to undefined if it failed or was stopped. */
   readonly run: (change: ConsoleParams<'carryOut'>) => Promise<BatchProgressMessage | undefined>;
   /** Interrupts the batch. A few more keys may have been changed than `state` reports. */
   readonly stop: () => void;

@@ -1,4 +1,4 @@
-/** Loads the rows of a prefix's table in key order, as far as they are needed. */
+/** Loads the rows of the table that lists the keys under a prefix: in key order, and only as many as are needed. */
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import type { AccessRange, ConsoleResponse, JsonBytes, JsonKeyRange } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
@@ -31,7 +31,7 @@ export function clipRanges(ranges: readonly AccessRange[], within: JsonKeyRange)
   });
 }
 
-/** @param needed  the number of rows, from the first key on, that the table wants to have */
+/** @param needed  how many rows to load, counted from the first key */
 export function useKeyRows(ranges: readonly AccessRange[], feed: ChangeFeedClient, needed: number): KeyRows {
   const [state, setState] = useState<{ readonly loaded: ConsoleResponse<'rows'>; readonly round: number }>();
   const [error, setError] = useState<Error>();

@@ -49,7 +49,7 @@ export type KeyTreeRow = { readonly kind: 'node' | 'earlier' | 'more' | 'empty';
 
 /** The tree's source of data and time. */
 export interface KeyTreeDataSource {
-  /** Returns synchronously if the response has already arrived. */
+  /** Fetches one page of a folder's entries. Returns it directly, without a promise, if it has already arrived. */
   folder(question: ConsoleParams<'folder'>): PrefixListPage | Promise<PrefixListPage>;
   counts(question: ConsoleParams<'counts'>): Promise<ConsoleResponse<'counts'>>;
   beforeDrawing(step: () => void): void;
@@ -69,7 +69,7 @@ export class KeyTreeModel {
   #hadProblem = false;
   /** The feed has sent every change after this revision. */
   #completeFrom = 0;
-  /** The newest changes, by revision and key. */
+  /** The latest key changes from the feed, indexed by revision and key. They are replayed onto late responses. */
   readonly #recent = new Map<string, FeedKeyChange>();
   /** `#recent` contains every change after this revision. */
   #recentFrom = 0;
@@ -355,7 +355,10 @@ export class KeyTreeModel {
     return subfolder === undefined ? { key, isFolder: false } : { key: subfolder, isFolder: true };
   }
 
-  /** Re-reads a folder whose count is 0: only the store knows whether it is really empty. */
+  /**
+   * If a folder's key count has dropped to 0, marks its entry in the parent folder for rereading. Only the server knows
+   * whether the folder is really empty.
+   */
   #checkEmpty({ count, parent, key }: KeyTreeNode): void {
     const page = count === 0 && parent !== undefined ? findPageForKey(parent, key) : undefined;
     if (page === undefined) return;

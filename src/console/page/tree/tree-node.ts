@@ -32,14 +32,14 @@ export interface KeyTreeNode {
   children: KeyTreeNode[] | undefined;
   /** The pages from which `children` were read. */
   pages: TreeNodePage[];
-  /** The first entry shown, after the user has jumped past the first page. */
+  /** The key at which the folder's listing starts if the user has jumped ahead; undefined if it starts at the top. */
   from: JsonBytes | undefined;
   /** The start of the next page. */
   next: JsonBytes | undefined;
   /** Resolves when the requested page has arrived. */
   loading: Promise<void> | undefined;
   error: string | undefined;
-  /** The number of keys below; -1 if they could not be counted. */
+  /** The number of keys under this folder; -1 if they could not be counted. */
   count: number | undefined;
   /** The revision at which the keys were counted; later changes are applied to the count. */
   countedRevision: number;

@@ -1,11 +1,11 @@
 /** Compares two texts by lines, and changed lines by words. */
 import { diffLines, diffWordsWithSpace } from 'diff';
 
-/** Timeout of a comparison, ms. After it, the texts are shown one after the other. */
+/** Time limit for computing a diff, ms. On timeout, the old text is shown as removed and the new one as added. */
 const timeoutMs = 500;
 /** Equal lines that are shown before and after a change. */
 const context = 3;
-/** Longest change that is compared by words, characters. */
+/** Maximum combined length of the old and new text for a word-by-word diff, in characters. */
 const wordsMax = 20_000;
 /** Characters of a long line that are shown before and after a changed word. */
 const contextChars = 60;
@@ -83,7 +83,7 @@ const plainRow = (sign: DiffRow['sign'], text: string): DiffRow => ({
 
 type Word = DiffSpan & { readonly side?: '+' | '-' };
 
-/** Returns the rows for lines that replaced others. */
+/** Returns the diff rows for the lines `before` being replaced by the lines `after`, with changed words marked. */
 function changedLines(before: string, after: string): readonly DiffRow[] {
   const words = diffByWords(before, after);
   const common = words.reduce((text, w) => (w.changed ? text : text + w.text.trim()), '');
@@ -157,8 +157,8 @@ function diffByWords(before: string, after: string): readonly Word[] {
 }
 
 /**
- * Shortens a long span of a diff row, keeping the ends that adjoin other spans. If it is the row's only span, keeps its
- * beginning.
+ * Shortens a long span (a piece of text in a diff row) with an ellipsis. Keeps the text next to the neighbouring spans
+ * as context. If the span is the whole row, keeps its beginning.
  */
 function shortened(text: string, isFirst: boolean, isLast: boolean): string {
   if (text.length <= (isFirst && isLast ? spanCharsMax : 4 * contextChars)) return text;

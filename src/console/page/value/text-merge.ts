@@ -5,7 +5,7 @@ import { diffArrays } from 'diff';
 const timeoutMs = 1_000;
 const markers = { mine: '<<<<<<< mine', between: '=======', theirs: '>>>>>>> theirs' } as const;
 
-/** Replaces the lines `[from, to)` of the base. */
+/** One side's edit: `lines` replaces the lines `[from, to)` of the original text. */
 interface Hunk {
   readonly side: 'mine' | 'theirs';
   readonly from: number;
