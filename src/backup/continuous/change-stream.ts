@@ -34,9 +34,7 @@ export interface ChangeStreamOptions extends Pick<AllKeysRowWatchOptions, 'clock
 export class ChangeStream {
   readonly #options: ChangeStreamOptions;
   #watch: AllKeysRowWatch | undefined;
-  /**
-   * The compaction revision at which the watch started. Up to this revision, the watch may omit compacted deletions.
-   */
+  /** The last compaction revision that rejected a watch; 0 if none. Up to it, the watch may omit deletions. */
   #compacted = 0;
   /** The newest revision that arrived over the current connection. */
   #seen = 0;
