@@ -121,8 +121,8 @@ export class FailoverConnection implements CallLayer {
   }
 
   /**
-   * A unary call. Reads are retried on other endpoints while these answer Unavailable; writes only
-   * when the request was certainly not sent.
+   * Makes a unary call. A read that fails with Unavailable is retried on other endpoints. A write is retried only if it
+   * was certainly not sent, or the server rejected it.
    * @throws EtcdError
    */
   call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options: CallOptions = {}): Promise<Res> {
@@ -216,15 +216,19 @@ export class FailoverConnection implements CallLayer {
     if (error.code === Code.Unavailable) this.#recordUnavailable(error, slot, retry.beganMs);
     if (isLastAttempt || !isCallRetryable(error, retry.write, this.#balancer.size)) throw failure;
     if (slot !== undefined) tried.add(slot);
-    // Pause and start a new round once all reachable endpoints were tried (an undefined `slot` implies that). Do not
-    // wait for an unreachable member: a member that just rejected the call may accept it a moment later.
+    // Pause and start a new round once all reachable endpoints were tried; an undefined `slot` means that none is left.
+    // Do not wait for an unreachable member to come back, since a member that just rejected the call may accept it a
+    // moment later.
     if (slot === undefined || !this.#balancer.hasUntriedEndpoint(tried)) {
       tried.clear();
       await this.#pause(retry, error, slot);
     }
   }
 
-  /** @throws EtcdError when no member could be reached within `reachTimeoutMs` */
+  /**
+   * Reports the endpoint to the balancer as failed.
+   * @throws EtcdError if no member could be reached within `reachTimeoutMs`
+   */
   #recordUnavailable(error: RpcError, slot: BalancerEndpoint | undefined, beganMs: number): void {
     if (slot !== undefined) this.#balancer.failed(slot);
     const { reachTimeoutMs } = this;
@@ -272,8 +276,8 @@ export class FailoverConnection implements CallLayer {
           },
         );
     }).finally(() => {
-      // If the call was also sent to another member, abort the unanswered attempt, which would keep the process
-      // running.
+      // If the call was sent to two members, abort the attempt that is still pending. It would otherwise keep the
+      // process running.
       if (moved) over.abort();
       release();
     });
@@ -467,7 +471,7 @@ export class FailoverConnection implements CallLayer {
       throw (
         failure ?? new EtcdError(new RpcError(channelClosedStatus, { unsent: true }), this.#endpointName(undefined))
       );
-    // Members that did not respond get no calls for a while.
+    // Mark the other endpoints that this login tried as failed, so that they get no calls for a while.
     for (const slot of tried) if (slot !== answer.slot) this.#balancer.failed(slot);
     this.#token = answer.token;
     if (answer.token !== '') tokens?.save(answer.token);
@@ -483,7 +487,7 @@ export class FailoverConnection implements CallLayer {
   }
 }
 
-/** The same message as in Go's client. */
+/** The error for a request with an invalid Unicode string. The message is the same as in Go's client. */
 const invalidUtf8Error: Status = {
   code: Code.Internal,
   message: 'grpc: error while marshaling: string field contains invalid UTF-8',

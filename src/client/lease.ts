@@ -14,16 +14,16 @@ import { clientClock, sleepOrCancel } from './timers.ts';
 /** Pause before the stream is opened again, ms. */
 const resumeMs = 500;
 /**
- * After this long without a response, keepalives move to another endpoint, ms: a machine that lost power does not close
- * its connections. The old stream stays open until either one responds, since the cluster may merely be slow. The
- * timeout doubles each time that all endpoints have timed out.
+ * How long to wait for a keepalive response before moving to another endpoint, in ms. A timeout is needed because a
+ * machine that lost power does not close its connections. The old stream stays open until either stream gets a
+ * response, since the cluster may merely be slow. The timeout doubles each time that all endpoints have timed out.
  */
 const responseTimeoutMs = 2000;
 /** Pause before a single renewal is tried again, ms. */
 const renewOnceRetryMs = 50;
 /**
- * Renewals that are due within this window are sent now, ms. A program with thousands of leases then scans them a few
- * times per second, not once per lease.
+ * Renewals that fall due within this many ms are sent together. This batching lets a program with thousands of leases
+ * scan them a few times per second, rather than once for every renewal.
  */
 const renewalBatchWindowMs = 100;
 
@@ -102,8 +102,8 @@ export class LeaseKeeper {
   }
 
   /**
-   * Renews a lease until `stop` is called or the lease is lost. `ttlSeconds` is the assumed TTL
-   * until the first answer.
+   * Renews a lease until `stop` is called or the lease is lost.
+   * @param ttlSeconds  the TTL to assume until the first keepalive response reports the real one
    */
   keep(id: bigint, ttlSeconds: number): KeptLease {
     const kept = new KeptLease(this, id, ttlSeconds);
@@ -120,7 +120,8 @@ export class LeaseKeeper {
   /**
    * Renews a lease once, over a dedicated stream. Retries while members are unreachable, as etcd's client does;
    * renewing twice is harmless.
-   * @throws LeaseExpiredError if the lease does not exist; EtcdError on timeout, with the last failure as its cause
+   * @throws LeaseExpiredError if the lease does not exist
+   * @throws EtcdError on timeout, with the last failure as its cause
    */
   async once(id: bigint, options: CallOptions = {}): Promise<LeaseKeepAliveResponse> {
     const began = performance.now();
@@ -235,7 +236,7 @@ export class LeaseKeeper {
         }
         if (kept.nextAt <= now + renewalBatchWindowMs) {
           everyMs = Math.min(everyMs, kept.everyMs);
-          // If no answer comes, try again soon.
+          // Schedule an early retry in case this renewal gets no response.
           kept.nextAt = now + resumeMs;
         }
         next = Math.min(next, kept.nextAt, kept.deadline);
@@ -271,7 +272,7 @@ export class LeaseKeeper {
     const { length } = this.#connection.endpoints;
     if (this.#currentStream === undefined || length < 2) return false;
     const waitLimitMs = responseTimeoutMs * 2 ** Math.floor(this.#timeoutCount / length);
-    // Renewals are answered in order, so the first one has waited longest.
+    // Renewals are answered in order, so the first unanswered one in `sentAt` has waited longest.
     const [[first = now] = []] = this.#currentStream.sentAt.values();
     return now - Math.max(first, this.#currentStream.heardAt) >= waitLimitMs;
   }
@@ -335,7 +336,7 @@ export class LeaseKeeper {
       return;
     }
     this.#connection.streamFailed(line.slot);
-    // Renewals have already moved to another stream.
+    // There is no need to reconnect if renewals have already moved to another stream.
     if (this.#currentStream !== undefined && this.#currentStream !== line) return;
     this.#currentStream = undefined;
     this.#connection.forgetToken();

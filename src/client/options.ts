@@ -16,7 +16,7 @@ export type ChannelFactory = (endpoint: ChannelTarget, options: ChannelOptions) 
 /** Monotonic time, and timers that keep the process running. */
 export type LeaseClock = Pick<Clock, 'mono' | 'after'>;
 
-/** Stores the login token for other clients of the same user. */
+/** Stores an auth token, so that other clients of the same user can reuse it instead of logging in. */
 export interface TokenStore {
   /** The stored token, if there is one. */
   load(): string | undefined;
@@ -56,7 +56,11 @@ const tlsOptionSchema = {
   serverName: true,
 } satisfies OptionSchema<Exclude<TlsOptions, () => unknown>>;
 
-/** @throws TypeError; Node's own error for files that cannot be read */
+/**
+ * Converts the caller's TLS options to a channel's TLS settings.
+ * @throws TypeError for invalid options
+ * @throws Node's own error if a file cannot be read
+ */
 export function resolveChannelTls(tls: TlsOptions | undefined): ChannelTls | undefined {
   // JavaScript programs write `tls: condition && { … }`, which may be false.
   if (!tls) return undefined;
@@ -188,7 +192,7 @@ export function parseEndpoint(text: string, tls: boolean): ChannelTarget {
   const match = /^([a-z]+):\/\/(.*)$/i.exec(trimmed) ?? /^(unixs?):(.+)$/i.exec(trimmed);
   const scheme = match?.[1]?.toLowerCase() ?? '';
   const whole = match?.[2] ?? trimmed;
-  // Uses only the host and port of a URL, as etcd's client does, not user, path or query.
+  // Keep only the host and port of an HTTP URL, as etcd's client does. Drop any user, path or query.
   const rest = /^https?$/.test(scheme) ? whole.replace(/[/?#].*$/, '').replace(/^.*@/, '') : whole.replace(/\/+$/, '');
   if (rest === '') throw new TypeError(`bad endpoint "${text}"`);
   switch (scheme) {

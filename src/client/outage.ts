@@ -1,4 +1,4 @@
-/** Helpers that keep an ongoing wait alive while no member is reachable. */
+/** Retry helpers for operations that must keep waiting during a cluster outage instead of failing. */
 import { Code, RpcError } from '../api/status.ts';
 import { clientClock } from './timers.ts';
 import { sleep } from '../base/sleep.ts';
@@ -17,7 +17,11 @@ export const sleepBeforeOutageRetry = (signal: AbortSignal | undefined): Promise
 /** Whether a call or a new watch gave up because it could not be sent to any member. */
 export const isUnreachableError = (error: unknown): boolean => isClusterOutageError(error) && error.unsent;
 
-/** Repeats `attempt` for as long as no member can be reached. @throws its other errors; the signal's reason */
+/**
+ * Repeats `attempt` for as long as no member can be reached.
+ * @throws any other error from `attempt`
+ * @throws the signal's reason if it is aborted
+ */
 export async function retryWhileUnreachable<T>(attempt: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   for (;;) {
     try {

@@ -14,8 +14,8 @@
 import { compareVersions } from '../base/version.ts';
 
 /**
- * Whether a member sends a notification only after the events that it covers. Before 3.4.25 and
- * 3.5.8, etcd answered each request at once with its newest revision.
+ * Whether this etcd version sends a progress notification only after all events up to the notification's revision.
+ * Before 3.4.25 and 3.5.8, etcd answered each progress request immediately with its newest revision.
  */
 export function sendsProgressAfterEvents(version: string): boolean {
   const isBetween = (from: string, to: string): boolean =>

@@ -1,7 +1,7 @@
 /**
- * Decides which calls may be retried. A write is retried only if it was certainly not sent (`unsent`) or the server
- * rejected it; a read after any Unavailable. If the outcome of a write is unknown, the caller decides (guarantee
- * G-KV-16).
+ * Decides which calls may be retried. A read is retried after any Unavailable error. A write is retried only if it was
+ * certainly not sent (`unsent`), or the server rejected it. If the outcome of a write is unknown, the caller gets the
+ * error and decides whether to retry (guarantee G-KV-16).
  */
 import type { MethodDef } from '../api/gen/methods.ts';
 import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance } from '../api/gen/methods.ts';

@@ -17,8 +17,9 @@ export class WatchFragmentAssembler<T> {
   }
 
   /**
-   * Returns the items of all revisions that are complete, in order, and keeps the others.
-   * @param isContinued  whether the message has further fragments
+   * Adds the items of one message, and returns the items of all complete revisions in order. Buffers the items of the
+   * last revision if it may continue in the next fragment.
+   * @param isContinued  whether further fragments follow
    */
   take(items: T[], isContinued: boolean): T[] {
     const before = this.#partial;

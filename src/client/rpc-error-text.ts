@@ -16,7 +16,7 @@ const untranslatedErrors = new Set([
   'noPasswordUser',
 ]);
 
-/** The text of a failed call. */
+/** Formats the error of a failed call as etcdctl prints it. */
 export function formatRpcError(error: unknown): string {
   if (!(error instanceof RpcError)) return error instanceof Error ? error.message : String(error);
   const reason = etcdErrorName(error.status);

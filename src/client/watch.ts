@@ -30,16 +30,16 @@ const modRevisionOf = ({ kv }: Event): number => kv.modRevision;
 const resumeMs = 25;
 const resumeMsMax = 1000;
 /**
- * Bytes of events that may wait for a slow consumer. Above this, its watch is paused at the server,
- * so that it does not block the others on the stream.
+ * The maximum size of the events queued for a slow consumer, in bytes. Above this, the consumer's watch is paused
+ * (closed at the server), so that it does not block the other watches on the stream.
  */
 const queueBytesMax = 64 * 1024 * 1024;
 /** Memory that an event takes in addition to its key and value, bytes. */
 const eventBytes = 200;
 
 /**
- * Maximum number of watches awaiting the server's confirmation; further ones are sent later. A stream's cost per
- * message grows with the number of unsent messages.
+ * Maximum number of watches awaiting the server's confirmation; further create requests are held back. The limit exists
+ * because each message on a stream costs more as the stream's backlog of unsent messages grows.
  */
 const pendingCreatesMax = 256;
 
@@ -58,8 +58,9 @@ const resumable: ReadonlySet<Code> = new Set([Code.Unavailable, Code.OK, Code.In
 const requireLeader: CallOptions = { metadata: { hasleader: 'true' } };
 
 /**
- * Whether to open the stream again after this status. A cancellation that we did not cause usually
- * means that a proxy closed an idle stream. A learner serves no watches, but another endpoint may.
+ * Whether to reopen the watch stream after it ended with this status. A Canceled status that this client did not cause
+ * is retried, since it usually means that a proxy closed an idle stream. A learner's rejection is retried if there is
+ * another endpoint.
  */
 function mayResume(status: Status, endpoints: number): boolean {
   if (endpoints > 1 && etcdErrorName(status) === 'notSupportedForLearner') return true;
@@ -113,7 +114,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   onEnd: ((error: Error | undefined) => void) | undefined;
   /** Called with the server's response each time the watch is created, including after a reconnect. */
   onCreated: ((response: WatchResponse) => void) | undefined;
-  /** Called when the watch has lost its stream, or is paused. `onCreated` follows when it is back. @internal */
+  /** Called when the watch loses its stream or is paused. `onCreated` is called once it is reopened. @internal */
   onInterrupted: (() => void) | undefined;
   /**
    * Whether to start the watch one revision early and drop that revision's events. A member responds to progress
@@ -248,8 +249,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
     // For a fragment, report the revision of its last event. The header's revision is ahead of the events received so
     // far, so a program that resumed from it would miss events.
     let revision = response.fragment && last !== undefined ? last : responseRevision(response);
-    // After a reconnect, the server may resend events. Revisions are only ever delivered whole, so drop all events up
-    // to the last delivered revision.
+    // Drop events that the server resent after a reconnect. Comparing revisions is enough to find them: the assembler
+    // buffers fragments until a revision is complete, so the consumer never has only part of a revision.
     if (last !== undefined) {
       if (last < this.repeatsBefore) return;
       events = events.filter((e) => e.kv.modRevision >= this.repeatsBefore);
@@ -275,8 +276,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   }
 
   /**
-   * Called by WatchClient with a progress notification that the caller did not ask for: everything
-   * up to this revision was delivered.
+   * Advances `nextRevision` without delivering a batch. WatchClient calls this for a progress notification that the
+   * watch's consumer did not ask for.
    * @internal
    */
   passed(revision: number): void {
@@ -307,9 +308,11 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   }
 
   /**
-   * Iterates over the batches. Leaving the loop ends the watch. Several loops divide the batches
-   * among themselves. This is not a generator function, since a generator answers `return` only
-   * after the pending `next`, which may wait forever.
+   * Iterates over the batches. Leaving the loop cancels the watch. If several loops run at once, each batch goes to
+   * only one of them.
+   *
+   * This is not a generator function, since a generator handles `return` only after the pending `next`, which may wait
+   * forever.
    */
   [Symbol.asyncIterator](): AsyncGenerator<WatchBatch, void, void> {
     const over = { done: true, value: undefined } as const;
@@ -459,7 +462,7 @@ export class WatchClient {
     return watcher;
   }
 
-  /** Unconfirmed watches without a start revision. */
+  /** Returns the watches that have no start revision and that the server has not confirmed yet. */
   unconfirmed(): readonly Watcher[] {
     return this.#beginning.size === 0 ? [] : [...this.#beginning];
   }
@@ -523,7 +526,7 @@ export class WatchClient {
 
   /** Called by a watcher to continue: opens the watch at the server again. */
   goOn(watcher: Watcher): void {
-    // Without a stream, the watch is opened together with the next stream.
+    // If there is no stream now, do nothing: the watch is recreated when the next stream opens.
     if (this.#watchers.has(watcher) && this.#stream !== undefined) this.#create(watcher);
   }
 
@@ -584,7 +587,8 @@ export class WatchClient {
         try {
           opened = await this.#connection.stream(WatchRpc.watch, this.#options);
         } catch (error) {
-          // While the voters are down, a login may reach only a learner.
+          // Retry on the same errors as for a read. That includes a login rejected by a learner, which may be the only
+          // reachable member while the voters are down.
           if (error instanceof RpcError && isCallRetryable(error, false, this.#connection.endpoints.length)) {
             this.#failUnconnectedWatches(error.status);
             await sleep(clientClock, this.#nextPause(), this.#abort.signal);
@@ -616,8 +620,8 @@ export class WatchClient {
   }
 
   /**
-   * Ends watches that never found a member within the timeout, as other calls do. A watch that was
-   * confirmed once keeps trying.
+   * Fails the watches that could not reach any member within `reachTimeoutMs`, as a unary call would fail. A watch that
+   * the server has confirmed before keeps retrying.
    */
   #failUnconnectedWatches(status: Status): void {
     const { reachTimeoutMs = Infinity, endpoints } = this.#connection;
@@ -658,7 +662,7 @@ export class WatchClient {
     else watcher.receive(m);
   }
 
-  /** The answer to a progress request goes to all watches of the stream. */
+  /** Delivers the response to a progress request to all watches of the stream. */
   #onProgress(m: WatchResponse): void {
     if (this.#progress === undefined) return;
     const { requests, order } = this.#progress;

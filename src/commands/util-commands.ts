@@ -172,7 +172,8 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
       writeStdout(
         `Member ${hex(moved.memberId)} of cluster ${hex(moved.clusterId)} moved to ${flags.string('to')} at revision ${moved.revision}\n`,
       );
-      // A common mistake: with DIR=/data/, as shell completion writes it, "$DIR.new" is inside the data directory.
+      // Warn if the new directory is inside the old one. This is a common mistake: shell completion writes DIR=/data/
+      // with a trailing slash, so "$DIR.new" becomes /data/.new.
       if (resolve(flags.string('to')).startsWith(`${resolve(flags.string('data-dir'))}${sep}`))
         writeStderr(
           `${flags.string('to')} is inside the old data directory: move it elsewhere before you start the member, or deleting the old directory will delete the new one too\n`,

@@ -38,7 +38,10 @@ export interface PlanContext extends Pick<ConsoleRequest, 'access' | 'clock' | '
 }
 
 export interface BatchPlanner {
-  /** The part of the request that goes into the plan id. Requests with equal values give equal plans at a revision. */
+  /**
+   * The part of the request from which the plan id is computed. Two requests with equal `identity` produce the same
+   * plan at the same revision.
+   */
   readonly identity: unknown;
   /** The ranges that the batch reads; empty if its keys are known only after planning. */
   readonly reads: readonly WireRange[];
@@ -204,7 +207,10 @@ const createCaller = ({ access, signal }: PlanContext): RpcCaller => ({
   call: (method, request) => access.client.call(method, request, { timeoutMs: clusterCallTimeoutMs, signal }),
 });
 
-/** The keys with a prefix; with `one`, that key alone. gRPC does not accept an empty key. */
+/**
+ * Returns the range of all keys with the prefix `key`, or only that key if `one` is set. An empty key becomes a zero
+ * byte, since etcd rejects empty keys.
+ */
 const keyRange = (key: Uint8Array, one = false): WireRange => ({
   key: key.length === 0 ? new Uint8Array(1) : key,
   rangeEnd: one ? emptyBytes : prefixEnd(key),

@@ -90,7 +90,10 @@ export class BatchRunScheduler {
       }));
   }
 
-  /** The running and interrupted batches, which could not be resumed or undone if the console exited. */
+  /**
+   * The batches that are running or were interrupted. If the console exited now, they could no longer be resumed or
+   * undone.
+   */
   get unfinished(): readonly { readonly keys: readonly JsonBytes[]; readonly revision: number }[] {
     return this.jobs.all
       .filter(({ isActive, isOffered }) => isActive || isOffered)
@@ -120,7 +123,7 @@ export class BatchRun {
   readonly ended: Promise<void>;
   /** Resolves when the batch is asked to stop. */
   readonly stopped: Promise<unknown>;
-  /** Aborted when nothing more may be written. */
+  /** Aborted when the batch must stop writing. */
   readonly signal: AbortSignal;
   done = 0;
   end: () => void = () => undefined;
@@ -136,8 +139,8 @@ export class BatchRun {
   readonly stop = (): void => this.#stop.abort();
 
   /**
-   * Sends a progress line to the page, and stops the batch if the page no longer reads. Resolves to whether it was
-   * sent.
+   * Sends a progress line to the browser page. Stops the batch if the page does not read the line in time.
+   * @returns whether the line was sent
    */
   async report(line: BatchProgressMessage): Promise<boolean> {
     this.done = line.done;

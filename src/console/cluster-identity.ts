@@ -66,7 +66,7 @@ export async function createStoreIdentityProof(
     // First try to hash the same key range as in the previous proof. This may fail if the user has lost permission to
     // read these keys, or if their values have grown.
     const same = await prove(access, parseProof(before.split('/')[1] ?? ''), signal).catch(() => undefined);
-    // Keep using that key range if it still has at least half of the number of keys that a proof can hash.
+    // Keep the previous proof's key range if it still has at least half as many keys as a proof can hash.
     if (same !== undefined && same.keys >= provingKeys / 2) return same;
   }
   // Sample a few values first. Ignore a failure, since large values may time out on a slow connection.
@@ -97,7 +97,8 @@ async function prove(
   const revision = header?.revision ?? 0;
   const isLarge = exceedsValueBudget(kvs);
   const last = kvs.at(-1);
-  // Bound the range: otherwise etcd counts all keys on every read.
+  // End the proof's range after the last hashed key. Otherwise etcd would count all remaining keys each time the proof
+  // is checked.
   const hasEnd = last !== undefined && kvs.length === provingKeys && last.key.length <= endBytesMax;
   const proof: Proof = {
     range: hasEnd ? toAccessRange({ key: read.key, rangeEnd: keyAfter(last.key) }) : range,
@@ -126,7 +127,7 @@ function hashKeyValues(kvs: readonly KeyValue[], keysOnly: boolean): string {
 /**
  * Whether the console is now connected to a different cluster than the one that the page shows.
  * @param shown  the cluster that the page shows: its ID or a store proof; empty or undefined if unknown
- * @throws RpcError if no member responds: the next one to respond could belong to another cluster
+ * @throws RpcError if no member responds, since the cluster's identity then cannot be confirmed
  */
 export async function isConnectedToOtherCluster(
   access: ClusterAccess,

@@ -168,7 +168,7 @@ export class WebConsole {
     this.#pageHeaders = pageHeaders(options.page);
   }
 
-  /** Creates a token that opens the console without a login, as long as the console is served. */
+  /** Creates a token that opens the console without a login. It stays valid until the console stops. */
   invite(access: ClusterAccess): string {
     return this.#sessions.add(access, { lasting: true });
   }
@@ -362,8 +362,8 @@ export class WebConsole {
   }
 
   /**
-   * Rejects a request without a valid session. Queries the auth status afresh, since the page keeps this response until
-   * it is reloaded.
+   * Rejects a request that has no valid session. Bypasses the cached auth status when choosing the error, since the
+   * page keeps showing that error until it is reloaded.
    */
   async #refuseUnauthenticated(response: HttpResponse): Promise<void> {
     if (await this.#logins.hasUsers(true)) fail(response, 401, { error: 'log in first', reason: 'login' });

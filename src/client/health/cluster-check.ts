@@ -25,8 +25,8 @@ import { sleep } from '../../base/sleep.ts';
 /** Timeout of one probe, ms. */
 const probeTimeoutMsDefault = 3_000;
 /**
- * How long to wait for responses before also probing the peer URLs of the remaining members, ms. Otherwise a machine
- * that drops packets would cost two full timeouts.
+ * How long to wait for responses at the client URLs before also probing the peer URLs of members that have not
+ * responded, in ms. Probing them one after the other would cost two full timeouts for a machine that drops packets.
  */
 const graceMs = 500;
 /** How long two disconnected members are given to reconnect, ms. */

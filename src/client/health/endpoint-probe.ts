@@ -32,7 +32,7 @@ export type ProbeFailureKind =
 export interface ProbeFailure {
   readonly kind: ProbeFailureKind;
   readonly text: string;
-  /** An endpoint that would work instead. */
+  /** An endpoint to suggest to the user in place of the one that failed. */
   readonly instead?: string | undefined;
   /** Set if the endpoint accepts connections but never responds, which means that the process hangs. */
   readonly hangs?: boolean | undefined;
@@ -63,7 +63,10 @@ export interface EndpointProbe {
   readonly given: boolean;
   readonly failure?: ProbeFailure | undefined;
   readonly status?: StatusResponse | undefined;
-  /** The smallest possible skew between the member's clock and this machine's; absent if the member sent no time. */
+  /**
+   * How far the member's clock is ahead of this machine's, in ms. This is the smallest skew that is consistent with the
+   * response. Absent if the member sent no time.
+   */
   readonly clockAheadMs?: number | undefined;
   readonly certificate?: CertValidityPeriod | undefined;
   /** Present even when the login is refused, since members serve their metrics without a login. */
@@ -133,7 +136,7 @@ export function canonicalEndpointAddress({ secure, address }: ChannelTarget): st
   return `${secure ? 'https' : 'http'}://${address}`;
 }
 
-/** Returns false only when the name certainly has no address; a slow resolver proves nothing. */
+/** Whether a host name resolves. A lookup that times out counts as true, since the name may still have an address. */
 export async function isHostResolvable(host: string, { lookup, probeTimeoutMs }: ProbeOptions): Promise<boolean> {
   const found = lookup(host).then(
     () => true,
@@ -226,7 +229,8 @@ export function probeHttp(
         failure: failure.kind === 'silent' && isConnected ? { ...failure, hangs: true } : failure,
       });
     };
-    // The certificate is verified below, by the same rules as for calls.
+    // Turn off Node's automatic certificate check. The code below verifies the certificate by the same rules as for
+    // gRPC calls.
     const secure = { ...options, secureContext: tls?.context, rejectUnauthorized: false };
     const request = tls === undefined ? httpRequest(options) : httpsRequest(secure);
     request.on('error', failed);

@@ -1,6 +1,6 @@
 /**
- * Lists the members of a cluster, even if the first endpoint is partitioned from the others. Such a member accepts the
- * call, but cannot verify the caller's token.
+ * Lists the members of a cluster. Tries several endpoints, since a member that is partitioned from its peers accepts
+ * the call but cannot verify the caller's token.
  */
 import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Cluster } from '../../api/gen/methods.ts';

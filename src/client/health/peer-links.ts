@@ -31,7 +31,7 @@ function reportsConnection(
  * neither reports a connection.
  */
 function areDisconnected(a: bigint, b: bigint, observations: readonly Observation[]): boolean {
-  // A member that has a leader is receiving messages from it.
+  // If one of the two reports the other as its leader, it is receiving messages from it, so they are connected.
   if (
     observations.some(
       (s) =>
@@ -67,8 +67,8 @@ export function clearStaleLearnerLeaders(observations: readonly Observation[]): 
 }
 
 /**
- * For each member, finds the peers that it is disconnected from although both are connected to others. Members without
- * any connection are left out: they are down or partitioned.
+ * Maps each member to the peers to which it has no connection. Considers only members that are connected to at least
+ * one peer; a member without any connection is down or partitioned.
  */
 export function findBrokenPeerLinks(
   ids: readonly bigint[],

@@ -63,8 +63,8 @@ export interface MemberHealth {
 function isConnectedToPeers(id: bigint, observations: readonly Observation[]): boolean | undefined {
   const views = observations.flatMap((s) => {
     const source = memberIdFromMetrics(s.metrics) ?? observedMemberId(s);
-    // Behind a load balancer, the status may come from a different member than the metrics. In that case, use only the
-    // metrics to decide whether their sender has a leader, since just one of the two members may be partitioned.
+    // Find out whether the member that sent these metrics has a leader. Ignore the status if it came from a different
+    // member, which can happen behind a load balancer: one of the two may be partitioned while the other is not.
     const leads = reportsHavingLeader(metricsIfSameMember(s) === undefined ? { metrics: s.metrics } : s) === true;
     if (source === id) return observedMemberId(s) === id ? [] : [{ active: leads, leads }];
     const series =

@@ -19,8 +19,8 @@ function findLeaderMetrics(observations: readonly Observation[]): ScrapedMetrics
 }
 
 /**
- * Returns a check for whether the leader received data from a member between two scrapes; undefined if the scrapes do
- * not show it.
+ * Returns a function that tells whether the leader received data from a given member between two scrapes of its
+ * metrics. Returns undefined unless both scrapes have the metrics of the same leader.
  */
 function leaderReceivedFrom(
   first: readonly Observation[],
@@ -59,8 +59,9 @@ export function findSuspectedSilentMembers(
 }
 
 /**
- * Returns the result of `findSuspectedSilentMembers` if the leader received data from some other member between the two
- * metrics scrapes. Otherwise returns none, since there may simply have been no heartbeat in that period.
+ * Returns the members that have stopped sending data to the leader, as found by `findSuspectedSilentMembers`. Returns
+ * none if the leader received nothing from any member between the two metrics scrapes, since there may simply have been
+ * no heartbeat in that period.
  */
 export function findSilentMembers(
   members: readonly Member[],

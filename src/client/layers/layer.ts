@@ -43,7 +43,10 @@ export interface CallLayer {
   readonly reachTimeoutMs?: number | undefined;
   /** Whether the server should send large event batches in fragments. */
   readonly wantsFragments?: boolean | undefined;
-  /** Whether the connection's metadata sets `hasleader`, which controls how a member without a leader handles calls. */
+  /**
+   * Whether the client's own gRPC metadata sets `hasleader`. If so, watches do not automatically move to another member
+   * when theirs has no leader.
+   */
   readonly choosesLeader?: boolean | undefined;
   /** The clock for lease keepalives; default: real time. @internal */
   readonly leaseClock?: LeaseClock | undefined;

@@ -188,7 +188,7 @@ export class LeasingLayer extends PassThroughLayer {
     }
   }
 
-  /** Reads the key in one transaction that also takes ownership, or finds the present owner. */
+  /** Reads a key and tries to take ownership of it in one transaction. If the key is already owned, finds its owner. */
   async #take(
     taking: PendingAcquisition,
     key: Uint8Array,
@@ -212,7 +212,7 @@ export class LeasingLayer extends PassThroughLayer {
         left(),
       )
       .catch((error: unknown) => {
-        // The lease is lost, which the session will soon notice. Until then, reads go to the members.
+        // The session's lease has expired or was revoked. Until the session notices that, reads bypass the cache.
         if (error instanceof EtcdError && error.reason === 'leaseNotFound') return undefined;
         throw error;
       });
@@ -288,8 +288,8 @@ export class LeasingLayer extends PassThroughLayer {
   // ---- writes
 
   /**
-   * Sends the request as a transaction that succeeds only if no other client owns the written keys. While it fails,
-   * asks the owners to release them.
+   * Sends a write as a transaction that succeeds only if no other client owns the written keys. If that condition
+   * fails, asks the owners to release the keys and tries again.
    */
   async #write(
     request: MessageInit<TxnRequest>,
@@ -489,7 +489,10 @@ export class LeasingLayer extends PassThroughLayer {
   }
 }
 
-/** Options for several calls that share one timeout. @throws EtcdError when it has passed */
+/**
+ * Lets several calls share one timeout. The returned function gives call options with the remaining time, and throws
+ * EtcdError once no time remains.
+ */
 function withSharedTimeout(options: CallOptions = {}): () => CallOptions {
   if (options.timeoutMs === undefined) return () => options;
   const end = performance.now() + options.timeoutMs;

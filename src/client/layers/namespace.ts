@@ -197,7 +197,7 @@ export class NamespaceTranslator {
     }
   }
 
-  /** Leaves out keys of the lease that are outside the prefix. */
+  /** Filters a lease's key list to the keys in the namespace, and removes their prefix. */
   #keys(r: LeaseTimeToLiveResponse): void {
     const { prefix } = this;
     r.keys = r.keys.filter((k) => hasPrefix(k, prefix)).map((k) => this.strip(k));

@@ -106,7 +106,9 @@ export class DoubleBarrier {
   }
 
   /**
-   * Resolves once all processes have left or died. @throws LeaseExpiredError; the signal's reason
+   * Resolves once all processes have left the barrier or died.
+   * @throws LeaseExpiredError if the session is lost
+   * @throws the signal's reason if it is aborted
    */
   async leave(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'leave');
@@ -135,7 +137,7 @@ export class DoubleBarrier {
     }
   }
 
-  /** The processes, in order of arrival. */
+  /** Reads the keys of the processes that have entered, in order of arrival, and the `ready` key. */
   async #readWaiters(
     signal: AbortSignal,
   ): Promise<{ waiters: readonly KeyValue[]; ready: KeyValue | undefined; revision: number }> {

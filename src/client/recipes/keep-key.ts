@@ -1,4 +1,4 @@
-/** Keeps a registration in the store for as long as its session lives. */
+/** Recreates a key, such as a service registration, if it is deleted while its session is still alive. */
 import { type Bytes, compare, op } from '../client.ts';
 import { LeaseExpiredError, WatchCanceledError } from '../errors.ts';
 import { responseRevision } from '../revision.ts';
@@ -21,9 +21,9 @@ export interface RegisteredKey {
 }
 
 /**
- * Writes a key again, attached to the session's lease, whenever it is deleted. A key that somebody
- * has overwritten is left alone, so that two processes with the same key do not compete for it.
- * Resolves when the session is lost, the client is closed, or the signal fires; never rejects.
+ * Recreates a key, attached to the session's lease, whenever it is deleted. If another client overwrites the key, it is
+ * left alone, so that two processes with the same key do not keep overwriting each other. Resolves when the session is
+ * lost, the client is closed, or the signal fires. Never rejects.
  */
 export async function recreateKeyWhenDeleted(
   session: Session,
@@ -42,7 +42,7 @@ export async function recreateKeyWhenDeleted(
         .then(op.put(key, value, { lease }));
       revision = responseRevision(await write.commit({ signal }).catch(rethrowAsLeaseExpired));
     } catch (error) {
-      // The lease was revoked, which the session would not notice until its next renewal.
+      // The lease was revoked. End the session now, since it would not notice that until its next renewal.
       if (error instanceof LeaseExpiredError) session.orphan();
       // A user with only write permission cannot watch the key. Wait longer in that case, since the member logs every
       // rejected attempt.

@@ -70,7 +70,8 @@ export async function withAbortReason<T>(signal: AbortSignal | undefined, run: (
 /**
  * Retries a write until it is acknowledged. If a member fails during the write, its outcome is unknown. `write` is then
  * called again with `again` set to true, so it must be idempotent.
- * @throws other errors of `write`; the signal's reason
+ * @throws any other error from `write`
+ * @throws the signal's reason if it is aborted
  */
 export function retryWriteUntilAcked<T>(write: (again: boolean) => Promise<T>, signal: AbortSignal): Promise<T> {
   return withAbortReason(signal, async () => {
@@ -96,9 +97,9 @@ export interface KeyEventFilter extends KeyRangeOptions {
 }
 
 /**
- * Resolves after the first matching change after `revision`; the caller then reads the keys again.
- * Also resolves when `revision` was compacted during a disconnect, since changes may have been
- * missed. Keeps waiting during an outage.
+ * Waits until one of the given `changes` happens after `revision`. Also resolves if `revision` was compacted during a
+ * disconnect, since changes may have been missed. In both cases the caller should read the keys again. Keeps waiting
+ * during an outage.
  * @throws the signal's reason
  */
 export function waitForKeyEvent(

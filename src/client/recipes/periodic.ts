@@ -73,7 +73,7 @@ export async function runPeriodically(
     try {
       return await runWhileHeld(client, key, mutex, options, task, signal);
     } catch (error) {
-      // An error after the lock was lost is not a failure: another process takes over.
+      // Ignore an error that follows the loss of the lock or a request to stop: another process takes over the task.
       if (signal.aborted) return 'again';
       throw error;
     } finally {

@@ -95,8 +95,8 @@ export abstract class QueueConsumer {
       const kv = await withAbortReason(signal, () => this.#first({ signal }, true)).finally(release);
       const name = kv.key.subarray(this.prefix.length);
       const [taken, taker] = [Buffer.concat([this.#taken, name]), Buffer.concat([this.#taker, name])];
-      // A unique token lets a retry recognise that its earlier attempt succeeded although the response was lost.
-      // Without it, this session would hold the item without ever processing it.
+      // Store a unique value with the claim, so that a retry can recognise that its earlier attempt succeeded although
+      // the response was lost. Otherwise this session would hold the item without ever processing it.
       const mark = `${uniqueTimestampName()}-${Math.random()}`;
       const move = (): Promise<ClientTxnResponse> =>
         this.client

@@ -207,7 +207,7 @@ function parseEndpoint(service: string, key: string, text: string): ServiceEndpo
   try {
     const { Addr, Metadata } = JSON.parse(text) as { readonly Addr?: unknown; readonly Metadata?: unknown };
     if (typeof Addr !== 'string' || Addr === '') return [];
-    // `api/v2/ADDRESS` is an endpoint of the service `api/v2`, not of `api`.
+    // Skip the keys of nested services: `api/v2/ADDRESS` is an endpoint of the service `api/v2`, not of `api`.
     return key.slice(service.length + 1).endsWith(`/${Addr}`) ? [] : [{ address: Addr, metadata: Metadata ?? null }];
   } catch {
     return [];

@@ -27,8 +27,8 @@ import { sleep } from '../../base/sleep.ts';
 /** Keys per page. Parsing a page takes a few milliseconds. */
 const pageKeys = 1000;
 /**
- * Pauses between attempts to read the prefix, and between checks that the view is current, ms. They double up to the
- * maximum.
+ * The initial pause between attempts to read the prefix, and between checks that the view is current, in ms. It doubles
+ * up to `pauseMsMax`.
  */
 const pauseMs = 10;
 const pauseMsMax = 1000;
@@ -229,7 +229,7 @@ export class ViewSynchronizer<T> {
     watcher.onInterrupted = () => {
       this.#currentAt = Infinity;
       this.#events.setStale(true);
-      // Cancel in a microtask, so that the client first records the member's failure.
+      // Defer the cancellation to a microtask, so that the client can first record that the watch's member failed.
       queueMicrotask(() => watcher.cancel());
     };
     watcher.onCreated = () => void this.check();

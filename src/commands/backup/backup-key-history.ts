@@ -149,7 +149,7 @@ class KeyHistoryReader implements BackupKeyHistory {
   /**
    * Adds the key's changes from the change segments after `from.revision`.
    * @param from  the backup's manifest, with `revision` set to the revision after which to read
-   * @returns if there is a gap of missing or corrupt changes, the revision after which changes resume
+   * @returns the revision after which changes resume, if missing or corrupt changes leave a gap
    */
   async #readChanges(from: Manifest, all: readonly Manifest[]): Promise<number | undefined> {
     const { storage, tool } = this.#all;

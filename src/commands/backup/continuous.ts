@@ -15,20 +15,20 @@ import { toBackupCommandError, withStorage } from './open-storage.ts';
 import { record, type RecorderOptions } from '../../backup/continuous/recorder.ts';
 
 /**
- * The interval at which watch events are processed in a batch, ms. Waking up for each event would cost more CPU time
- * than all other work. Batching delays every response on a connection, so the watch has its own. The recorded time of a
- * change is accurate to this interval plus the member's own batching delay (`memberGatherMs`).
+ * The interval at which watch events are processed in a batch, in ms. Waking up for each event would cost more CPU time
+ * than all other work. Batching delays every response on a connection, so the watch uses a separate connection. The
+ * recorded time of a change is accurate to this interval plus the member's own batching delay (`memberGatherMs`).
  */
 const batchIntervalMs = 250;
 /**
- * How long a call waits for one member before it is also sent to the next, ms. Detecting a hung member takes seconds,
- * and changes wait for these calls.
+ * How long a call waits for one member before it is also sent to the next, in ms. Detecting that a member hangs would
+ * take several seconds, and the backup of new changes would wait that long.
  */
 const hedgeDelayMs = 1000;
 
 /**
  * Records a continuous backup until it is told to stop.
- * @returns whether the backup location has all changes that the cluster had acknowledged by then
+ * @returns whether all changes that the cluster acknowledged before the stop were saved to the backup location
  */
 export async function runContinuousBackup(
   inv: CommandInvocation,
@@ -37,7 +37,8 @@ export async function runContinuousBackup(
   collectGarbageOnGrowthOnly();
   // The timers of a `Clock` do not keep the process alive.
   const keepAlive = setInterval(() => undefined, 2 ** 30);
-  // Create the backup directory only the first time. If it disappears later, its disk has been unmounted.
+  // Create the backup directory only when the location is first opened. If the directory disappears later, its disk has
+  // been unmounted, so it must not be created again.
   let make = true;
   return record({ ...options, log: (line) => writeStderr(`${line}\n`) }, (work) =>
     withStorage(

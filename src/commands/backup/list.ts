@@ -38,7 +38,8 @@ export const backupListCommand: CommandSpec = {
           ? `${JSON.stringify({ backups: entries.map(manifestToJsonObject), ...(spans.length > 0 ? { continuous: spans } : {}) })}\n`
           : await formatManifests(entries, format),
       );
-      // The location is not empty if its manifests are merely unreadable, so report an error.
+      // Exit with an error if no backup was listed and some manifests were unreadable, since the location only appears
+      // to be empty.
       return entries.length === 0 && problems.length > 0 ? ExitCode.Error : 0;
     });
   },

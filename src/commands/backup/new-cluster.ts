@@ -17,8 +17,8 @@ export interface RestoredClusterOrigin {
 
 const tokenFlag = 'initial-cluster-token';
 /**
- * The recommended revision bump. It exceeds the revisions that clients can have seen since a backup: eleven days at
- * 1,000 writes per second.
+ * The recommended `--bump-revision`. It must exceed the number of revisions that clients can have seen since the
+ * backup. One billion covers eleven days at 1,000 writes per second.
  */
 const advisedBump = 1_000_000_000;
 /** Above this fraction of the quota, the first writes may exceed the quota. */
@@ -106,8 +106,8 @@ export function adviseOnQuota(sizeBytes: number, revision: number, quotaBytes = 
 }
 
 /**
- * Without a revision bump, clients that have seen a later revision keep stale caches, and their watches miss the next
- * changes.
+ * Returns advice to use `--bump-revision` if clients may have seen revisions that the restored cluster will reuse. Such
+ * clients would keep stale caches, and their watches would miss the next changes.
  * @param seen  the highest revision that the cluster is known to have reached; undefined if later changes may be
  * unrecorded
  */

@@ -12,11 +12,12 @@ import { toBackupCommandError, withStorage } from './open-storage.ts';
 import { parseBackupOutputFormat } from './print.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
-/** @throws CommandError, as a single run would */
+/** @throws CommandError for an invalid setting, with the same error as a one-off `backup run` */
 export async function checkBackupServiceSettings(inv: CommandInvocation): Promise<void> {
   await parseBackupOutputFormat(inv);
   const location = inv.flags.string('to');
-  // A missing directory may be a disk that is not mounted yet. A URL, a file or an empty name is a mistake.
+  // Accept a directory even if it is missing, since its disk may not be mounted yet. Validate anything else (a URL, a
+  // file or an empty name) by opening it as a backup location.
   const isDirectory = /^([a-z][a-z0-9+.-]+:|$)/i.test(location) ? false : isDirectoryOrMissing(location);
   if (!isDirectory) await withStorage(inv, 'to', async () => undefined);
   try {

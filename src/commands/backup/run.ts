@@ -102,8 +102,8 @@ async function backUpOnce(
           },
         });
         return making.catch(async (error: unknown) => {
-          // Revoke the marker leases that the failed attempt granted (leases that prove that a later snapshot contains
-          // a backup's data). Otherwise a backup job that always fails would accumulate leases.
+          // Revoke the marker leases that the failed attempt granted. Otherwise a backup job that always fails would
+          // accumulate leases. (A marker lease proves that a later snapshot contains a backup's data.)
           await revokeMarkerLeases(cluster, left);
           if (error instanceof backups.BaseMismatch) return attempt(0);
           throw error;

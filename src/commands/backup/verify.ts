@@ -13,7 +13,10 @@ import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
 import { parseRestoreSelection } from './restore-selection.ts';
 import { createStopSignal } from '../process/signals.ts';
 
-/** Returns the result for a valid backup. @throws if it is corrupt */
+/**
+ * Verifies one backup, and returns the text to print for it.
+ * @throws if the backup is corrupt
+ */
 async function check(
   { backups, offline, tool, storage, quiet }: BackupContext,
   keys: DecryptionKeyRing,
@@ -42,7 +45,10 @@ async function check(
   }
 }
 
-/** Reads manifests and the state of continuous backups, but no data. */
+/**
+ * Checks the age of the backups against `--max-age`. Reads only manifests and the state of continuous backups, not the
+ * backed-up data.
+ */
 async function checkAge(inv: CommandInvocation, { backups, storage }: BackupContext): Promise<boolean> {
   const { describeBackupFreshness, assessBackupFreshness } = await import('../../backup/freshness.ts');
   const clusterId = inv.flags.string('cluster-id');
@@ -162,8 +168,8 @@ export const backupVerifyCommand: CommandSpec = {
         try {
           writeStdout(`${manifest.name}: ${await check(all, keys, last, manifest)}\n`);
         } catch (error) {
-          // While this command reads for hours, old backups may be removed as usual. But if the
-          // user named the backup, its absence is an error.
+          // Verification can take hours, so a backup may be pruned meanwhile. That is an error only if the user named
+          // the backup.
           if (inv.args.length === 0 && (await backups.wasBackupRemoved(storage, manifest))) {
             writeStdout(`${manifest.name}: was removed meanwhile\n`);
             removed++;

@@ -158,8 +158,8 @@ type Login = Pick<ClientOptions, 'username' | 'password' | 'token' | 'tokens'>;
 const passwords = new WeakMap<ParsedFlags, PasswordSource>();
 
 /**
- * A login that gets its password (from a file, a command or a prompt) only when needed, since the context may have a
- * stored token.
+ * Creates a login that loads its password (from a file, a command or a prompt) only when needed. The password may never
+ * be needed, since the context may have a stored token.
  */
 async function lazyLogin(flags: ParsedFlags, username: string): Promise<Login | undefined> {
   const file = flags.has('password-file') ? flags.string('password-file') : '';
@@ -195,7 +195,10 @@ async function resolveLogin(flags: ParsedFlags): Promise<Login> {
   return login.username === '' || login.password === '' ? {} : login;
 }
 
-/** Splits `name:password`. For a name alone, the password comes from its own flag or the user. */
+/**
+ * Returns the user name and password. The password is `password` if that is not empty, or else the part of `user` after
+ * a colon. If there is neither, prompts for it.
+ */
 export async function resolveUserAndPassword(
   user: string,
   password: string,

@@ -32,7 +32,7 @@ export interface ConfirmationOptions {
   readonly weight?: ConfirmationLevel;
   /** The endpoints of the cluster that the command changes, if they differ from the command's own endpoints. */
   readonly at?: readonly string[];
-  /** Whether the command runs without a cluster, so that no member list may be requested. */
+  /** Set if the command needs no running cluster. The confirmation check then must not request a member list. */
   readonly offline?: boolean;
 }
 
@@ -57,8 +57,8 @@ async function findProtectedByMemberUrls(inv: CommandInvocation): Promise<string
   if (![...readContexts(env).all.values()].some((context) => context.protected)) return undefined;
   const { endpoints } = await inv.client();
   const list = await inv.call(Cluster.memberList, { linearizable: false }).catch((error: unknown) => {
-    // Fail on a timeout, since the cluster might be a protected one. Other errors will be reported by the command's own
-    // call.
+    // Fail if the member list is unavailable, since the cluster might be a protected one. Ignore other errors here: the
+    // command's own call will report them.
     if (isTimeoutOrUnavailable(error)) throw error;
     return undefined;
   });
@@ -98,7 +98,10 @@ export async function requiredConfirmationPrompt(
     : undefined;
 }
 
-/** Whether the command may continue. `preview` is called only if its result will be shown. */
+/**
+ * Handles `--dry-run` and the confirmation prompt. Calls `preview` only if its result will be shown.
+ * @returns true if the command should make the change; false for a dry run, or if the user declines
+ */
 export async function confirmWithPreview(
   inv: CommandInvocation,
   preview: () => Promise<ActionPreview>,

@@ -129,8 +129,8 @@ const lockMsMax = 10_000;
 const lockPauseMs = 10;
 
 /**
- * Takes the lock, and checks that the file still exists: the previous holder may have deleted it,
- * and a lock on a deleted file excludes nobody.
+ * Tries to lock the open lock file, and returns whether the lock is now held. Returns false if the previous holder has
+ * deleted the file, since a lock on a deleted file excludes nobody.
  */
 function isHeld(fd: number, name: string, tryLock: (fd: number) => boolean): boolean {
   try {
@@ -250,9 +250,9 @@ function parseContextFlags(context: CliContext, globals: readonly FlagSpec[]): P
 }
 
 /**
- * Sets missing flags from the selected context: by `--context`, `TSETCD_CONTEXT`, or the current
- * one. The current context is not used when the command line names a cluster, so that its password
- * is not sent there.
+ * Fills in missing flags from the context that `--context` or `TSETCD_CONTEXT` names, or else from the current context.
+ * The current context is skipped if the command line names a cluster, so that the context's password is not sent to
+ * another cluster.
  * @throws CommandError
  */
 export function applyContextToFlags(
@@ -288,7 +288,7 @@ export function applyContextToFlags(
   flags.context = { name, protected: context.protected, keepsLogin: !selectsCluster && !ownLogin, env };
 }
 
-/** An endpoint without its optional parts, for comparison. */
+/** Normalizes an endpoint for comparison: lowercase, without an HTTP scheme or trailing slashes. */
 const normalizeEndpoint = (endpoint: string): string =>
   endpoint
     .trim()
@@ -297,8 +297,8 @@ const normalizeEndpoint = (endpoint: string): string =>
     .toLowerCase();
 
 /**
- * The name of the protected cluster that a command line connects to: by its context, or because a
- * protected context has the same endpoint. Undefined for unprotected ones.
+ * Returns the name of the protected context whose cluster the command connects to; undefined if there is none. This is
+ * either the selected context, or a protected context that has one of the command's endpoints.
  * @throws CommandError
  */
 export function protectedContextForFlags(flags: ParsedFlags, env: NodeJS.ProcessEnv): string | undefined {

@@ -88,8 +88,8 @@ export class CommandInvocation {
   }
 
   /**
-   * Reads flags from the environment, once and only after the arguments were found valid, as
-   * etcdctl does.
+   * Fills in flags from environment variables and the context. Only the first call has an effect. Call it after
+   * validating the arguments, which is the order that etcdctl uses.
    */
   readEnvironment(): void {
     if (this.#settled) return;
@@ -102,7 +102,8 @@ export class CommandInvocation {
       applyEnvironmentToFlags(this.flags, inherited, env, writeStderr);
       this.#applyContext();
     } else {
-      // The shell has already read the variables and reported problems.
+      // Read only the variables for the parent commands' flags. The shell has already read those for the global flags,
+      // and reported any problems.
       const variables = group.map((spec) => envVariableForFlag(spec.name));
       applyEnvironmentToFlags(
         this.flags,
@@ -163,7 +164,10 @@ export class CommandInvocation {
     }
   }
 
-  /** The only argument. @throws CommandError with this text when there is none, or several */
+  /**
+   * Returns the command's single argument.
+   * @throws CommandError with the message `usage` unless there is exactly one argument
+   */
   onlyArg(usage: string): string {
     const [arg] = this.args;
     if (this.args.length !== 1 || arg === undefined) throw badArgsError(usage);

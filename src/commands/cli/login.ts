@@ -56,9 +56,9 @@ export function runPasswordCommand(line: string): string {
 }
 
 /**
- * Stores a context's login token for this user until the cluster rejects it. A login costs the cluster a tenth of a
- * second, and the user may have to type a password. Returns undefined if the command line gives endpoints, user or
- * password, since those take precedence.
+ * Opens the store in which a context's auth token is kept between commands. Reusing the token avoids a login, which
+ * costs the cluster a tenth of a second and may need a typed password. Returns undefined if the command line overrides
+ * the context's endpoints, user or password.
  */
 export function openContextTokenStore(flags: ParsedFlags): TokenStore | undefined {
   const { context } = flags;

@@ -88,8 +88,8 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
   } catch (thrown) {
     const error = rpcErrorToCommandError(thrown);
     if (!(error instanceof OperationError)) throw error;
-    // Flush pending output before printing the error. A failure to flush is either this same error or a less important
-    // one.
+    // Flush pending output before printing the error. Ignore a failure to flush: it is either the error that is about
+    // to be printed, or a less important one.
     await drainStdout().catch(() => undefined);
     if (error.message !== '' || error.cause !== undefined) {
       const { reportCommandError } = await import('./report-error.ts');

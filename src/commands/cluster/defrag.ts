@@ -30,8 +30,9 @@ export const defragCommand: CommandSpec = {
   async run(inv) {
     let failures = 0;
     const endpoints = await resolveTargetEndpoints(inv);
-    // Wait without a timeout, since a member keeps defragmenting after the command times out. Starting on the next
-    // member meanwhile could cost an etcd cluster its quorum. etcdctl takes that risk.
+    // By default, wait for each member without a timeout. A member keeps defragmenting after a call times out, and
+    // starting on the next member meanwhile could cost an etcd cluster its quorum. When invoked as etcdctl, keep
+    // etcdctl's timeout despite that risk.
     const waits = inv.isTsetcd;
     const timeoutMs = waits && !inv.flags.given('command-timeout') ? undefined : inv.commandTimeoutMs;
     // Log in first, so that a failed login stops the command before any member is defragmented.

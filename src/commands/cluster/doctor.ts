@@ -75,7 +75,7 @@ async function examine(inv: CommandInvocation, typed: ReturnType<typeof captureC
     const options = await clientOptionsFromFlags(inv.flags);
     client = { ...options, endpoints: options.endpoints.filter((e) => e !== unresolvableEndpoint) };
   } catch (error) {
-    // Unusable certificates are reported as a finding, and prevent all other checks.
+    // If the certificates cannot be loaded, no other check can run, so report that as the only finding.
     if (!(error instanceof OperationError) || (await resolveEndpoints(inv.flags)).every((e) => e === '')) throw error;
     const remedy = 'check --cert, --key and --cacert: `cert check` shows what a file contains';
     const finding: DoctorFinding = { id: 'settings', severity: 'critical', what: error.message, remedy };

@@ -1,4 +1,4 @@
-/** For commands that contact every endpoint, or every member, separately. */
+/** Helpers for commands that contact each endpoint, or each member, separately. */
 import { Cluster } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import { Client } from '../../client/client.ts';
@@ -13,8 +13,8 @@ import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 
 /**
- * The given endpoints, or with `--cluster` the client URLs of all members.
- * @throws CommandError when the members cannot be listed, with exit code 1 also for a refused login
+ * Returns the given endpoints, or with `--cluster` the client URLs of all members.
+ * @throws CommandError if the members cannot be listed. The exit code is 1 even if the cause is a rejected login
  */
 export async function resolveTargetEndpoints(inv: CommandInvocation): Promise<readonly string[]> {
   inv.readEnvironment();

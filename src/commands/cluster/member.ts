@@ -123,8 +123,8 @@ function notListed(error: unknown): CommandError {
 }
 
 /**
- * Shows the fault tolerance before and after the change: always with a confirmation prompt, otherwise only on a
- * terminal and if it decreases.
+ * Asks for confirmation of a membership change if necessary. A prompt always shows the fault tolerance before and after
+ * the change. Without a prompt, the fault tolerance is shown only on a terminal, and only if it decreases.
  */
 async function confirmMembershipChange(
   inv: CommandInvocation,
@@ -143,8 +143,8 @@ async function confirmMembershipChange(
   };
   const isWatched = process.stderr.isTTY === true;
   const looksFirst = inv.isTsetcd && (isWatched || check !== undefined);
-  // A failed login stops the command. A failed health check of the members does not, since the cluster also validates
-  // the change.
+  // Log in first, so that a failed login stops the command. A failure of the health check below normally does not stop
+  // it, since the cluster also validates the change.
   if (looksFirst) await inv.client();
   const surveyed = looksFirst ? survey() : undefined;
   const found = await surveyed?.catch((error: unknown) => {
@@ -173,7 +173,10 @@ async function confirmMembershipChange(
   return true;
 }
 
-/** A new voter counts towards the quorum size immediately, but votes only once it is running. */
+/**
+ * Computes how adding a voter changes the fault tolerance. The new voter counts towards the quorum size immediately,
+ * but votes only once it is running.
+ */
 const withNewVoter = (present: readonly QuorumParticipant[]): FaultToleranceChange =>
   computeFaultToleranceChange(present, [...present, { learner: false, takesPart: false }], 'until the new member runs');
 
@@ -291,9 +294,9 @@ async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<s
 
 /**
  * Refuses to promote a learner that is stopped, hung or partitioned. It would count towards the quorum size
- * immediately, so a single-member cluster could neither write nor remove it again.
- * @throws CommandError also behind a gRPC proxy, which hides the learner's state, unless `--yes` confirms that it is
- * running
+ * immediately, so a single-member cluster could neither write nor remove it again. Also refuses behind a gRPC proxy,
+ * which hides the learner's state, unless `--yes` confirms that the learner is running.
+ * @throws CommandError if the promotion is refused
  */
 async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<void> {
   const { members, header } = await listMembers(clusterAccess(inv));
@@ -349,7 +352,7 @@ const promote: CommandSpec = {
           present.map((m) => (m.id === id ? { ...m, learner: false } : m)),
         ),
     };
-    // A dry run rejects what a real run would.
+    // Check the learner in a dry run too, so that it fails whenever the real promotion would be refused.
     if (inv.flags.bool('dry-run')) await checkLearnerRunning(inv, id);
     if (!(await confirmMembershipChange(inv, change))) return;
     if (inv.isTsetcd) await checkLearnerRunning(inv, id);

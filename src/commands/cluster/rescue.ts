@@ -145,8 +145,8 @@ function readSurvivors(inv: CommandInvocation, walDir: string): Promise<Survivin
         : await offline.measureRescueCopySpace(tool, { dataDir: newest.dataDir, walDir });
     return { found, beyond, space };
   };
-  // Pass an empty `dataDir`: a lock file may have to be created in any of the data directories, and under root it must
-  // get the owner of its own directory.
+  // Pass an empty `dataDir`, so that under root each new lock file gets the owner of its own directory. The tool may
+  // have to create a lock file in any of the data directories.
   return runOfflineTool(inv, read, '');
 }
 
@@ -234,11 +234,11 @@ interface PossiblyLiveMember {
 }
 
 /**
- * Refuses to rescue a cluster that still serves, or with a running member, which may have the
- * newest log.
+ * Refuses the rescue if the cluster is still serving, or if any member is running, since that member may have the
+ * newest raft log.
  *
- * @returns members whose state is unknown
- * @throws CommandError for members that run
+ * @returns the members whose state is unknown
+ * @throws CommandError if a member is running
  */
 async function refuseLiveCluster(
   inv: CommandInvocation,
@@ -281,15 +281,17 @@ async function refuseLiveCluster(
       ...answers.filter(isServing).flatMap((m) => m.status?.header?.memberId ?? []),
     ];
     const hasLeft = (s: SurvivingMember): boolean => isRescued(s) || servingIds.some((id) => s.removed.has(id));
-    // Do not compare commit indexes if the survivor has removed members of the serving cluster, unless this command
-    // rescued it. A member restarted with `--force-new-cluster` commits its own entries, so its index proves nothing.
+    // Decide whether the survivor's commit index can be compared with the running leader's. It cannot if the survivor
+    // was restarted with `--force-new-cluster`: it then removed the serving members and committed entries of its own. A
+    // survivor that this command rescued earlier can still be compared.
     const isComparable = isRescued(newest) || !hasLeft(newest);
     if (wasBootstrappedAgain(newest, now) || (isComparable && (await isLeaderBehind(inv, newest, answers))))
       throw new CommandError(
         ExitCode.Error,
         `${at}, but the cluster was bootstrapped again without the data in ${newest.dataDir}, which may be the only copy. ` +
           'To continue with the data in that directory, stop the running members and run this command again; all writes since the new bootstrap are then lost. ' +
-          // An etcd member that starts empty alongside restored members never gets their data unless it is re-added.
+          // The message advises replacing the member because an etcd member that starts empty alongside restored
+          // members never gets their data unless it is re-added.
           `To continue with the running cluster's data, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
       );
     const isOut = now !== undefined && !now.some((m) => isHere(m.ID));

@@ -82,7 +82,7 @@ const save: CommandSpec = {
   },
 };
 
-/** A command that older releases had here, and that now belongs to the offline tool. */
+/** Creates an alias for a `util snapshot` subcommand, which older releases offered directly under `snapshot`. */
 function movedToUtilCommand(name: 'status' | 'restore', summary: string): CommandSpec {
   return {
     name,

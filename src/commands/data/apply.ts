@@ -15,7 +15,7 @@ import { openKeyValueFile } from '../../bulk/formats/key-value-file.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
-/** Keys that are read at a time while the changes are planned; their values are in memory. */
+/** The number of keys read at a time while planning the changes. Their values are held in memory. */
 const lookupBatchKeys = 100;
 /** Maximum total size of the key-value pairs, which are held in memory; `import` has no such limit. */
 const bytesMax = 256 * 1024 * 1024;
@@ -23,8 +23,8 @@ const bytesMax = 256 * 1024 * 1024;
 const depthMax = 32;
 const fileExtensions = /\.(ya?ml|json|jsonl|ndjson|env)$/i;
 /**
- * Files that may contain keys but are read only when named explicitly, since in a directory they often serve another
- * purpose.
+ * Matches the files that are skipped when a directory is read, since such files often serve another purpose. They are
+ * read only when named explicitly.
  */
 const explicitOnlyExtensions = /^\.env\.|\.(csv|tsv|properties)$/i;
 
@@ -100,7 +100,7 @@ async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKe
 }
 
 /**
- * Refuses to prune keys that are in a file skipped because of its extension.
+ * Refuses `--prune` if it would delete a key that is defined only in a file that was skipped because of its extension.
  * @throws CommandError
  */
 async function refusePruningSkippedFiles(

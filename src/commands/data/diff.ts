@@ -67,7 +67,7 @@ function formatDifference(d: KeyValueDiff, keysOnly: boolean, byLine: LineDiffer
   return head + value('-', d.old) + value('+', d.new);
 }
 
-/** The differing lines; undefined when a value cannot be decoded. */
+/** Returns the line diff of a key's two values; undefined if a value cannot be decoded. */
 type LineDiffer = (d: KeyValueDiff) => readonly string[] | undefined;
 
 async function decodedLines(show: Show): Promise<LineDiffer> {
@@ -83,8 +83,8 @@ async function decodedLines(show: Show): Promise<LineDiffer> {
 }
 
 /**
- * Whether two values have the same decoded content. If decoding may hide a difference,
- * compares the bytes.
+ * Whether two values with different bytes have the same decoded content. Only JSON, YAML, MessagePack and text can
+ * count as equal, since decoding other formats may hide a difference.
  */
 function sameContent({ old, new: other }: KeyValueDiff, show: Show): boolean {
   if (old === undefined || other === undefined) return false;

@@ -68,7 +68,7 @@ async function countVersions(
         if (!(error instanceof EtcdError) || error.reason !== 'compacted' || compacted >= to) throw error;
       }
     }
-    // Do not count versions that were compacted meanwhile.
+    // The read hit a compacted revision. Start the count again, so that it includes no compacted versions.
     for (const one of counted) one.historyBytes = 0;
     compacted = Math.max(compacted, since ?? 0);
   }

@@ -29,8 +29,8 @@ function fileNameFor(key: string): string {
 }
 
 /**
- * Runs the editor and returns the saved content. The event loop continues meanwhile, so that
- * connections stay open for hours.
+ * Runs the editor and returns the saved content. Does not block the event loop, so that connections stay open even if
+ * editing takes hours.
  * @throws CommandError
  */
 async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Array> {

@@ -61,7 +61,7 @@ export const findKeysCommand: CommandSpec = {
     const start = pattern === undefined || isForPart ? prefix : utf8Bytes(globLiteralPrefix(pattern));
     const isCalledSo = (name: string): boolean =>
       tokens === undefined || matchesGlob(tokens, name) || (isForPart && matchesGlob(tokens, lastPart(name)));
-    // Use the more specific prefix to limit the search.
+    // Limit the search to the pattern's literal prefix if that narrows the given prefix.
     const range = prefixRange(
       start.length > prefix.length && Buffer.from(start).subarray(0, prefix.length).equals(prefix) ? start : prefix,
     );

@@ -157,7 +157,7 @@ async function makePlan(inv: CommandInvocation, settings: ImportSettings, file: 
   const job = new ImportPlan(inv, settings);
   const meter = await startProgressIndicator(inv, 'plan');
   const out = inv.flags.bool('dry-run') ? new BufferedStdout() : undefined;
-  // Exports are sorted, so that duplicates are adjacent.
+  // Track whether the keys are strictly ascending, as they are in an export. If so, the file has no duplicate keys.
   let last: Uint8Array = new Uint8Array(0);
   let ordered = true;
   try {

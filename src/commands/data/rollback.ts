@@ -23,7 +23,7 @@ const notes: Readonly<Record<RestoreNote, string>> = {
   leased: 'to be deleted despite an active lease: a running program may depend on them',
 };
 
-/** Plans a rollback, and then prints its notes. */
+/** Yields the changes of a rollback, then prints how many keys were treated specially, and why. */
 async function* planWithNotes(
   inv: CommandInvocation,
   prefix: Uint8Array,

@@ -1,4 +1,4 @@
-/** The processes of a local cluster: further instances of this program. */
+/** Starts and stops the child processes of a local cluster. Each one runs this same program. */
 import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';

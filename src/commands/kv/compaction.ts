@@ -34,7 +34,7 @@ export const compactionCommand: CommandSpec = {
       return { action: `compact the history before revision ${revision}; the newest is ${header?.revision ?? 0}` };
     };
     if (!(await confirmWithPreview(inv, preview))) return;
-    // Removing the old rows may take longer than the normal timeout.
+    // With `--physical`, wait without a timeout, since removing the old revisions from storage may take a long time.
     const physical = inv.flags.bool('physical');
     await inv.call(KV.compact, { revision, physical }, physical ? { timeoutMs: undefined } : {});
     writeStdout(`compacted revision ${revision}\n`);

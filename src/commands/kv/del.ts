@@ -17,7 +17,7 @@ import type { ActionPreview } from '../../ops/action-preview.ts';
 import { sleep } from '../../base/sleep.ts';
 import { processClock } from '../../host/process-clock.ts';
 
-/** Pause in which the user can still abort, when a range is deleted without `--range`, ms. */
+/** How long to pause before deleting a range without `--range`, in ms, so that the user can still abort. */
 const warningMs = 2000;
 /** Maximum number of keys that are listed before they are deleted. */
 const shownMax = 20;

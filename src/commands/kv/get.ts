@@ -76,7 +76,7 @@ function parseSortFlags(flags: ParsedFlags): { sortOrder: number; sortTarget: nu
   const target = by === '' ? SortTarget.KEY : sortTargets[by];
   if (target === undefined) throw new CommandError(ExitCode.BadFeature, `bad sort target ${flags.string('sort-by')}`);
   if (order === 'DESCEND') return { sortOrder: SortOrder.DESCEND, sortTarget: target };
-  // Ascending key order needs no sorting, since the store already returns keys in that order. Other sort targets do.
+  // Request an ascending sort only for targets other than the key. The store already returns keys in ascending order.
   const ascend = order === 'ASCEND' && target !== SortTarget.KEY;
   return { sortOrder: ascend ? SortOrder.ASCEND : SortOrder.NONE, sortTarget: target };
 }
@@ -130,8 +130,8 @@ async function openRangeSink(inv: CommandInvocation, head: RangeMetadata): Promi
 }
 
 /**
- * Prints the value unchanged, for files and pipes. A missing key is an error, since empty output
- * would look like its value.
+ * Prints the value unchanged, for files and pipes. A missing key is an error, since it would otherwise look like a key
+ * with an empty value.
  */
 async function printRawValue(inv: CommandInvocation, request: MessageInit<RangeRequest>): Promise<void> {
   if ((request.rangeEnd?.length ?? 0) > 0)

@@ -89,7 +89,10 @@ export async function writeIfUnchanged(
   throw revisionMismatchError(response.responses[0]?.responseRange?.kvs[0], revision);
 }
 
-/** The error when a key is not as it was at `revision`; 0 means that it did not exist. */
+/**
+ * Builds the error for a conditional write that failed because the key has changed.
+ * @param revision  the expected mod revision; 0 if the key was expected not to exist
+ */
 export function revisionMismatchError(now: KeyValue | undefined, revision: number): CommandError {
   const text =
     now === undefined

@@ -1,7 +1,8 @@
 /**
- * Reads a range of any size at one revision. The first page determines the revision, and the rest comes in one
- * response, which a compaction cannot interrupt. If that would be too large, it is read in parts, so that neither side
- * holds more than one part in memory: by RangeStream if the server supports it, otherwise in further pages.
+ * Reads a range of any size at one revision. The first page determines the revision. The remaining keys are normally
+ * read in one response, which a compaction cannot interrupt. If that response would be too large, they are read in
+ * parts, so that neither client nor server holds more than one part in memory. Parts are read with RangeStream if the
+ * server supports it, and otherwise as further pages.
  */
 import {
   RangeRequest_SortOrder as SortOrder,
@@ -59,9 +60,9 @@ export interface RangePart {
 }
 
 /**
- * The parts of a range, at least one. The next one is read when the caller asks for it. A request
- * that cannot be divided gives a single part.
- * @throws EtcdError, for a very long range also in the middle, since its revision may be compacted
+ * Yields a range in one or more parts. Each part is read when the caller asks for it. A request that cannot be
+ * paginated yields a single part.
+ * @throws EtcdError. This can happen after some parts were yielded, if the revision is compacted during a long read
  */
 export async function* readRangeInParts(
   reader: RangeReadOptions,
@@ -117,7 +118,8 @@ export async function* readRangeInParts(
     }
     return;
   } catch (error) {
-    // The server is too old for RangeStream, or it became unavailable and another one may take over.
+    // Fall back to reading pages if the server is too old for RangeStream, or has become unavailable. Another member
+    // may be able to serve the pages.
     if (!(error instanceof RpcError) || (error.code !== Code.Unimplemented && error.code !== Code.Unavailable))
       throw error;
     if (limit > 0 && rest.limit === 0) return;
@@ -174,7 +176,7 @@ async function* readPages(
   }
 }
 
-/** The messages of a RangeStream. The stream is paused while the caller works. */
+/** Yields the messages of a RangeStream call. The stream is paused while the caller processes a message. */
 export async function* readRangeStream(
   { client, timeoutMs }: RangeReadOptions,
   request: MessageInit<RangeRequest>,
@@ -213,7 +215,7 @@ export async function* readRangeStream(
           clearTimeout(timer);
           resolve();
         };
-        // Resume only after all received messages were returned.
+        // Resume the stream only now that the caller has consumed all received messages.
         stream.resume();
       });
       wake = undefined;

@@ -14,7 +14,7 @@ const otherMembersWaitMs = 1000;
 interface TimeQuery {
   /** The query sent to a member: `ago=600`, or `at=` with seconds since 1970. Members record times in whole seconds. */
   readonly query: string;
-  /** The time as shown to the user, who may have meant another day or time zone. */
+  /** The time as it was interpreted. It is shown to the user, who may have meant another day or time zone. */
   readonly when: string;
 }
 
@@ -69,7 +69,7 @@ async function queryMember(
       readonly now?: string;
     };
     if (typeof revision !== 'number' || typeof since !== 'string') return undefined;
-    // Earlier versions do not report their current time.
+    // Members that run an earlier release do not report their current time, so assume that their clock matches ours.
     const nowMs = now === undefined ? requestedMs : Date.parse(now);
     const isNear = nowMs >= requestedMs - clockSkewToleranceMs && nowMs <= Date.now() + clockSkewToleranceMs;
     return {
@@ -108,7 +108,10 @@ function queryAllMembers(
   return Promise.all(pending.map((one) => Promise.race([one, late])));
 }
 
-/** A member with a skewed clock would misinterpret an absolute time. */
+/**
+ * Whether the member's clock is accurate enough for this query. Clock skew affects an absolute time, but not a relative
+ * one (`ago`).
+ */
 const isClockReliable = ({ aheadMs }: RevisionAtResult, query: string): boolean =>
   query.startsWith('ago') || aheadMs === 0;
 

@@ -11,7 +11,10 @@ import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 /** Time and user of each revision, as far as the members know them. */
 export type RevisionInfoMap = ReadonlyMap<number, RevisionTimeAndUser>;
 
-/** The time and user columns: none if no time is known, and only the time if no change has a user. */
+/**
+ * Returns a function that formats the time and user cells of a change. Both cells are omitted if no time is known. The
+ * user cell is omitted if no change has a user.
+ */
 export function timeAndUserColumns(steps: readonly KeyChange[], known: RevisionInfoMap): (kv: KeyValue) => string[] {
   const hasUsers = steps.some(({ kv }) => known.get(kv.modRevision)?.user);
   return ({ modRevision }) => {
@@ -31,7 +34,7 @@ export function formatIsoTime(time: Date): string {
 const revisionsWithoutTime = (known: RevisionInfoMap, revisions: readonly number[]): readonly number[] =>
   revisions.filter((revision) => known.get(revision)?.time === undefined);
 
-/** Maximum time to wait for a member that is not the connected one, ms. It may be down. */
+/** Timeout for querying a member other than the connected one, in ms. It is short because that member may be down. */
 const otherMemberTimeoutMs = 2000;
 /** An unresponsive member is skipped for this long, ms. */
 const skipUnreachableMs = 60_000;

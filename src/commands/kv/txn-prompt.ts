@@ -18,7 +18,7 @@ interface Section<T> {
   readonly title: string;
   readonly example: string;
   readonly prompt: string;
-  /** What a line may begin with. */
+  /** The texts with which a line can begin, for completion. */
   readonly beginnings: readonly string[];
   /** Matches a line that ends with a partial key, captured in the last group. */
   readonly keyAtEnd: RegExp;

@@ -117,7 +117,7 @@ export const txnCommands: CommandSpec = {
   })),
 };
 
-/** Called with the words of a line that are ignored, as etcdctl ignores them. */
+/** Called with a line's extra arguments, which the parser ignores as etcdctl does. */
 export type ExtraArgsHandler = (words: readonly string[]) => void;
 
 /** Parses a `put`, `get` or `del` line. @throws CommandError */
@@ -148,7 +148,7 @@ export function parseTxnRequestOp(
   return { requestDeleteRange: parseDelRequest(flags, flags.args) };
 }
 
-/** Reads a section up to an empty line. @throws CommandError when the input ends before */
+/** Reads a section up to an empty line. @throws CommandError if the input ends before that line */
 function readSection<T>(input: TxnInput, parse: (line: string) => T): T[] {
   const out: T[] = [];
   for (;;) {

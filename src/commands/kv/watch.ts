@@ -92,8 +92,8 @@ async function fetchTimeLine(asker: RevisionInfoFetcher, { kv }: Event): Promise
 }
 
 /**
- * Opens watches that end when their member loses the leader. Otherwise they would stay silent, as
- * if nothing changed.
+ * Creates a watch client whose watches fail when their member loses its leader. Otherwise they would stay open but
+ * deliver nothing, as if no key had changed.
  */
 async function openWatchClient(inv: CommandInvocation): Promise<WatchClient> {
   return new WatchClient((await inv.client()).connection, { metadata: { hasleader: 'true' } });
@@ -120,7 +120,7 @@ function parseWatchLimit(flags: ParsedFlags): WatchLimit {
   return { count: flags.has('count') ? flags.int('count') : 0, forMs: flags.has('for') ? flags.duration('for') : 0 };
 }
 
-/** The first events of a batch. Events of one revision are never separated. */
+/** Truncates a batch to its first `count` events, plus any further events of the same revision as the last one. */
 function truncateBatch(batch: WatchBatch, count: number): WatchBatch {
   const last = batch.events[count - 1]?.kv?.modRevision;
   const end = last === undefined ? -1 : batch.events.findIndex(({ kv }) => (kv?.modRevision ?? 0) > last);

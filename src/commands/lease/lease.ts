@@ -26,7 +26,10 @@ export function parseLeaseId(text: string): bigint {
   );
 }
 
-/** Logs in, then makes a call whose error says what was attempted. A failed login is reported separately. */
+/**
+ * Makes a call, and reports its failure as `failed to WHAT lease (…)`. Logs in first, so that a failed login keeps its
+ * own message.
+ */
 async function callWithErrorContext<T>(inv: CommandInvocation, what: string, call: () => Promise<T>): Promise<T> {
   await inv.client();
   try {

@@ -14,8 +14,8 @@ export interface BoxTableStyle {
 }
 
 /**
- * A table for a terminal with this many columns. If it is too wide, columns without information are
- * removed; then rows and columns are swapped; then each row gets its own table.
+ * Renders a table to fit a terminal that is `columns` characters wide. If the table is too wide, tries these steps in
+ * order: drop the columns that are all empty or `false`; transpose the table; give each row its own table.
  */
 export function renderFittedBoxTable(
   header: readonly string[],

@@ -1,4 +1,4 @@
-/** Converts all lists to rows, for formats that print tables. */
+/** Converts list responses to rows, for the output formats that print tables. */
 import { enumName } from '../../api/enum-name.ts';
 import { Permission_Type as PermissionType } from '../../api/gen/authpb.ts';
 import { AlarmType, type ResponseOp } from '../../api/gen/etcdserverpb.ts';
@@ -9,7 +9,7 @@ import { createEtcdctlTableFormat } from './table.ts';
 import type { PrintOptions } from './print-options.ts';
 import { formatPaddedHexId } from '../../base/text/hex-id.ts';
 
-/** @param isContinued  the rows follow others with the same header */
+/** @param isContinued  true if these rows continue an earlier call's table, which has the same header */
 export type RowPrinter = (
   header: readonly string[],
   rows: readonly (readonly TableCell[])[],

@@ -43,7 +43,10 @@ const extraFormats: Readonly<Record<string, () => Promise<FormatFactory>>> = {
   yaml: async () => (await import('./yaml.ts')).yamlFormat,
 };
 
-/** Adds decoding to formats that print values as bytes; the others do it themselves. */
+/**
+ * Adds value decoding to the `simple` and `fields` formats, which print values as bytes. The other formats that support
+ * decoding do it themselves.
+ */
 async function addValueDecoding(
   format: string,
   table: OutputFormat,

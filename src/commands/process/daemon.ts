@@ -2,7 +2,7 @@
 import { splitHostPort } from '../../base/host-port.ts';
 import type { Log } from '../../base/log.ts';
 
-/** The exit code of a command that runs until a signal: a promise that never resolves. */
+/** A promise that never resolves. A command that runs until it gets a signal returns this in place of an exit code. */
 export const neverResolvingExitCode = new Promise<number>(() => {});
 
 /** Parses `host:port`, with IPv6 in brackets; undefined when it or the port number is invalid. */

@@ -71,13 +71,16 @@ export function writeStdout(data: string | Uint8Array): void {
 }
 
 /**
- * Writes standard output in the background. A range is read at one revision, which may be compacted
- * at any time, so a slow reader must not delay the reading.
+ * Queues standard output and writes it in the background. This keeps a slow consumer of the output from delaying a
+ * range read, whose revision may be compacted at any time.
  */
 class BackgroundOutput {
   /** While fewer bytes than this are queued, the command never waits for the reader of its output. */
   static readonly bytesMin = 16 * 1024 * 1024;
-  /** With this many bytes queued, the command waits for the reader without a time limit. Exceeds any one response. */
+  /**
+   * With this many bytes queued, the command waits for the reader of its output without a time limit. The value is
+   * larger than any single response.
+   */
   static readonly bytesMax = 2 ** 31;
   /** How long the command waits for a slow reader while the queue is between `bytesMin` and `bytesMax`, ms. */
   static readonly waitLimitMs = 1000;

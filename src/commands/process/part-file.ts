@@ -6,7 +6,7 @@ import { closeSync, fstatSync, fsyncSync, openSync, rmSync, statSync, writeSync 
 import { renamePath } from '../../host/platform/file-system.ts';
 import { resolveAtomicWriteTarget } from './atomic-write-target.ts';
 
-/** Another process began to write the same file; that process may still complete it. */
+/** Thrown if another process has started writing the same file. That process may still succeed. */
 export class ConcurrentFileWriteError extends Error {}
 
 export class AtomicFileWriter {
@@ -34,7 +34,11 @@ export class AtomicFileWriter {
     for (let at = 0; at < bytes.length;) at += writeSync(this.#fd, bytes, at);
   }
 
-  /** Makes the file durable, and gives it its name. @throws ConcurrentFileWriteError; the system's error */
+  /**
+   * Syncs the file, and renames it to its final name.
+   * @throws ConcurrentFileWriteError if another process has started writing the same file
+   * @throws the system's error if a file operation fails
+   */
   finish(): void {
     if (this.#name === undefined) return this.#close();
     fsyncSync(this.#fd);

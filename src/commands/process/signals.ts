@@ -6,9 +6,9 @@ import { parentIgnoresHangup, raiseSignal } from '../../host/platform/signals.ts
 import { signalDebounceMs } from '../../host/process.ts';
 
 /**
- * Returns a signal that is aborted at the first SIGINT or SIGTERM. A second one terminates the process immediately,
- * unless `busy` returns true because a resource must not be released yet. Call this only when there is something to
- * release; until then, signals should terminate the process as usual.
+ * Returns an AbortSignal that fires at the first SIGINT or SIGTERM. A second SIGINT or SIGTERM terminates the process
+ * immediately, unless `busy` returns true because a resource must not be released yet. Call this only once the command
+ * has something to release; until then, signals should terminate the process as usual.
  */
 export function createStopSignal(busy: () => boolean = () => false): AbortSignal {
   const abort = new AbortController();

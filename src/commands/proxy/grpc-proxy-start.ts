@@ -120,7 +120,7 @@ async function start(flags: ParsedFlags, log: ReturnType<typeof createLog>): Pro
   const endpoints = await resolveEndpoints(flags, log);
   const upstreamTls = memberTls(flags, log);
   const advertiseClientUrl = flags.string('advertise-client-url');
-  // Bind the port first, before the members are asked for anything.
+  // Bind the port before sending any request to the members. The HTTP routes are filled in later.
   const ready: { routes?: ReturnType<typeof createProxyHttpHandler> } = {};
   const proxy = await GrpcProxy.open({
     client: upstreamOptions(flags, endpoints, upstreamTls),
@@ -314,7 +314,7 @@ function selfClientOptions(flags: ParsedFlags, address: string, secure: boolean)
     endpoints: [address],
     connect: connectHttp2,
     connectTimeoutMs: dialMs,
-    // This client only checks whether the proxy answers, and need not verify its certificate.
+    // Skip certificate verification if no CA is given, since this client only checks whether the proxy responds.
     tls: secure
       ? { ...loadTlsFromFiles({ caFile: ca, certFile: cert, keyFile: key }), insecureSkipVerify: ca === '' }
       : undefined,
@@ -365,7 +365,7 @@ async function serveMetrics(
   return listener;
 }
 
-/** Fetches the metrics page of one member, always the same one. */
+/** Returns a function that fetches a member's metrics page. The member is chosen once, at random. */
 function createMetricsFetcher(
   endpoints: readonly string[],
   tls: ChannelTls | undefined,

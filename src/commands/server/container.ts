@@ -44,7 +44,8 @@ function findHealthSocket(): string {
 type HealthSource = Pick<RunningServer['member'], 'alarms' | 'linearizableRead'>;
 
 /**
- * Answers each connection with one line, by the criteria of `endpoint health`: no alarm, and a linearizable read.
+ * Serves the socket for `--check-health`. Each connection gets a one-line health report. As for `endpoint health`, the
+ * member is healthy if there is no alarm and a linearizable read succeeds.
  * @returns a function that closes the socket
  */
 export function serveHealthSocket(member: HealthSource, log: Log, path = findHealthSocket()): () => void {

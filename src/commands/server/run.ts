@@ -134,7 +134,8 @@ export async function runServer(
       upgradesEtcd: called === 'etcd',
       onBuilt(built) {
         running = built;
-        // A joining member has not applied any membership changes yet, so also check the initial cluster.
+        // Startup depends on peers if the cluster has more than one member. Check `initialCluster` too, since a joining
+        // member has not applied any membership changes yet.
         if (server.initialCluster.size > 1 || built.member.cluster.members().length > 1) onWaitsForPeers();
       },
       onFatal(error) {

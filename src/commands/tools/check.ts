@@ -39,7 +39,10 @@ const scaleLoads = {
 };
 const perfSeconds = 60;
 const valueBytes = 1024;
-/** Thresholds for passing: fraction of the target rate, slowest request and standard deviation in seconds. */
+/**
+ * Thresholds for passing the check: the minimum fraction of the target rate, then the maximum latency and the maximum
+ * standard deviation of latency, both in seconds.
+ */
 const rateShare = 0.9;
 const slowestMax = 0.5;
 const stddevMax = 0.1;

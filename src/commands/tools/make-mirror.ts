@@ -196,8 +196,8 @@ export const makeMirrorCommand: CommandSpec = {
     const target = await connectDestination(inv, endpoint);
     const source = await inv.client();
     const rev = flags.int('rev');
-    // etcdctl ignores the prefix when there is no initial copy. Keep that behaviour when invoked as etcdctl, so that
-    // switching between the tools does not create a second set of keys.
+    // etcdctl drops the prefix from the mirrored keys when `--rev` skips the initial copy. Do the same when invoked as
+    // etcdctl, so that switching between the tools does not create a second set of keys.
     const stripped = flags.bool('no-dest-prefix') || (!inv.isTsetcd && rev > 1);
     const newPrefix = destPrefix !== '' ? argumentToBytes(destPrefix) : stripped ? new Uint8Array(0) : prefix;
     if (inv.isTsetcd && hasPrefix(newPrefix, prefix) && (await sameCluster(inv, source, target)))

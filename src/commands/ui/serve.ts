@@ -1,6 +1,6 @@
 /**
- * Serves the console for one person on this machine, or with TLS for users of the cluster. Has its
- * own bundle, since few commands need a server.
+ * Serves the web console, either to one person on this machine, or over TLS to the cluster's users. This module is
+ * bundled separately, since few commands need a server.
  */
 import { spawn } from 'node:child_process';
 import { isIP } from 'node:net';
@@ -53,7 +53,10 @@ function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'));
 }
 
-/** Returns errors instead of throwing them, since this bundle's error classes differ from those of the command line. */
+/**
+ * Starts the console's server. A failure is returned as `refused` rather than thrown, since this module is bundled
+ * separately and the caller would not recognise its error classes.
+ */
 export async function serveConsole(
   options: ServeConsoleOptions,
 ): Promise<ConsoleServerHandle | { readonly refused: string }> {

@@ -15,7 +15,7 @@ import type { LogSink } from '../../host/log/log-sink.ts';
  */
 let standardError: LogSink | undefined;
 
-/** A log sink that escapes control characters in paths and names on a terminal, like all other output. */
+/** The log sink for a terminal. It uses `writeStderr`, which escapes control characters in paths and names. */
 const terminal: LogSink = { write: writeStderr, flush: () => undefined, close: () => undefined };
 
 /**

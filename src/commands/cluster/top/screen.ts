@@ -5,8 +5,8 @@ import { openTerminalInput } from '../../../host/platform/terminal.ts';
 
 const escape = '\x1b[';
 /**
- * Switches to the alternate screen and hides the cursor. The terminal truncates long lines, since it knows the width of
- * each character.
+ * Switches to the alternate screen, hides the cursor and turns off line wrapping. Truncating long lines is left to the
+ * terminal, since it knows the width of each character.
  */
 const begin = `${escape}?1049h${escape}?25l${escape}?7l`;
 const end = `${escape}?7h${escape}?25h${escape}?1049l`;
