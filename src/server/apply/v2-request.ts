@@ -1,8 +1,8 @@
 /**
- * Requests of etcd's v2 API in a raft log. etcd 3.5 used them for member names and for the cluster version. A cluster
- * that once ran 3.5 has them in its log until the next raft snapshot. Members of 3.6 and later have written both again
- * with v3 requests, so these entries are skipped, as in etcd 3.7.4. Any other v2 request wrote keys of the v2 store,
- * which no current etcd has.
+ * Handles requests of etcd's v2 API in a raft log. etcd 3.5 used them to set member names and the cluster version, so a
+ * cluster that once ran 3.5 has them in its log until the next raft snapshot. Members of 3.6 and later set the same
+ * values again with v3 requests, so these entries are skipped, as in etcd 3.7.4. Any other v2 request stops the member:
+ * it wrote keys of the v2 store, which no current etcd has.
  */
 import { ProtoReader } from '../../api/proto-io.ts';
 import { utf8Text } from '../../base/bytes.ts';

@@ -32,10 +32,13 @@ export interface AuthStore {
   check(info: AuthInfo | undefined, request: RaftRequest): Status | undefined;
   checkRange(info: AuthInfo | undefined, key: Uint8Array, rangeEnd: Uint8Array, write: boolean): Status | undefined;
   checkAdmin(info: AuthInfo | undefined): Status | undefined;
-  /** Requires an authenticated user, for calls that no permission covers. */
+  /**
+   * Returns an error unless the caller is authenticated. Used for calls that need a user but no specific permission.
+   */
   checkUser(info: AuthInfo | undefined): Status | undefined;
   /**
-   * Whether the user may read (or write) every key attached to this lease. Always true for root.
+   * Returns an error unless the user may read (or, with `write`, write) every key attached to this lease. Root is
+   * always allowed.
    */
   checkLease(info: AuthInfo | undefined, lease: bigint, write: boolean): Status | undefined;
   /** Applies an auth request. The caller sets the revision in the result's header. */

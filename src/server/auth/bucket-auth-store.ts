@@ -91,8 +91,8 @@ export class BucketAuthStore implements AuthStore {
   #enabled = false;
   #revision = 0;
   /**
-   * For unknown users, the password is compared with this hash, so that the response takes as long as for a wrong
-   * password (security rule S-092).
+   * A dummy password hash. A login for an unknown user is compared against it, so that the response takes as long as
+   * for a wrong password (security rule S-092).
    */
   #decoyHash: string | undefined;
 
@@ -194,7 +194,7 @@ export class BucketAuthStore implements AuthStore {
     return undefined;
   }
 
-  /** False when the user does not exist. */
+  /** Whether the user has been granted this role; false if the user does not exist. */
   hasRole(username: string, role: string): boolean {
     return this.#users.get(username)?.roles.includes(role) === true;
   }
@@ -462,7 +462,7 @@ export class BucketAuthStore implements AuthStore {
     return undefined;
   }
 
-  /** The password was checked before the request was proposed. */
+  /** Applies a login. It checks no password, since that was done before the request was proposed. */
   #authenticate(r: InternalAuthenticateRequest): ApplyResult {
     if (!this.#enabled) return errorResult(errors.authNotEnabled);
     const user = this.#users.get(r.name);
@@ -504,7 +504,7 @@ export class BucketAuthStore implements AuthStore {
         if (failure !== undefined) done(hasherStatus(failure));
         else if (user === undefined || user.password.length === 0 || !matches)
           this.#refuse(who, user === undefined ? 'no such user' : 'wrong password', errors.authFailed, done);
-        // The user's password changed, or the user was deleted, during the comparison.
+        // The user's password was changed, or the user was deleted, during the comparison, so check the login again.
         else if (this.#users.get(name)?.password !== user.password) this.#checkPassword(who, password, done);
         else done(undefined);
       });
@@ -514,7 +514,7 @@ export class BucketAuthStore implements AuthStore {
     else this.#compareWithDecoyHash(compare, done);
   }
 
-  /** Logs the reason, but does not tell the caller whether the user exists. */
+  /** Rejects a login. The reason is only logged, so that the caller does not learn whether the user exists. */
   #refuse(who: LoginIdentity, why: string, error: Status, done: (error: Status | undefined) => void): void {
     this.#log.warn('invalid authentication was requested', { user: who.name, 'remote-addr': who.from, error: why });
     done(error);
@@ -617,9 +617,9 @@ class TokenResult implements ApplyResult {
 }
 
 /**
- * The token of a call: from the metadata `token`, or from `authorization` as the gateway forwards
- * it, with or without `Bearer`. Undefined when the call has no token; empty, and so invalid, when
- * it has several.
+ * Returns a call's auth token, with or without a `Bearer` prefix. It is read from the metadata key `token`, or else
+ * from `authorization`, which the JSON gateway uses.
+ * @returns undefined if the call has no token; an empty string, which is an invalid token, if it has several
  */
 function extractToken(metadata: CallMetadata): string | undefined {
   const values = metadata.get('token') ?? metadata.get('authorization');

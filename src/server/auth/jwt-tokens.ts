@@ -26,8 +26,8 @@ export interface JwtProviderOptions {
   readonly clock: Pick<Clock, 'wall'>;
   readonly signMethod: JwtSignMethod;
   /**
-   * Contents of the key files: PEM, or for HS methods the secret itself, which is read from the
-   * private key's file.
+   * The contents of the key files, in PEM format. For the HMAC (HS*) methods, `privateKey` holds the shared secret
+   * instead.
    */
   readonly publicKey: Uint8Array | undefined;
   readonly privateKey: Uint8Array | undefined;

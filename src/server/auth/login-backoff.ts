@@ -44,8 +44,8 @@ export interface LoginAttempt extends LoginCredentials {
   /** Whether the caller has disconnected meanwhile. */
   readonly isAbandoned: () => boolean;
   /**
-   * Called when this attempt's password may be checked. The caller must then report the outcome once with
-   * `LoginBackoff.left`.
+   * Called when this attempt's password may be checked. After the check, the code that queued the attempt must call
+   * `LoginBackoff.left` once with the outcome.
    */
   readonly go: () => void;
   /** Called when this attempt is evicted from a full queue to make space for another attempt. */
@@ -86,7 +86,10 @@ export class LoginBackoff {
   readonly #guesses = new Map<string, PasswordGroup>();
   readonly #senders = new Map<string, LoginSource>();
   #waiting = 0;
-  /** Whether the hasher next gets the attempt that has waited longest, rather than the one with the fewest failures. */
+  /**
+   * Whether the next attempt to check is the one that has waited longest. If false, it is the one whose caller has the
+   * fewest failed logins.
+   */
   #longestNext = false;
   /** For each password group (same user and password), the number of attempts that the hasher is checking. */
   readonly #comparing = new Map<string, number>();
@@ -101,7 +104,10 @@ export class LoginBackoff {
     this.#known = new RecentPasswordHints(random);
   }
 
-  /** Calls `attempt.go` now or later; returns false when the queue is full. */
+  /**
+   * Queues a login attempt, and calls `attempt.go` when its password may be checked, possibly at once. Returns false if
+   * the queue is full.
+   */
   enter(attempt: LoginAttempt): boolean {
     const known = this.#known.has(attempt);
     if (this.#waiting >= queuedLoginsMax)
@@ -124,7 +130,7 @@ export class LoginBackoff {
     return true;
   }
 
-  /** Reports the result of an attempt. */
+  /** Records the outcome of an attempt's password check, so that further queued attempts can start. */
   left(attempt: LoginCredentials, outcome: 'right' | 'wrong' | 'unknown'): void {
     if (outcome === 'wrong') this.#failures.add(attempt, this.#clock.mono());
     else if (outcome === 'right') {
@@ -181,9 +187,11 @@ export class LoginBackoff {
   }
 
   /**
-   * Makes space in the full queue for `newcomer`. Finds the address with the most queued attempts, then its connection
-   * and user with the most, and evicts their newest attempt. Returns false instead if the newcomer's own source has
-   * about as many attempts queued, unless the newcomer's password was recently correct.
+   * Makes space in the full queue for `newcomer` by evicting the newest attempt of the busiest source (a connection and
+   * user) at the busiest address.
+   *
+   * Evicts nothing and returns false if the newcomer's own address or source is about as busy. That restriction does
+   * not apply if `known` is set, which means that the newcomer's password was recently correct.
    */
   #evictFor(newcomer: LoginAttempt, known: boolean): boolean {
     const hosts = new Map<string, number>();

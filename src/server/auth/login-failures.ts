@@ -53,7 +53,7 @@ export class LoginFailureTracker {
     }
   }
 
-  /** Called after a successful login. */
+  /** Resets the failure count of the caller's connection. Called after a successful login. */
   clearFailures(caller: LoginCaller): void {
     this.#failures.delete(loginConnectionKey(caller));
   }
@@ -73,7 +73,10 @@ export class LoginFailureTracker {
     return { rank, nextMs };
   }
 
-  /** Records that a login attempt has started, which delays the next attempt with the same keys. */
+  /**
+   * Call this when a login attempt begins. If its connection, user or address has failed too often, this starts a
+   * backoff, which delays their next attempt.
+   */
   pause(keys: LoginFailureKeys, now: number): void {
     for (const [key, free] of keys) {
       const f = this.#recent(key, now);

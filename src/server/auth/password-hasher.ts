@@ -1,8 +1,8 @@
 /** Hashes passwords off the event loop. The server uses a worker thread; the simulator uses a fast substitute. */
 export interface PasswordHasher {
-  /** A bcrypt hash, `$2a$cost$…`. */
+  /** Computes the bcrypt hash of a password, in the form `$2a$cost$…`. */
   hash(password: string, cost: number, done: (failure: PasswordHasherFailure | undefined, hash: string) => void): void;
-  /** Also returns false when `hash` is malformed. */
+  /** Checks a password against a bcrypt hash. A malformed `hash` counts as a mismatch. */
   compare(
     password: string,
     hash: string,

@@ -22,7 +22,10 @@ export class RecentPasswordHints {
     this.#key = random.bytes(32);
   }
 
-  /** Also true for one in 256 wrong passwords: use it to prioritize attempts, never to accept one. */
+  /**
+   * Whether the password matches the stored one-byte hash of the user's last successful login. One in 256 wrong
+   * passwords matches too, so use this only to prioritize login attempts, never to accept one.
+   */
   has({ user, password }: Login): boolean {
     const mark = this.#hints.get(user);
     return mark !== undefined && mark === this.#hashHint(password);

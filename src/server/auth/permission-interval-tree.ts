@@ -52,7 +52,8 @@ function insert(node: Node | undefined, start: string, end: string): Node {
   updateMaxEnd(node);
   const below: Side | undefined = child.left?.red === true ? 'left' : child.right?.red === true ? 'right' : undefined;
   if (!child.red || below === undefined) return node;
-  // Two red nodes in a row: recolour them with the black parent, or rotate around it.
+  // The child and one of its children are both red. Restore the red-black invariant: recolour if the child's sibling is
+  // red too, otherwise rotate.
   const other = node[opposite(side)];
   node.red = true;
   if (other?.red === true) {

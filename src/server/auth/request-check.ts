@@ -72,8 +72,8 @@ function checkRange(
 }
 
 /**
- * A user who may revoke a lease can delete its keys. So to attach a key, the user must be allowed
- * to write all keys of the lease.
+ * Checks the permissions for a put. To attach a key to a lease, the user must be allowed to write all keys of that
+ * lease, since revoking the lease deletes them all.
  */
 function checkPut(
   judge: PermissionChecker,
@@ -100,7 +100,7 @@ function checkDelete(
   );
 }
 
-/** The user needs permissions for both branches, whichever is taken. */
+/** Checks the permissions for a transaction. The user needs those of both branches, whichever one runs. */
 function checkTxn(
   judge: PermissionChecker,
   info: AuthInfo | undefined,

@@ -23,8 +23,8 @@ export class SimpleTokenProvider implements TokenProvider {
   readonly #random: Random;
   readonly #ttlMs: number;
   /**
-   * Sorted by last use, oldest first: a used token moves to the end. All have the same lifetime, so
-   * the first ones expire first.
+   * The valid tokens, ordered by last use, oldest first. All tokens have the same lifetime, so this is also the order
+   * in which they expire.
    */
   readonly #held = new Map<string, StoredToken>();
   #sweep: Timer | undefined;

@@ -11,7 +11,7 @@ export type AuthTokenOptions =
   | {
       readonly kind: 'jwt';
       readonly signMethod: JwtSignMethod;
-      /** Paths; empty = not given. */
+      /** Paths of the key files; empty if not given. */
       readonly publicKeyFile: string;
       readonly privateKeyFile: string;
       readonly ttlMs: number;

@@ -22,9 +22,9 @@ export interface TokenProvider {
   };
   /** The user of a token; undefined if the token is invalid or has expired. `revision` is the current auth revision. */
   info(token: string, revision: number): AuthInfo | undefined;
-  /** See `AuthStore.tokenIndex`. */
+  /** The raft index that a member must have applied to recognize this token; 0 if any member can recognize it. */
   indexOf(token: string): number;
-  /** Called when the user was deleted or has a new password. */
+  /** Invalidates a user's tokens. Called when the user was deleted or has a new password. */
   invalidateUser(username: string): void;
   enable(): void;
   /** Forgets all tokens. */

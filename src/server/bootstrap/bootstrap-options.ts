@@ -43,8 +43,8 @@ export interface BootstrapOptions {
    */
   readonly installDatabase: (metadata: SnapshotMetadata) => Promise<Backend>;
   /**
-   * Returns the copy of the data directory that `cluster rescue` made, if the member has since run from that copy
-   * instead of this directory.
+   * Detects that this data directory is outdated. `cluster rescue` makes a copy of the directory; if the member has
+   * since run from that copy, this function returns the copy's path.
    */
   readonly copyInUse?: ((own: LocalRaftLog) => Promise<string | undefined>) | undefined;
 }

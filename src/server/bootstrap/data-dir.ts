@@ -46,7 +46,10 @@ export function stripTrailingSlashes(path: string): string {
   return path.slice(0, Math.max(withForwardSlashes(path).replace(/\/+$/, '').length, parse(path).root.length));
 }
 
-/** No path ends with a slash, so that appending a suffix yields a sibling of the directory. */
+/**
+ * Computes the paths of a member's files and directories. None ends with a slash, so appending a suffix to a
+ * directory's path yields a sibling of that directory.
+ */
 export function resolveDataDirPaths(config: Pick<ServerConfig, 'dataDir' | 'walDir'>): DataDirPaths {
   const dataDir = stripTrailingSlashes(config.dataDir);
   const memberDir = `${dataDir}/member`;
@@ -100,8 +103,8 @@ export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock
 }
 
 /**
- * Whether an offline tool is writing the directory, or has left it incomplete; undefined for a complete
- * one.
+ * Checks whether an offline tool is still writing the data directory (`being written`), or has exited before finishing
+ * it (`left`). Returns undefined if the directory is complete.
  */
 export function detectIncompleteDataDir(
   disk: Disk,

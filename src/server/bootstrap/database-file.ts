@@ -89,8 +89,9 @@ export function resolveDatabasePath(disk: Disk, db: string): string {
 }
 
 /**
- * Replaces an unreadable database file with the placeholder, so that the store is used. The file was only a copy for
- * other programs, and their changes are in the raft log, too.
+ * Renames an unreadable bbolt file `db`, and writes the placeholder file instead, so that the member starts from its
+ * store. Nothing is lost: `db` was only an export for other programs, and any changes that they made to it are in the
+ * raft log, too.
  *
  * @returns the new path of the file; undefined if there is no store next to it, in which case nothing has changed
  * @throws DiskError
@@ -105,8 +106,9 @@ export function setAsideCorruptDatabase(disk: Disk, snapDir: string): string | u
 }
 
 /**
- * Replaces the store by one that was made from the bbolt file. The file is replaced last, so a start
- * after a crash converts it again. @throws DiskError
+ * Replaces the store by the one at `built`, which was converted from the bbolt file `db`. The bbolt file is replaced by
+ * the placeholder last, so that the next start can repeat the conversion after a crash.
+ * @throws DiskError
  */
 export function installConvertedStore(disk: Disk, snapDir: string, built: string): void {
   const { store } = databasePathsIn(snapDir);
@@ -138,8 +140,8 @@ export function markDatabaseExported(disk: Disk, snapDir: string): void {
 }
 
 /**
- * Moves the store of an earlier version from `db` to `db.store`. Those versions also renamed a bbolt
- * file to `db.adopted` while they converted it, after they had removed the old store.
+ * Moves the store from `db`, where earlier tsetcd versions kept it, to `db.store`. Also cleans up after an interrupted
+ * bbolt conversion by those versions, which removed the old store and then renamed the bbolt file to `db.adopted`.
  */
 function moveLegacyStore(disk: Disk, snapDir: string): void {
   const { db, store, adopted } = databasePathsIn(snapDir);
@@ -332,7 +334,7 @@ function haveSameMetaPages(disk: Disk, a: string, b: string): boolean {
   return left !== undefined && right !== undefined && left.equals(right);
 }
 
-/** Undefined for a file that is missing, too short or cannot be read. */
+/** Reads the two meta pages of a bbolt file; undefined if the file is missing, too short or unreadable. */
 function readMetaPages(disk: Disk, path: string): Buffer | undefined {
   if (disk.stat(path) === undefined) return undefined;
   try {

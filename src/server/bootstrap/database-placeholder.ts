@@ -25,7 +25,7 @@ export function isPlaceholderFile(file: DiskFile): boolean {
   return file.read(head, 0) === head.length && head.equals(signature);
 }
 
-/** False also for a path that is missing, a directory or unreadable. */
+/** Whether `path` is the placeholder file; false if it is missing, a directory or unreadable. */
 export function isPlaceholderPath(disk: Disk, path: string): boolean {
   if (disk.stat(path)?.isDirectory !== false) return false;
   try {

@@ -83,8 +83,8 @@ export async function findBootstrappedPeers(
       const cluster = await remote?.members([url], secondStartMs, true);
       if (remote?.hasBegun === undefined || cluster?.clusterId !== first.clusterId) return [];
       if (!cluster.members.some((m) => m.id === first.memberId)) return [];
-      // Check again that this member has not lost its data, which raft cannot detect. This peer may not have answered
-      // the first check.
+      // Refuse to start if this peer's member list shows that this member has lost its data, which raft cannot detect.
+      // `refuseAlreadyBootstrapped` checks the same, but this peer may not have responded then.
       refuseStartIf(await checkEmptyStart(options, cluster, first.memberId));
       return (await remote.hasBegun(url, remoteVersionMs)) ? cluster.members : [];
     }),
@@ -192,8 +192,8 @@ function formatUrls(urls: readonly string[]): string {
 }
 
 /**
- * Checks the limit for learners. Each member applies its own flag, so with different limits one
- * member would accept a learner that another refuses.
+ * Checks that the cluster has no more learners than this member's `--max-learners` allows. Each member enforces its own
+ * value, so with different limits one member would accept a learner that another refuses.
  *
  * @throws BootstrapError
  */

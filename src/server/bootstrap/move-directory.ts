@@ -12,8 +12,9 @@ import { copyTreeDurably } from './copy-tree.ts';
 const removalMarkerFile = 'removing';
 
 /**
- * Renames a directory. `to` must not exist, and must have the same parent. At any moment, at least
- * one of the two is complete. The result is durable when this returns. @throws DiskError
+ * Renames a directory. `to` must not exist, and must have the same parent as `from`. Even after a crash, at least one
+ * of `from` and `to` holds the complete content. The result is durable when this returns.
+ * @throws DiskError
  */
 export function moveDirectory(disk: Disk, from: string, to: string): void {
   const parent = parentDirPath(to);

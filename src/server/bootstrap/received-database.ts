@@ -34,7 +34,7 @@ export interface ReceivedDatabaseOptions {
   readonly snapDir: string;
   readonly backendDir: string;
   readonly metadata: SnapshotMetadata;
-  /** The current store. */
+  /** The current store, which the received database replaces. */
   readonly former: LogBackend;
   readonly open: () => LogBackend;
   /**

@@ -112,8 +112,9 @@ async function retryFirstStart(
 }
 
 /**
- * @throws UnusableDataError if store, log and snapshots do not belong together, or the member must not
- * continue
+ * Checks that the member can restart from its persisted state.
+ * @throws UnusableDataError if the store, log and snapshots do not belong together, if a newer release wrote them, or
+ * if the member was removed from the cluster
  */
 function refuseMismatchedData(
   { paths, serverVersion }: BootstrapOptions,

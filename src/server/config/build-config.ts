@@ -447,7 +447,7 @@ function buildDiscoveryConfig({ text, number, bool, list }: DiscoveryAccess): Se
 
 const samplingRateMax = 1_000_000;
 
-/** Undefined when tracing is off; its other flags are then not checked. */
+/** Builds the tracing settings. Returns undefined, without validating the other tracing flags, if tracing is off. */
 function buildTracingConfig({
   text,
   number,
@@ -469,7 +469,7 @@ function buildTracingConfig({
   });
 }
 
-/** Checks that only one way to find the initial cluster is given, and completely. */
+/** Checks that only one way to find the initial cluster is configured, and that its settings are complete. */
 function checkDiscovery({ text, list }: Pick<FlagAccessors, 'text' | 'list'>, cluster: string): void {
   const endpoints = list('discovery-endpoints');
   const ways = [cluster !== '', text('discovery-srv') !== '', endpoints.length > 0].filter(Boolean).length;
@@ -634,7 +634,10 @@ function tlsConfig(
   });
 }
 
-/** Checks that URLs and certificates match. */
+/**
+ * Checks the client URLs against the TLS settings: a TLS URL needs a certificate, and a plaintext URL logs a warning if
+ * a certificate is configured.
+ */
 function checkSchemes(tls: TlsConfig, { list }: Pick<FlagAccessors, 'list'>, remarks: DeferredLogMessage[]): void {
   const files = tls.certFile !== '' || tls.keyFile !== '';
   if (files && tls.auto)

@@ -104,14 +104,18 @@ export interface ServerConfig {
   readonly logLevel: string;
   /** Undefined without `--audit-log`. */
   readonly audit: AuditConfig | undefined;
-  /** Parsed retention: ms when periodic, revisions otherwise; 0 = off. */
+  /**
+   * The value of `--auto-compaction-retention`: ms in periodic mode, otherwise a number of revisions. 0 disables
+   * automatic compaction.
+   */
   readonly autoCompactionRetentionValue: number;
   readonly bootstrapDefragThresholdMb: number;
   readonly raftReadTimeoutMs: number;
   readonly raftWriteTimeoutMs: number;
   readonly downgradeCheckMs: number;
   /**
-   * Allows 10,000 instead of 5,000 unapplied entries for important requests (gate PriorityRequest).
+   * Whether lease revocations are accepted until 10,000 committed entries wait to be applied, instead of the usual
+   * 5,000 (feature gate PriorityRequest).
    */
   readonly priorityRequest: boolean;
   /** Undefined if tracing is disabled. */
@@ -121,10 +125,10 @@ export interface ServerConfig {
 
 /** Settings for sending spans to a collector. */
 export interface TracingConfig {
-  /** `host:port`. */
+  /** The collector's address, as `host:port`. */
   readonly address: string;
   readonly serviceName: string;
-  /** Empty if not set. */
+  /** The service instance ID that is reported with the spans; empty if not set. */
   readonly instanceId: string;
   /** Number of calls sampled per million. Applies only when the caller sends no sampling decision. */
   readonly samplesPerMillion: number;
@@ -137,7 +141,7 @@ export interface TracingConfig {
 export interface SrvDiscoveryConfig {
   readonly kind: 'srv';
   readonly domain: string;
-  /** Empty if not set. */
+  /** The NAME part of the SRV records; empty if not set. */
   readonly serviceName: string;
 }
 

@@ -23,15 +23,15 @@ export interface ServerFlagDef {
   readonly section: string;
   readonly name: string;
   readonly kind: ServerFlagKind;
-  /** The default as text, as it would be given. */
+  /** The default value, written as on the command line. */
   readonly value: string;
   readonly help: string;
   /** The flag's key in the config file, with nested keys joined by dots; undefined if it has none. */
   readonly key: string | undefined;
   readonly choices: readonly string[] | undefined;
   /**
-   * Why the flag is refused when it is set to anything but its default: the feature does not exist
-   * here.
+   * Set for a feature that tsetcd does not support: the explanation that is shown if the flag is given a non-default
+   * value.
    */
   readonly reason: string | undefined;
 }

@@ -142,8 +142,8 @@ function parseGates(text: string): ReadonlyMap<string, boolean> {
 }
 
 /**
- * Parses `auto-compaction-retention`: periods to ms (a plain whole number is hours), revisions to a
- * number.
+ * Parses `--auto-compaction-retention`. In periodic mode, returns ms, and reads a plain integer as hours. In revision
+ * mode, returns a number of revisions.
  * @throws FlagValueError with Go's message
  */
 export function parseCompactionRetention(mode: string, text: string): number {

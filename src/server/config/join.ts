@@ -7,15 +7,15 @@ import { ConfigError } from './config-error.ts';
 import type { RawServerOptions } from './options.ts';
 
 export interface JoinConfig {
-  /** `host:port` or a URL, each with a port. */
+  /** Client endpoints of the cluster to join, each as `host:port` or as a URL with a port. */
   readonly endpoints: readonly string[];
   /** The user to log in as, if the cluster has users; empty without login. */
   readonly user: string;
   /** The file that contains the password; empty if not set. */
   readonly passwordFile: string;
   /**
-   * The member that responded at one of the endpoints before this member started serving; undefined if none did. The
-   * IDs are 0 if it rejected the login.
+   * The IDs of the member that responded at one of the `--join` endpoints during startup; undefined if none responded.
+   * Both IDs are 0 if that member rejected the login.
    */
   readonly found?: { readonly memberId: bigint; readonly clusterId: bigint } | undefined;
 }
@@ -68,8 +68,7 @@ export function parseJoinAddress(host: string): { readonly host: string; readonl
 }
 
 /**
- * The URLs at which others reach a member that listens on the given ones: the same, but with this
- * machine's address instead of "all interfaces".
+ * Derives advertise URLs from listen URLs, by replacing a wildcard address such as 0.0.0.0 with this machine's address.
  */
 export function deriveAdvertiseUrls(listen: readonly string[], host: () => string | undefined): readonly string[] {
   return listen.map((url) => {

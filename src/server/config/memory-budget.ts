@@ -19,7 +19,10 @@ export interface MemoryBudget {
 
 const fullBudget: MemoryBudget = { cacheBytes: 96 * mebibyte, bufferBytes: 64 * mebibyte };
 
-/** The sizes for building a store while the member is running; undefined if memory is not constrained. */
+/**
+ * The cache and buffer sizes to use for building a store under a low memory limit. Undefined if the limit allows the
+ * full sizes.
+ */
 export function reducedStoreMemory({
   backendCacheBytes,
   bufferBytes,

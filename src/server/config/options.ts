@@ -69,8 +69,8 @@ function finish(
 }
 
 /**
- * Parses like Go's `flag` package: single or double dash, `-name=value` or `-name value`, booleans
- * only with `=`. The first other word ends the flags.
+ * Parses arguments like Go's `flag` package. A flag starts with one or two dashes, and takes its value as `-name=value`
+ * or `-name value`; a boolean flag takes a value only with `=`. Parsing stops at the first argument that is not a flag.
  */
 function parseArgv(argv: readonly string[]): { given: Map<string, ServerFlagValue>; rest: readonly string[] } {
   const given = new Map<string, ServerFlagValue>();

@@ -178,7 +178,7 @@ export class MemberBackgroundTasks {
     });
   }
 
-  /** @returns undefined when the cluster's version stays as it is */
+  /** Returns the next cluster version, given the `lowest` version of any member; undefined if it does not change. */
   #nextVersion(current: string, lowest: string): string | undefined {
     const { downgrade } = this.#options.cluster;
     if (!downgrade.enabled) return compareVersions(lowest, current) > 0 ? lowest : undefined;

@@ -98,7 +98,7 @@ export class EntryApplier {
     if (paused !== undefined) {
       const { applier } = this.#options;
       const { begun } = paused;
-      // `begun` stays false if the next line throws, so that the retry starts the request from the beginning.
+      // Clear `begun` during the call. If the call throws, the retry then starts the request from the beginning.
       paused.begun = false;
       const result = begun ? applier.goOn() : applier.begin(paused.request, this.#budget);
       paused.begun = true;
@@ -108,9 +108,9 @@ export class EntryApplier {
       this.#applied(entry, paused.request, result);
       return true;
     }
-    // Postpone the entry while watchers are too far behind (backpressure). The exception is shutdown, when `untilMs` is
-    // Infinity: no other work runs then, so the wait would never end. The watch hub instead delivers its backlog
-    // synchronously.
+    // Postpone the entry while watchers are too far behind (backpressure). Do not postpone it during shutdown
+    // (`untilMs` is Infinity): no other work runs then, so the watchers would never catch up. In that case, their
+    // pending events are delivered synchronously.
     if (untilMs !== Infinity && this.#options.applier.mustWait) return false;
     const proposal = this.#options.proposals.claimLed(entry.Data);
     let request: InternalRaftRequest;

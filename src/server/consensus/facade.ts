@@ -73,7 +73,7 @@ export interface MemberFacade {
   /** When the latest ReadIndex round completed, monotonic ms. */
   readonly readAgreedMs: number;
 
-  /** Configuration changes. `done` receives the members after the change. */
+  /** This and the following methods change the cluster's membership. `done` receives the resulting member list. */
   addMember(peerUrls: readonly string[], isLearner: boolean, done: MemberChangeCallback): void;
   removeMember(id: MemberId, done: MemberChangeCallback): void;
   updateMember(id: MemberId, peerUrls: readonly string[], done: MemberChangeCallback): void;

@@ -1,8 +1,8 @@
 /**
- * Proposals that other members forwarded to this one because it was the leader. If it is no longer the leader, or is
- * transferring its leadership, they are queued here for the next leader, like proposals from this member's own clients.
- * If they were dropped, the sender would not notice, and its client would wait until the timeout. A proposal is never
- * duplicated: it is either here, in raft, or in flight to one other member.
+ * Queues proposals that followers forwarded to this member, if it is no longer the leader or is transferring its
+ * leadership. They are passed on to the next leader, like proposals from this member's own clients. If they were
+ * dropped, the follower would not notice, and its client would wait until the timeout. A proposal is never duplicated:
+ * it is either in this queue, in raft, or in flight to one other member.
  */
 import { entriesPayloadBytes } from '../../raft/message.ts';
 import type { RaftMachine } from '../../raft/machine.ts';

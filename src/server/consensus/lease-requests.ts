@@ -63,7 +63,7 @@ export class LeaseRequestRouter {
     for (const w of this.#waitingApplied) if (w.index <= index) w.done();
   }
 
-  /** Ends all waiting requests. */
+  /** Stops handling lease requests, and wakes those that are waiting for an entry to be applied, so that they end. */
   stop(): void {
     this.#stopped = true;
     for (const w of this.#waitingApplied) w.done();
@@ -86,8 +86,8 @@ export class LeaseRequestRouter {
       }
       const { lessor } = this.#options;
       if (lessor.isEnded(id)) {
-        // The lease is being revoked, so wait. If this member loses its leadership first, the
-        // revoke may be lost, and the next leader decides again.
+        // The lease has expired, so wait for its revocation and then retry. Also retry if this member loses its
+        // leadership first: the revocation may then be lost, and the next leader decides whether the lease has expired.
         lessor.whenRevokedOrDemoted(id, () => this.renew(id, (failed, ttl) => answer(failed, ttl)));
         return;
       }

@@ -49,7 +49,10 @@ export class CatchUpLogRetention {
     if (claim !== undefined) Object.assign(claim, { after: index, fromBytes: appliedBytes, isStore: true });
   }
 
-  /** Registers the outcome of a transfer. */
+  /**
+   * Records the end of a transfer. After a successful one, the member's entries are retained for
+   * `claimMsAfterTransfer`; after a failed one, they are released.
+   */
   end(to: MemberId, { ok, nowMs }: { ok: boolean; nowMs: number }): void {
     const claim = this.#claims.get(to);
     if (claim === undefined || claim.transfers === 0) return;
@@ -67,10 +70,10 @@ export class CatchUpLogRetention {
   }
 
   /**
-   * The index after which entries must be retained; Infinity if no member needs any.
+   * Returns the index after which log entries must be retained for lagging members; Infinity if no member needs any.
    *
-   * @param sinceBytes  limits the retention: ignore members for which it began before the running total of applied
-   * bytes reached this value
+   * @param sinceBytes  a value of the running total of applied bytes. Members whose retention began before that point
+   * are ignored, which limits the size of the retained log
    */
   neededAfter(nowMs: number, sinceBytes = 0): number {
     this.#expire(nowMs);

@@ -42,8 +42,8 @@ export interface MembershipChangerOptions extends MemberComponentOptions {
   readonly ids: RequestIdGenerator;
   readonly corruptRows?: SingleMemberCorruption | undefined;
   /**
-   * Called when this member was removed. `mayBeNeeded`: the remaining members may need its vote
-   * once more if they restart before they learn of the removal.
+   * Called when this member was removed from the cluster. `mayBeNeeded` is true if the remaining members might still
+   * need its vote, in case they restart before they learn of the removal.
    */
   readonly onRemoved: (mayBeNeeded: boolean) => void;
 }
@@ -338,7 +338,8 @@ export class MembershipChanger {
         });
     }
     const voters = members.filter((m) => !m.isLearner);
-    // Count the new member as unreachable. A single-member cluster may always add a second member.
+    // Check that the enlarged cluster has a quorum even if the new member is unreachable. A single-member cluster is
+    // exempt, since it could otherwise never grow.
     const quorum = Math.floor((voters.length + 1) / 2) + 1;
     if (voters.length <= 1 || this.#connectedSince(voters, healthIntervalMs) >= quorum) return undefined;
     return this.#reject(
@@ -358,7 +359,7 @@ export class MembershipChanger {
       return this.#reject('rejecting member remove request; not enough healthy members', refused, {
         'requested-member-remove-id': id,
       });
-    // Removing an unreachable member does not make the active quorum smaller.
+    // Always allow removing an unreachable member, since that does not reduce the number of reachable voters.
     if (id !== memberId && transport.activeSince(id) === undefined) return undefined;
     const voters = members.filter((m) => !m.isLearner);
     const active = this.#connectedSince(voters, healthIntervalMs);

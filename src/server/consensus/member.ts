@@ -50,12 +50,12 @@ const applyGapBytesMax = 256 * 1024 * 1024;
  * learn of the commit.
  */
 const removedStopMs = 1000;
-/** After contact with the leader is restored, the leader sends any missing entries within this time, ms. */
+/** Time within which the leader is assumed to send any missed entries after this member reconnects to it, ms. */
 const resentMs = 10_000;
 /**
- * Maximum time for which a removed member keeps running until a peer confirms the removal. This applies to a removed
- * leader, and to one of two voters. Such a member may be the only one that knows of the removal, and the remaining
- * voter needs its vote if it restarts at that moment.
+ * Maximum time for which a removed member keeps running while it waits for a peer to confirm the removal. It waits only
+ * if it was the leader or one of two voters. Such a member may be the only one that knows of the removal, so a
+ * remaining voter that restarts at that moment would still need its vote.
  */
 const removedVoterStopMs = 5 * 60 * 1000;
 
@@ -547,8 +547,9 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   /**
-   * When contact with the leader is restored after a gap, the entries that it committed meanwhile may be old. The wall
-   * clock is checked too, since the monotonic clock stops while the machine sleeps or is paused.
+   * Records a message from the leader, and detects whether this member was out of contact before it. The entries
+   * committed during such a gap arrive late (see `isLate`). Gaps are also measured by the wall clock, since the
+   * monotonic clock stops while the machine sleeps or is paused.
    */
   #recordLeaderContact(message: Message): void {
     const { electionMs } = this.config;
@@ -631,8 +632,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     this.#publishing = true;
     const publish = (): void =>
       this.duties.publish(() => {
-        // Commit now instead of with the next batch. After a crash, the store must show whether this member has served
-        // clients, since that determines which peers it may trust (see `fencing/`).
+        // Commit the store now instead of with the next batch. After a crash, the store must show whether this member
+        // has served clients, since the startup checks in `fencing/` use that to decide which peers to trust.
         this.#backend.commit(() => undefined);
         this.#onPublished?.();
         this.duties.monitorVersion();

@@ -33,8 +33,8 @@ export interface PeerTransport {
    */
   activeSince(id: MemberId): number | undefined;
   /**
-   * In which directions connections with a member are up. If this method is absent, any connection counts for both
-   * directions.
+   * Reports whether the inbound and the outbound connections with a member are up. If this method is absent, a
+   * connection in either direction counts as both.
    */
   linkWith?(id: MemberId): PeerReachability;
   /** Server and cluster version of each other member; undefined for members that did not answer. */

@@ -183,7 +183,10 @@ export class ProposalTracker {
     this.#take(out.subarray(start, at), low, time, 0, completion, header === undefined ? field : 0, message);
   }
 
-  /** Registers the id of a configuration change, whose entry raft builds. */
+  /**
+   * Registers a callback for a configuration change, under the lower 48 bits of its request id. Nothing is proposed
+   * here: the caller passes the change to raft itself.
+   */
   wait(low: number, completion: ProposalCallback): void {
     if (this.#stopped) {
       completion.complete(errors.stopped, undefined);
@@ -223,7 +226,7 @@ export class ProposalTracker {
     return this.take(proposal);
   }
 
-  /** Removes and returns the completion; the caller must call it. */
+  /** Detaches and returns a proposal's callback, which the caller must then call; undefined if it was already taken. */
   take(proposal: PendingProposal): ProposalCallback | undefined {
     const { completion } = proposal;
     if (completion === undefined) return undefined;
@@ -296,8 +299,8 @@ export class ProposalTracker {
   }
 
   /**
-   * Raft accepts or drops a batch as a whole. Retry the proposals of a dropped batch one by one, since some may still
-   * fit.
+   * Handles a batch of proposals that raft has dropped. Raft accepts or drops a batch as a whole, so they are retried
+   * one by one: raft may still have space for some.
    */
   #dropped(held: readonly PendingProposal[], leads: boolean, result: StepResult): void {
     for (const proposal of held) {

@@ -44,8 +44,8 @@ export interface WalEntryReader {
 
 export interface RaftSnapshotFiles {
   /**
-   * Writes the file of a raft snapshot: temporary name, sync, rename, sync of the directory. Then
-   * runs `done`.
+   * Writes the file of a raft snapshot atomically, and calls `done` when it is durable. The file is written under a
+   * temporary name, synced and renamed; then its directory is synced.
    */
   save(snapshot: Snapshot, done: () => void): void;
   /**

@@ -158,8 +158,8 @@ export class ReadIndex {
   }
 
   /**
-   * Sends the ReadIndex again: a leader drops those that arrive before its first commit in the
-   * term.
+   * Call this when the first entry of a term is committed. Resends the pending ReadIndex request, since a leader drops
+   * those that arrive before that commit.
    */
   firstCommitInTerm(): void {
     const round = this.#round;

@@ -61,14 +61,14 @@ const awaitedRowPauseMs = 4;
  */
 const inboxMax = 4096;
 /**
- * The in-memory log is compacted after this many applied entries, or this many bytes of them, and with each snapshot.
- * Each compaction copies the rest of the log.
+ * The in-memory raft log is compacted after this many applied entries, after `logCompactBytes` bytes of them, and with
+ * each raft snapshot. Each compaction copies the entries that remain.
  */
 const logCompactEntriesDefault = 100;
 const logCompactBytes = 4 * 1024 * 1024;
 /**
- * Compacting the in-memory log copies all unapplied entries. To limit that cost, it waits until it can remove one entry
- * for every this many that it copies.
+ * Compacting the in-memory log copies all unapplied entries. To limit that cost, compaction is postponed until it can
+ * remove at least one entry per `waitingPerCutEntry` entries copied.
  */
 const waitingPerCutEntry = 8;
 /**
@@ -79,9 +79,9 @@ const waitingPerCutEntry = 8;
 const retainedLogBytesDefault = 64 * 1024 * 1024;
 const retainedLogBytesSingle = 4 * 1024 * 1024;
 /**
- * Factor by which the in-memory log's byte limit grows while a database snapshot is sent to a member, which will need
- * the entries after the snapshot. Entries beyond that limit are read from the WAL. Its segments are kept meanwhile, and
- * may use up to half of the free disk space.
+ * Factor by which the in-memory log's byte limit grows while a database snapshot is sent to a member, since that member
+ * will need the entries written after the snapshot. Entries beyond the raised limit are read from the WAL, whose old
+ * segments are kept meanwhile, using up to half of the free disk space.
  */
 const retainedLogFactorWhileSending = 4;
 /**
@@ -150,7 +150,7 @@ export interface ReadyLoopHooks {
    */
   applyNormal(entry: Entry, untilMs: number): boolean;
   applyConfChange(entry: Entry): void;
-  /** Called when the entry's consistent index was set: now the caller can be answered. */
+  /** Called after the consistent index was advanced to this entry, when the client that proposed it can be answered. */
   entryApplied(entry: Entry): void;
   /** Called at the end of a slice, with the index of the last applied entry. */
   appliedTo(index: number): void;
@@ -160,8 +160,8 @@ export interface ReadyLoopHooks {
    */
   installSnapshot(snapshot: Snapshot, done: () => void): void;
   /**
-   * Creates this member's own raft snapshot at `index`. Its data is the membership, for etcd
-   * members that read it from there.
+   * Creates this member's own raft snapshot at `index`. The snapshot's data holds the member list, since etcd members
+   * read it from there.
    */
   snapshotOf(index: number, term: number): Snapshot;
   heartbeatLate(to: MemberId, lateMs: number): void;
@@ -173,8 +173,8 @@ export interface ReadyLoopHooks {
    */
   diskStalled(ms: number): void;
   /**
-   * The received database already contains the effect of this configuration change; only raft's
-   * configuration still has to change.
+   * Called instead of `applyConfChange` if the store already contains the effect of this configuration change, because
+   * it came with a received snapshot. Only raft's configuration still has to be updated.
    */
   confChangeInStore(entry: Entry): void;
 }
@@ -421,8 +421,8 @@ export class ReadyLoop {
   }
 
   /**
-   * The log has lost acknowledged entries, so this member must not send anything more, in
-   * particular no vote.
+   * Stops the loop after a message from the leader has shown that this member's log has lost acknowledged entries. The
+   * member must not send any further message, especially not a vote.
    */
   #handleLostLog(message: Message): void {
     this.#stopped = true;
@@ -453,7 +453,7 @@ export class ReadyLoop {
     }
   }
 
-  /** Pauses applying briefly; everything else continues. */
+  /** Pauses applying entries briefly. The loop still handles raft messages, ticks and WAL writes meanwhile. */
   #pauseApply(): void {
     this.#applyPaused = true;
     this.#clock.after(awaitedRowPauseMs, () => {
@@ -606,7 +606,8 @@ export class ReadyLoop {
   }
 
   /**
-   * Sends the current content of the store, as files or as rows: the transport knows which format the member can read.
+   * Sends a member a snapshot of the current store. The transport chooses the format that the member can read: tsetcd
+   * store files or a bbolt file.
    */
   #sendStore(message: Message): void {
     const { transport } = this.#options;

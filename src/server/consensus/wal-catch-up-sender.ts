@@ -143,7 +143,10 @@ export class WalCatchUpSender {
     ]);
   }
 
-  /** Resolves with false when `isThere` does not become true in time. */
+  /**
+   * Waits for acknowledgements from the member until `isThere` returns true. Resolves with false if that takes longer
+   * than `silentTimeouts` election timeouts.
+   */
   #waitForAck(isThere: () => boolean): Promise<boolean> {
     const { clock, electionMs } = this.#options;
     return new Promise((resolve) => {

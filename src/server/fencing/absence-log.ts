@@ -23,8 +23,8 @@ export interface AbsenceLogOptions {
 
 export class AbsenceLog {
   /**
-   * False if this member has served in a multi-member cluster without keeping this log. It then cannot know when the
-   * cluster had a leader without a given peer.
+   * Whether the recorded absences cover this member's whole past. False if it has served clients in a multi-member
+   * cluster without recording them; it then cannot know when the cluster had a leader without a given peer.
    */
   readonly isComplete: boolean;
   readonly #options: AbsenceLogOptions;

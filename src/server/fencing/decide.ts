@@ -70,7 +70,8 @@ export const rules = {
     'unconfirmed-service': {
       action: 'wait',
       // The peer says that this restored member has served clients (published its client URLs), but this member has no
-      // record of that. If it had happened in this cluster, a majority of the voters would know.
+      // record of that. Hold back the peer's messages unless a majority of the voters confirms the claim: if it had
+      // happened in this cluster, a majority would know.
       when: ({ isFreshRestore, own, theirs, witnesses, memberId }) =>
         isFreshRestore &&
         !hasServedIn(own, memberId) &&
@@ -79,8 +80,8 @@ export const rules = {
     },
     'foreign-leader': {
       action: 'stop',
-      // A removed member does not match this rule, since the leader no longer lists it. It is stopped by a removal
-      // notice instead.
+      // The leader does not know that this member has served clients. A removed member does not match this rule, since
+      // the leader does not list it at all; it stops when a peer reports its removal.
       when: (e) => e.role === 'leader' && listsAsNew(e.memberId)(e.theirs),
       isEarly: (e) => e.elapsedMs < peerGraceMs,
     },
@@ -128,8 +129,9 @@ export const rules = {
     'lacks-backup': { action: 'stop', when: (e) => e.newest > e.revision },
     'leader-lacks-backup': {
       action: 'stop',
-      // A leader with a lower revision than this restored member seems to lack the backup. But it may just keep lagging
-      // while clients write, so an equal hash at the backup's revision overrides the comparison.
+      // If the leader's revision is lower than this restored member's, the leader was probably not restored from the
+      // backup. But it might only be lagging while clients write, so do not stop if both have the same hash at the
+      // backup's revision.
       when: (e) => e.restoredRev > 0 && !e.isLeader && (e.theirs ?? Infinity) < e.revisionBefore && e.hash !== 'equal',
       isEarly: (e) => e.elapsedMs < peerGraceMs,
     },
@@ -167,9 +169,9 @@ export const listsAsNew = (id: MemberId) => (list: Members | undefined) =>
   list?.some((m) => m.id === id && !hasServed(m)) === true;
 
 /**
- * Whether a member list shows that member `id` was created by `member add`: such a member has no name until it serves
- * clients, unlike a bootstrapped or restored one. Its ID is derived from the time, so no bootstrap or restore repeats
- * it. A list with that ID therefore comes from the cluster to which the member was added.
+ * Whether a member list shows that member `id` was created by `member add`. Such a member has no name until it serves
+ * clients, unlike a bootstrapped or restored one. Its ID depends on the time at which it was added, so no bootstrap or
+ * restore can produce the same ID. The list therefore comes from the cluster that added the member.
  */
 export const listsAsAdded = (list: Members | undefined, id: MemberId): boolean => list?.find(byId(id))?.name === '';
 
@@ -178,8 +180,9 @@ export const missedFirstStart = (e: Pick<Evidence['message'], 'role' | 'theirs' 
   e.role === 'voter' && hasServedIn(e.theirs, e.peerId) && !hasServedIn(e.theirs, e.memberId);
 
 /**
- * Finds the member that removed this member by forcing a new cluster after the old cluster had lost its leader. It need
- * not be the sender of the removal notice: members that joined the new cluster later send the same notice.
+ * Finds the peer that removed this member by forcing a new cluster, provided that it did so after the old cluster had
+ * lost its leader. That peer need not be the one that reported the removal, since members that joined the new cluster
+ * later report it too.
  */
 export const findForcingMember = (e: Evidence['notice']): MemberId | undefined =>
   [...e.reports].find(([id, { forcedOut }]) => forcedOut.has(e.memberId) && !wasForcedWhileLed(e, id))?.[0];

@@ -67,12 +67,12 @@ export interface Evidence {
     /** The other members that are running with their data. */
     readonly running: Members;
     /**
-     * The state of the members whose presence caused an earlier forced start to be refused: `stopped` if they now
-     * refuse connections, otherwise `unknown`. `none` if no start was refused.
+     * Set if an earlier attempt to force a new cluster was refused because other members were running. It is `stopped`
+     * if those members now refuse connections, and otherwise `unknown`. It is `none` if no attempt was refused.
      */
     readonly earlier: 'none' | 'stopped' | 'unknown';
   };
-  /** A peer sends its first raft message of a given kind (see `role`). */
+  /** The facts for checking a peer's first raft message. A peer is checked once for each `role` in which it appears. */
   readonly message: {
     readonly memberId: MemberId;
     readonly peerId: MemberId;
@@ -90,7 +90,10 @@ export interface Evidence {
     readonly elapsedMs: number;
     /** Whether an earlier check of this peer's member list ended with the decision to wait. */
     readonly wasDoubted: boolean;
-    /** Voters that have lost their data: they have served clients, but now list no member as having served. */
+    /**
+     * Voters that have lost their data. This member knows that they have served clients, but their own member lists
+     * show that no member ever has.
+     */
     readonly emptied: ReadonlySet<MemberId>;
     /**
      * Whether the local store contains the peer's newest write. Checked only if the peer is a voter that does not know
@@ -104,7 +107,8 @@ export interface Evidence {
     readonly witnesses: readonly (Members | undefined)[];
   };
   /**
-   * This member is alone in its cluster, and is contacted by an unknown member that lists it as having served clients.
+   * The facts for this situation: this member is the only one in its cluster, but an unknown peer contacts it, and that
+   * peer's member list shows that this member has served clients.
    */
   readonly caller: { readonly isAloneByChoice: boolean };
   /** A peer says that this member was removed. */
@@ -115,12 +119,15 @@ export interface Evidence {
     readonly isDiverged: boolean;
     /** Whether an earlier removal notice from this peer suggested that it may have forced a new cluster. */
     readonly isSuspect: boolean;
-    /** False if this member has just started. In that case, its cluster may have been abandoned while it was down. */
+    /**
+     * Whether this member has been running for longer than an election may take. If it has only just started, the other
+     * members may have abandoned its cluster while it was down.
+     */
     readonly isEstablished: boolean;
     readonly hasOtherLeader: boolean;
     /**
-     * The number of peers that have sent a removal notice since the leader was lost, and the time since the first
-     * notice.
+     * `senders` is the number of peers that have reported this member's removal since it lost its leader. `elapsedMs`
+     * is the time since the first of those reports.
      */
     readonly senders: number;
     readonly elapsedMs: number;
@@ -138,7 +145,10 @@ export interface Evidence {
     /** The revision at which this member started if it was restored from a backup; otherwise 0. */
     readonly restoredRev: number;
     readonly isLeader: boolean;
-    /** This member's revision before the peers were asked for theirs, and after a later linearizable read. */
+    /**
+     * `revisionBefore` is this member's revision before it asked the peers for theirs. `revision` is its revision
+     * afterwards, following a linearizable read.
+     */
     readonly revisionBefore: number;
     readonly revision: number;
     /**

@@ -64,16 +64,16 @@ export class LoneMemberGuard {
     this.#own = own;
     this.#hasHadOthers =
       first === undefined ? own.bootstrapSize !== 1 : first.id !== own.memberId || second !== undefined;
-    // A member is alone by choice if its start was forced, or if it was restored and has served clients since. A
-    // restored member that has not served has no writes to lose, so it exits if members of its former cluster are
-    // running.
+    // Being the only member is intentional if the start was forced, or if the member was restored from a backup and has
+    // served clients since. A restored member that has not served yet has no writes to lose, so it exits if members of
+    // its former cluster are running.
     this.#isAloneByChoice ||= own.isForced || (wasRestored(own.raft) && !own.raft.entries.every(isForcedStartEntry));
     for (const headers of this.#earlyRequests.splice(0)) this.refuses({ headers });
   }
 
   /**
-   * Whether to refuse a request on the peer port. An unknown sender is asked whether it lists this member as having
-   * served clients.
+   * Returns true if a request on the peer port must be refused. If the sender is unknown, this also starts fetching its
+   * member list, to find out whether this member has served clients in the sender's cluster.
    */
   refuses({ headers }: { readonly headers: Headers }): boolean {
     const own = this.#own;

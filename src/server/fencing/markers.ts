@@ -61,7 +61,11 @@ export class Markers {
     }
   }
 
-  /** @param sync  false while the member serves, since a sync could block it. @throws DiskError */
+  /**
+   * Writes a marker file that lists these members.
+   * @param sync  whether to sync the file. Pass false while the member serves clients, since a sync could block it
+   * @throws DiskError
+   */
   write(name: MarkerName, members: MemberTimes | ReadonlySet<MemberId>, { sync = true } = {}): void {
     const path = `${this.#dir}/${name}`;
     const lines = 'get' in members ? formatMemberTimes(members) : [...members].map(formatIdAsHex);

@@ -74,8 +74,8 @@ export class PeerAdmission {
   }
 
   /**
-   * Whether it is still unverified that this member's data belongs to its peers' cluster. The first leader settles
-   * that, since the members that voted for it were checked.
+   * Whether this member still has to verify that its data belongs to the same cluster as its peers' data. That ends
+   * when it first sees a leader, since the members that elected the leader have passed these checks.
    */
   #isStarting(): boolean {
     this.#hadLeader ||= this.#options.hasLeader();
@@ -99,8 +99,8 @@ export class PeerAdmission {
     const answers = await this.#gather(peerId, role);
     const waiting = check.waiting.splice(0);
     if (this.#isStopped) return;
-    // Drop the check if a leader appeared meanwhile: this member may then have published its client URLs, so the peer
-    // may rightly list it as having served.
+    // Discard the result of the check if a leader was elected meanwhile. This member may have begun to serve clients
+    // since, so a peer that says so no longer indicates lost data.
     if (role !== 'other' && !this.#isStarting()) {
       for (const m of waiting) this.step(m);
       return;
@@ -141,8 +141,9 @@ export class PeerAdmission {
     const write = missedFirstStart({ role, theirs, peerId, memberId })
       ? await this.#findNewestWrite(peerId)
       : 'unknown';
-    // The peer has a write that is not in the local store, so fetch its member list again. If the peer has caught up
-    // meanwhile, that write may just be recent, rather than from before this member first served clients.
+    // If the peer's newest write is not in the local store, fetch the peer's member list again. The peer may have
+    // caught up since the first request. Its write could then simply be recent, rather than a sign that its data has
+    // diverged.
     const now = write === 'missing' || write === 'compacted' ? await call(peerId) : theirs;
     return { theirs: now ?? theirs, write: now === undefined ? 'unknown' : write, witnesses };
   }

@@ -62,9 +62,9 @@ function findRemovals(entries: readonly Entry[]): ReturnType<typeof ConfChangeCo
 }
 
 /**
- * Returns the members that this member removed by forcing a new cluster, if nothing has been written since. In that
- * case, this member can rejoin them without losing data. The members are read from the raft log rather than the store,
- * which forgets them early and may be in a different directory.
+ * Returns the members that this member removed by forcing a new cluster, provided that nothing has been written since.
+ * This member can then rejoin them without losing data. They are read from the raft log, because the store drops
+ * removed members early, and may be in a different directory than the log.
  */
 export function findRejoinableMembers(entries: readonly Entry[]): readonly ClusterMember[] {
   const since = entries.slice(entries.findLastIndex((entry) => !isForcedStartEntry(entry)) + 1);
@@ -78,8 +78,8 @@ export function findRejoinableMembers(entries: readonly Entry[]): readonly Clust
 
 /**
  * Requests that can be discarded without losing data: reads, and requests that a leader proposes by itself, such as
- * revoking an expired lease. A client may also send some of the latter, but the other members reach the same state on
- * their own.
+ * revoking an expired lease. Clients can send some of the same requests, but discarding those is safe too, since the
+ * other members reach the same state on their own.
  */
 const discardableRequests: ReadonlySet<string> = new Set<keyof InternalRaftRequest>([
   'ID',

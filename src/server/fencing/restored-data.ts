@@ -43,8 +43,8 @@ export interface RestoredDataCheckOptions {
   readonly clock: Pick<Clock, 'mono' | 'after'>;
   readonly transport: Pick<PeerTransport, 'revisions' | 'hashAt'> & Partial<Pick<FencingTransport, 'requestMembers'>>;
   /**
-   * The revision with which this member started, if its store has data that did not come from its log,
-   * as after a restore; else 0.
+   * This member's revision at startup, if its store has data that did not come from its raft log, as after a restore
+   * from a backup. Otherwise 0.
    */
   readonly restoredRev: number;
 }
@@ -71,9 +71,9 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
   for (; !member.stopped; await sleep(clock, retryDelayMs)) {
     const { leader } = member;
     const isLeader = leader === member.memberId;
-    // Catch up with the leader before comparing revisions. A leader without the backup may have passed the backup's
-    // revision through later writes, and the mismatch shows only once this member has applied them, too. Also, an etcd
-    // member that is ahead of this one scans all its rows to answer, which delays writes.
+    // Catch up with the leader before comparing revisions, for two reasons. First, later writes may have taken a leader
+    // that lacks the backup past the backup's revision; the mismatch then shows only after this member has applied the
+    // same writes. Second, an etcd member that is ahead of this one scans all its rows to respond, which delays writes.
     const isCurrent = leader !== noMemberId && (isLeader || (await hasRead()));
     const revisionBefore = member.kv.currentRev;
     const revisions = isCurrent ? new Map(await fetchRevisions(options)) : undefined;
@@ -85,7 +85,8 @@ export async function findDataMismatch(options: RestoredDataCheckOptions): Promi
     if (revisions.size === 0 && isLeader) return undefined;
     const ahead = [...revisions].flatMap(([id, revision = 0]) => (revision > member.kv.currentRev ? id : []));
     const mayHaveServed = restoredRev > 0 ? await findPossiblyServed(options, ahead) : [];
-    // The others may be ahead by entries that this member has not applied yet.
+    // Peers may be ahead only because this member has not applied the latest entries, so catch up with a linearizable
+    // read.
     if (ahead.length > 0 && !(await hasRead())) continue;
     // Ignore the revision of a peer that has served clients, but not in this cluster: it has not been restored yet, and
     // still has its old data.
@@ -142,7 +143,9 @@ function fetchRevisions(options: RestoredDataCheckOptions): Promise<ReadonlyMap<
   });
 }
 
-/** The peers that list themselves as having served, or do not answer. */
+/**
+ * Returns the peers that may have served clients: those whose own member list says so, and those that do not respond.
+ */
 async function findPossiblyServed({ transport }: RestoredDataCheckOptions, peers: MemberId[]): Promise<MemberId[]> {
   const requestMembers = transport.requestMembers?.bind(transport);
   if (requestMembers === undefined) return [];

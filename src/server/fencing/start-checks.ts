@@ -71,7 +71,7 @@ export async function checkDataStart(
   // A forced new cluster does not talk to the members of the old one.
   if (config.forceNewCluster || config.skipFencing) return undefined;
   const members = readStoredMembers(backend);
-  // The store of a member that is still joining may list only the first member.
+  // Check the ID as well as the count: while this member is still joining, its store may list just one other member.
   const isAlone = members.length === 1 && members[0]?.id === own.memberId;
   const now = await fetchCurrentMembers(options, own, isAlone ? initialUrls : otherUrls(members, own.memberId));
   // Check whether this member's former cluster has replaced it. After forcing a new cluster, a member has no peers, so
@@ -146,7 +146,7 @@ async function findRunningTwin(
 }
 
 interface ForcedMember extends MemberIdentity {
-  /** The members that were removed by forcing a new cluster, if nothing was written since. */
+  /** The members that this member removed by forcing a new cluster; empty if clients have written since. */
   readonly left: Members;
   readonly newerCopy?: string | undefined;
 }
@@ -200,7 +200,8 @@ async function gatherForcedStart(
       requested?.members(peerUrls, peerGraceMs, true),
       requested?.isStartingAt?.(peerUrls, peerGraceMs),
     ]);
-    // A member that lost its data lists no member as having served. It has no writes, and does not count toward a majority.
+    // Count a peer as running only if it still has its data. If its member list shows that no member has ever served
+    // clients, it has lost its data, and does not count toward a majority.
     const hasData = known?.clusterId === clusterId && known.members.some(hasServed);
     return starts === true || (hasData && known.members.some(byId(memberId)));
   };
@@ -273,8 +274,8 @@ export const outdatedDataCopyMessage = (dataDir: string): string =>
 /** Advice on starting the member with the copy of its data that `cluster rescue` made. */
 function preRescueCopyAdvice({ config: { dataDir, walDir }, disk }: StartCheckOptions): string {
   const beside = `${dataDir.replace(/(?<=.)\/+$/, '')}.before-rescue`;
-  // Find the copy that the rescue made. If there is none next to this directory, this directory may itself be such a
-  // copy: one that was later rescued too, or was started with the WAL that the rescue changed.
+  // Find the copy that `cluster rescue` made, normally `DIR.before-rescue`. If that does not exist, the data directory
+  // may itself be such a copy, which was later rescued too or was started with the WAL that the rescue changed.
   const copy =
     disk.stat(beside) === undefined ? beside.replace(/\.before-rescue(\.\d+)?(?=\.before-rescue$)/, '') : beside;
   const log = walDir === '' ? '' : `, and with --wal-dir set to the copy of its WAL (${copy}.wal)`;

@@ -31,8 +31,8 @@ export function formatListenAddress(url: string): string {
 export class ReservedPort extends BoundPort {
   readonly url: string;
   /**
-   * Whether the same address is listed both with and without TLS. The first byte of each connection
-   * then decides.
+   * Whether this TLS port also accepts plaintext, because its address is listed both with and without TLS. The first
+   * byte of each connection shows which one the client uses.
    */
   plainToo = false;
 

@@ -121,7 +121,7 @@ export class JsonGateway {
   handle(request: HttpRequest, response: HttpResponse): void {
     const method = this.route(request.path);
     if (method === undefined) return refuse(response, notFound);
-    // Only an HTML form may override the method.
+    // Honour `X-HTTP-Method-Override` only in a POST request with the content type of an HTML form.
     const form = request.headers.get('content-type') === 'application/x-www-form-urlencoded';
     const verb =
       request.method === 'POST' && form ? (request.headers.get('x-http-method-override') ?? 'POST') : request.method;
@@ -139,7 +139,9 @@ export class JsonGateway {
   }
 
   /**
-   * Decodes the value that `reader` has just read. @throws JsonError, RpcError when it is too large
+   * Converts the JSON value that a `JsonReader` has just parsed into the method's request message.
+   * @throws JsonError if the value is not a valid request
+   * @throws RpcError if the request is too large
    */
   message(method: MethodDef, node: JsonNode, text: string, { refused }: JsonReader): object {
     let message: object;
@@ -183,8 +185,8 @@ export class JsonGateway {
       if (body === undefined) return refuse(response, errors.requestTooLarge);
       let message: object;
       try {
-        // No JSON value begins with this byte, but a byte order mark does, which Node's decoder
-        // would silently drop.
+        // Reject a body that starts with a byte order mark (first byte 0xEF), which is not valid JSON. Node's UTF-8
+        // decoder would silently drop it.
         if (body[0] === 0xef) throw new JsonError("invalid character 'ï' looking for beginning of value");
         const { text, badAt } = decodeUtf8Body(body);
         const value = trimLeadingWhitespace(text);

@@ -16,9 +16,9 @@ import { CompactedError, CorruptRowError, FutureRevisionError } from '../mvcc/er
 export interface HealthMetrics {
   readonly success: Counter;
   readonly failures: Counter;
-  /** Labels: name, type. 1 when the last check succeeded. */
+  /** The result of each health check's last run: 1 if it succeeded. Labels: name, type. */
   readonly check: MetricFamily<Gauge>;
-  /** Labels: name, status, type. */
+  /** The number of health checks that have run. Labels: name, status, type. */
   readonly checks: MetricFamily<Counter>;
   /** Called for each range read that a health check performs. */
   readonly ranged: (ok: boolean, ms: number) => void;
@@ -110,7 +110,8 @@ export class HealthPages {
       answer('RAFT NO LEADER');
       return;
     }
-    // With `serializable`, this is a liveness probe: a supervisor must not kill a member that is starting.
+    // Fail while the member is not serving clients, except with `serializable`. That option makes this a liveness
+    // probe, and a supervisor must not kill a member that is still starting.
     if (!serializable && !this.#servesClients()) {
       answer(`RANGE ERROR:${notServing}`);
       return;

@@ -36,7 +36,7 @@ export class JsonError extends Error {
     this.#at = at;
   }
 
-  /** Position of the value, or name, that does not fit the message. */
+  /** The position in the JSON text of the value or field name that caused the error. */
   get at(): number {
     return this.#at;
   }
@@ -121,7 +121,7 @@ export class JsonReader {
   #encodingError({ at, behindHalf }: { readonly at: number; readonly behindHalf: number | undefined }): JsonError {
     const position = formatJsonPosition(this.#text, at);
     if (behindHalf === undefined) return new JsonError(`proto: syntax error ${position}: invalid UTF-8 in string`, at);
-    // Go expects the second surrogate here, and its message quotes the text that it finds instead.
+    // The string has an unpaired surrogate. Go's error message quotes the text where the second surrogate should be.
     const other = Buffer.from(this.#text.slice(behindHalf, Math.min(this.position, behindHalf + escapeLength)));
     if (other.length < escapeLength) return new JsonError('proto: unexpected EOF', at);
     return new JsonError(

@@ -28,7 +28,7 @@ export interface HttpRoutesOptions {
   readonly argv: readonly string[];
   /** Answers `/debug/pprof/…` and `/debug/log/level`, if enabled. */
   readonly profiles?: HttpHandler | undefined;
-  /** The revision at a given time; undefined for an invalid time. */
+  /** Returns the JSON response that gives the revision at the time in `query`; undefined if that time is invalid. */
   readonly revisionAt?: ((query: URLSearchParams) => string | undefined) | undefined;
   /** Additional values for `/debug/vars`. */
   readonly vars?: (() => Readonly<Record<string, unknown>>) | undefined;
@@ -108,8 +108,9 @@ function rejectInvalidPath(request: HttpRequest, response: HttpResponse): boolea
 }
 
 /**
- * Redirects as Go's router does: from a subtree's path to the one with a trailing slash, and from unclean paths (`//`,
- * `.`, `..`) to clean ones. `folder`: a path that has others below it.
+ * Redirects as Go's router does: from a path with `//`, `.` or `..` to its normalized form, and from `folder` to
+ * `folder/`. Returns whether it has sent a redirect.
+ * @param folder  the root of a subtree of routes, without the trailing slash
  */
 function redirectToCleanPath(request: HttpRequest, response: HttpResponse, folder: string | undefined): boolean {
   const { path, rest } = splitRawTarget(request.path);

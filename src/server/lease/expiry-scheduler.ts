@@ -28,9 +28,9 @@ export class LeaseExpiryScheduler<T extends { readonly owedTtl: number }> {
   #group: readonly T[] = [];
   #at = 0;
   /**
-   * These three fields describe the current run: a series of leases that would expire at almost the same time. `#base`
-   * is the expiry time of its first lease, `#next` the latest expiry time that still belongs to it, and `#inRun` its
-   * size.
+   * These three fields describe the current series of leases that would expire at almost the same time, and so must be
+   * spread out. `#base` is the expiry time of the first lease, `#next` is the latest expiry time that still belongs to
+   * the series, and `#inRun` is the number of leases in it.
    */
   #base = 0;
   #next = -Infinity;

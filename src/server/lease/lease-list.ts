@@ -42,7 +42,7 @@ export class SortedLeaseLister<T extends ListedLease> {
     this.#turns = new Float64Array(leases.size);
   }
 
-  /** Call this before a lease is removed. */
+  /** Call this before a lease is removed from the map, so that a listing in progress still includes it. */
   revoked(lease: T): void {
     if (lease.number > this.#reached && lease.number <= this.#lastNumber) this.#take(lease);
   }

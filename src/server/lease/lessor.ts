@@ -70,8 +70,8 @@ class LeaseState implements Lease, LeaseHeapItem {
   /** A sequence number, which increases with each grant. */
   readonly number: number;
   /**
-   * The period of leadership (epoch) in which the fields below were set; they are invalid in any other. Read them
-   * through `Lessor.#current`.
+   * The value of `Lessor.#leaderEpoch` when the fields below were set. They become stale when this member gains or
+   * loses leadership, so read them through `Lessor.#current`, which resets them.
    */
   reign = 0;
   /** The expiry time; Infinity on a new leader that has not assigned it yet. */
@@ -180,7 +180,8 @@ export class Lessor {
     this.#leases.delete(id);
     this.#current(lease);
     this.#expiries.remove(lease);
-    // A new leader may still be assigning expiry times. This value makes it skip the revoked lease.
+    // If this member has just become leader, it may still be assigning expiry times. -Infinity makes it skip this
+    // lease.
     lease.endsAt = -Infinity;
     if (lease.checkpoint !== undefined) this.#checkpoints.remove(lease.checkpoint);
     this.#backend.delete('lease', leaseKey(id));
@@ -280,7 +281,7 @@ export class Lessor {
     this.#promotedMs = this.#clock.mono();
     this.#extendMs = extendMs;
     const takeOver = new LeaseExpiryScheduler(this.#leases, extendMs, (lease, ms) => {
-      // The lease was renewed or revoked meanwhile.
+      // Skip a lease that was renewed or revoked since this member became leader.
       if (this.#current(lease).endsAt !== Infinity) return;
       this.#refresh(lease, ms, this.#promotedMs);
       this.#scheduleCheckpoint(lease, this.#promotedMs);
@@ -338,7 +339,7 @@ export class Lessor {
       const lease = this.#expiries.peek();
       if (lease === undefined || lease.wakeAt > now) break;
       if (lease.endsAt > now) {
-        // The lease was renewed meanwhile.
+        // The lease was renewed after it was scheduled, so reschedule it for its new expiry time.
         this.#expiries.set(lease, lease.endsAt);
       } else {
         ids.push(lease.id);

@@ -133,7 +133,7 @@ export class CorruptionMonitor {
     else throw new DataInconsistencyError(`${formatIdAsHex(memberId)} found data inconsistency with peers`);
   }
 
-  /** Compares current revisions; only on the leader. */
+  /** Compares the peers' KV hashes with this member's at its current revision. Runs only on the leader. */
   async checkNow(): Promise<void> {
     const { memberId } = this.#member;
     const first = await this.#ownHash();
@@ -207,7 +207,10 @@ export class CorruptionMonitor {
     this.#log.info('finished compaction hash check', { 'number-of-hashes-checked': checked });
   }
 
-  /** Returns false when this revision was inconclusive and an older one should be compared. */
+  /**
+   * Compares the members' hashes of one compaction. Returns false if the result is inconclusive, so that the caller
+   * tries an older compaction.
+   */
   #compare(own: HashResult, peers: PeerHashes): boolean {
     const { memberId } = this.#member;
     const byHash = new Map<number, MemberId[]>([[own.hash, [memberId]]]);

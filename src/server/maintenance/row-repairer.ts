@@ -63,8 +63,9 @@ export class PeerRowRepairer {
   }
 
   /**
-   * Requests the rows affected by `error` from the peers, unless they were already requested. Returns true while the
-   * repair is pending, false if no peer has the rows, and undefined if the corruption affects no needed row.
+   * Requests the rows affected by `error` from the peers, unless they were already requested.
+   * @returns true while the repair is pending; false if no peer has the rows; undefined if the corruption affects no
+   * row that is still needed
    */
   fetch(error: StoreCorruptError): boolean | undefined {
     if (error.revision !== undefined) return this.#fetchRow(error, error.revision);

@@ -85,12 +85,12 @@ export class ClusterMembership {
     this.#forcedOut = new Set(ids);
   }
 
-  /** Called when the removal is durable in the store. */
+  /** Records that a member's removal is now durable in the store, so that the removed member may be notified. */
   markRemovalDurable(id: MemberId): void {
     this.#pendingRemovals.delete(id);
   }
 
-  /** `3.7.0`, or undefined before the leader has set it. */
+  /** The cluster version, such as `3.7.0`; undefined until a leader has set it. */
   get version(): string | undefined {
     return this.#version;
   }
@@ -230,7 +230,8 @@ function memberKey(id: MemberId): Uint8Array {
 }
 
 /**
- * @returns undefined if the context is not valid JSON: an entry written by another program must not crash this member
+ * Decodes the context of a configuration change. Returns undefined if it is not valid JSON, since an entry written by
+ * another program must not crash this member.
  */
 function readContext(bytes: Uint8Array): MemberChangeContext | undefined {
   try {

@@ -120,7 +120,7 @@ export interface ClusterMember {
   readonly id: MemberId;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
-  /** Empty until the member has published itself. */
+  /** The member's name; empty until the member has published its name and client URLs through raft. */
   readonly name: string;
   readonly clientUrls: readonly string[];
 }

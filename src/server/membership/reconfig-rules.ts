@@ -9,8 +9,10 @@ import type { ClusterMember } from './member-json.ts';
 import { hasMajority } from '../../base/majority.ts';
 
 /**
- * Whether enough voters are started after a change. `left`: the removed member; `joins`: the number of new voters;
- * `joinsStarted`: how many of the new voters count as started.
+ * Whether a majority of the voters would be started after a membership change.
+ * @param left  the member that is removed, if any
+ * @param joins  the number of new voters
+ * @param joinsStarted  how many of the new voters count as started
  */
 function enoughStarted(
   members: readonly ClusterMember[],

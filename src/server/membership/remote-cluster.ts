@@ -4,9 +4,9 @@ import type { MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from './member-json.ts';
 
 /**
- * The oldest cluster version that this member may join. A 3.7 member publishes its name with an entry that crashes 3.4
- * members, and again at every restart, since the entry stays in the log. 3.5 members publish their names with an entry
- * that 3.7 members cannot read.
+ * The oldest cluster version that this member may join. In a 3.4 cluster, the raft entry with which a 3.7 member
+ * publishes its name crashes the other members, and does so again at each restart, since it stays in the log. In a 3.5
+ * cluster, members publish their names with an entry that 3.7 members cannot read.
  */
 const oldestToJoin = '3.6.0';
 /**

@@ -287,7 +287,7 @@ export class WatcherCatchUpPass {
     return { type: 'put', kv: row.value, modRev, prevKv: hasPrevious ? this.#hub.previous(key, modRev) : undefined };
   }
 
-  /** Delivers the gathered events below revision `next` to all watchers. */
+  /** Delivers each watcher's buffered events. `next` is the first revision that the scan has not covered yet. */
   #flushAll(next: number): void {
     for (const w of this.#members) this.#flush(w, next);
     this.#bytes = 0;

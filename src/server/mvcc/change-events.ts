@@ -4,7 +4,7 @@ import { PendingWatchEvents } from './pending-events.ts';
 import type { WatchEvent } from './types.ts';
 import type { WrittenKeyChange } from './write-txn.ts';
 
-/** Implemented by `WatchHub`. */
+/** Looks up the version of a key that precedes a change, for watchers with `prevKv`. Implemented by `WatchHub`. */
 export interface PreviousRowSource {
   previous(key: Uint8Array, modRev: number): Uint8Array | undefined;
 }

@@ -57,7 +57,7 @@ const busyMs = 50;
  */
 const busyMsMax = 1000;
 
-/** A row that needs no further processing after it is read counts as this fraction of a row towards `batchRows`. */
+/** The weight towards `batchRows` of a row that is only read, and not checked for deletion. Other rows count as 1. */
 const passedRowShare = 1 / 16;
 
 /** Keys in the `meta` bucket, as in etcd. */
@@ -179,7 +179,8 @@ export class Compaction {
     yield commit;
     yield failpointStep('compactAfterCommitScheduledCompact');
     yield (next) => pins.whenNoneBelow(this.rev, next);
-    // Synced watchers with undelivered events still need the previous values.
+    // Wait until the synced watchers have received all events up to the compacted revision. Those events may need
+    // previous values, which the compaction would delete.
     while (watchers.notifiedRev < this.rev) yield sleep(watcherPollMs);
 
     this.#openScan();
@@ -289,8 +290,8 @@ export class Compaction {
       this.#created.push(row);
       this.#rows += passedRowShare;
     } else {
-      // This row overwrites or deletes a key that the same transaction may have created. Queue the rows that created
-      // keys in this revision, too, since the index lookup for older versions finds only earlier revisions.
+      // This row overwrites or deletes a key, and the same transaction may have created that key. The index lookup for
+      // older versions finds only earlier revisions, so also queue this revision's rows that created keys.
       for (const created of this.#created.splice(0)) this.#changed.add(created);
       this.#changed.add(row);
       this.#isCleaning = this.#changed.isFull;
@@ -322,9 +323,10 @@ export class Compaction {
   }
 
   /**
-   * Deletes a row unless the compaction must keep it, and deletes any remaining older versions of its key. Such a
-   * version either precedes the scanned range or created the key. All these deletions happen in one event-loop turn, so
-   * that they are committed together. @returns whether the row is kept
+   * Deletes a row unless the compaction must keep it, and deletes any older versions of its key that remain. An older
+   * version remains if it precedes the scanned revisions, or if it created the key. All these deletions happen in one
+   * event-loop turn, so that they are committed together.
+   * @returns whether the row is kept
    */
   #keeps(row: CompactionRow): boolean {
     const { backend } = this.#options;

@@ -18,11 +18,13 @@ export class RowRepairPendingError extends CorruptRowError {
 /** Delay before retrying work that waits for a corrupt row to be repaired, ms. */
 export const rowRepairRetryMs = 20;
 /**
- * Reports a corrupt row that a reader hit. Returns true if the row is being fetched from another member. `isNeeded`:
- * the caller must not continue without the row, because its result would differ from that of other members, or a watch
- * event would be lost.
+ * Reports a corrupt row that a read has encountered.
  *
- * @throws RowRepairPendingError if the row is needed and being fetched; `error` itself if the member must stop
+ * @param isNeeded  true if the caller cannot continue without the row, because its result would differ from that of
+ * other members, or a watch event would be lost
+ * @returns true if the row is being fetched from another member
+ * @throws RowRepairPendingError if `isNeeded` is set and the row is being fetched
+ * @throws StoreCorruptError (`error` itself) if the member must stop, such as when no peer has a needed row
  */
 export type ReportCorruptRow = (error: StoreCorruptError, isNeeded?: boolean) => boolean | undefined;
 /** Why a range or hash could not be read. */

@@ -76,8 +76,8 @@ export class KvHasher {
   }
 
   /**
-   * Whether no row of the keep set (the rows that a compaction would keep) has been seen yet, so that all rows may
-   * still count.
+   * Whether the result would currently be the hash over all rows. That is the case until `add` sees a row that a
+   * compaction at this revision would keep.
    */
   get lax(): boolean {
     return !this.#keepSeen;

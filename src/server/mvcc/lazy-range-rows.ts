@@ -43,7 +43,7 @@ export class LazyRangeRows {
     this.#bytes = measured.bytes;
   }
 
-  /** Number of rows; `bytes` is their encoded size in a response. */
+  /** The total number of rows that this reader returns. */
   get rows(): number {
     return this.#rows;
   }

@@ -28,7 +28,10 @@ export interface MvccStore {
   /** Reads a range row by row over any number of event-loop turns. `rev` must not be 0. */
   walk(range: KeyRange, rev: number): ResumableRangeWalk;
   write(): WriteTxn;
-  /** Call this at the end of each event-loop turn that leaves a write transaction open. */
+  /**
+   * Call this at the end of each event-loop turn that leaves a write transaction open, so that watchers that become
+   * synced before it ends do not miss its events.
+   */
   pauseWrite(): void;
   /**
    * Sets the compacted revision at once, and starts deleting rows in time slices. `done` runs when the last row is

@@ -11,7 +11,9 @@ import type { TimeSliceBudget } from './time-slices.ts';
 
 export interface RangeScanOptions {
   readonly backend: Backend;
-  /** The cache of counts; undefined while the revision is still being written. */
+  /**
+   * The cache of key counts for ranges; undefined if `rev` is still being written, since its counts can still change.
+   */
   readonly counts: RangeCountCache | undefined;
   readonly key: Uint8Array;
   /** Exclusive; an empty key means no upper bound. */
@@ -23,8 +25,8 @@ export interface RangeScanOptions {
   /** Whether rows go into `encoded`, ready to be sent, instead of `kvs`. */
   readonly gather: boolean;
   /**
-   * Maximum number of bytes to encode. For further rows, the scan only adds up their sizes, and records the total and
-   * their first key in `unread`. Infinity to encode all rows.
+   * Maximum number of bytes of rows to encode; Infinity for no limit. Rows beyond the limit are only measured: `unread`
+   * records their total size and the first of their keys.
    */
   readonly gatherBytesMax: number;
   /** The number of keys in the range, if it is known without a scan. That is possible only at the newest revision. */

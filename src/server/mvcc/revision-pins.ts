@@ -6,7 +6,7 @@
 export interface RevisionPin {
   readonly rev: number;
   /**
-   * Called when a compaction begins to wait for this reader, which may itself be waiting for its
+   * Called when a compaction begins to wait for this read to finish. The read should then stop waiting for a slow
    * client.
    */
   onAwaited: (() => void) | undefined;

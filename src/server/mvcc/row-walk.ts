@@ -13,8 +13,8 @@ export interface RangeWalkStore {
   readonly backend: Backend;
   readonly compactRev: number;
   /**
-   * Converts the store's error for a corrupt row to the error for the reader. @throws any other error, and also a
-   * corruption error if the member must stop
+   * Converts the store's error for a corrupt row to the error that the reader gets.
+   * @throws `error` itself if it is not about corruption, or if the member must stop because of the corrupt row
    */
   refusal(error: unknown): Error;
 }
@@ -82,7 +82,10 @@ export class ResumableRangeWalk {
     return this.#from;
   }
 
-  /** Continues at the `nextKey` of another walk. @throws CompactedError */
+  /**
+   * Makes the walk continue at `key`, which is the `nextKey` of another walk.
+   * @throws CompactedError if the walk's revision has been compacted
+   */
   skipTo(key: Uint8Array): void {
     this.#check();
     this.#from = key;

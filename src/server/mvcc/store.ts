@@ -149,7 +149,10 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     return this.rangeAt(query, this.#rev, true);
   }
 
-  /** Called by `WriteTxn`. */
+  /**
+   * Reads a range synchronously, treating `current` as the newest revision. `final` is true if nothing more will be
+   * written at that revision. `WriteTxn` uses this to read its own writes.
+   */
   rangeAt(query: RangeQuery, current: number, final: boolean): RangeResult {
     const rev = this.#checkedRev(query.rev, current);
     if (rev instanceof Error) throw rev;
@@ -230,12 +233,12 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     if (this.#txn !== undefined) this.#hub.hold();
   }
 
-  /** Called by `WriteTxn`. */
+  /** Passes a batch of changes from the open `WriteTxn` to the watch hub, which buffers those of watched keys. */
   gather(changes: readonly WrittenKeyChange[]): void {
     this.#hub.gather(changes);
   }
 
-  /** Called by `WriteTxn`. */
+  /** Called when a `WriteTxn` ends. If it wrote anything, advances the store to `rev` and notifies the watchers. */
   txnEnded(rev: number, changes: readonly WrittenKeyChange[] | undefined): void {
     this.#txn = undefined;
     if (rev === this.#rev) {
@@ -332,7 +335,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     this.#counts.clear();
     this.#load();
     this.#hub.restore(rev, done);
-    // Complete the interrupted compactions: the snapshot already contains their effect.
+    // Call the callbacks of the compactions that the snapshot interrupted: it already contains their effect.
     for (const c of cutOff) c.done(undefined);
   }
 
@@ -348,7 +351,8 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     const finished = this.#readCompactRev(finishedCompactKey) ?? -1;
     const scheduled = this.#readCompactRev(scheduledCompactKey) ?? -1;
     this.#compactRev = finished;
-    // A compaction may have deleted the newest rows, but the revision never goes back.
+    // Take the compacted revisions into account too: a compaction may have deleted the newest rows, and the store's
+    // revision must never decrease.
     this.#rev = Math.max(this.#backend.lastMain, 1, finished, scheduled);
     if (finished >= 0)
       this.#log.info('restored last compact revision', {

@@ -2,15 +2,15 @@
 import type { Clock } from '../../base/clock.ts';
 
 /**
- * Length of one slice. Nothing may block the event loop for more than 5 ms, and the last step of a
- * slice may exceed its time.
+ * Length of one time slice, ms. Nothing may block the event loop for more than 5 ms, and this leaves a margin, since
+ * the last step of a slice can overrun.
  */
 export const timeSliceMs = 2;
 /** Number of rows between clock checks. A row takes 1–3 µs, so a slice ends at most about 0.1 ms late. */
 const rowsPerClockCheck = 32;
 /**
- * Large rows count as several rows towards the next clock check: one more for each this many bytes. Reading, checking
- * and hashing these bytes takes about as long as a small row.
+ * Each `bytesPerRow` bytes of a row count as one extra row towards the next clock check. Reading, checking and hashing
+ * that many bytes takes about as long as handling a small row.
  */
 const bytesPerRow = 2048;
 

@@ -55,8 +55,8 @@ export interface HashResult {
   readonly hashRevision: number;
   readonly compactRevision: number;
   /**
-   * True if no key is visible at `hashRevision`. The hash then also depends on compactions after
-   * `compactRevision`; see `hash.ts`.
+   * True if no key exists at `hashRevision`. Such a hash must not be compared between members, since it also depends on
+   * compactions after `compactRevision`; see `hash.ts`.
    */
   readonly bare: boolean;
 }

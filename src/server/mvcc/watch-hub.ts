@@ -118,8 +118,8 @@ export class WatchHub {
   }
 
   /**
-   * Call this when writing one revision takes several event-loop turns. Watchers that become synced during that time
-   * have missed some of its events, and will read them from the log.
+   * Call this when writing one revision takes several event-loop turns. Until the write ends, the hub tracks watchers
+   * that become synced. They have missed some of the revision's events, so they later read it from the log.
    */
   hold(): void {
     this.#notifier.hold();
@@ -164,7 +164,11 @@ export class WatchHub {
     this.keep(w, { watcher: w, events, rev, compactRev: 0 });
   }
 
-  /** Delivers events. @returns false when the receiver is full; then call `keep` */
+  /**
+   * Passes events to the watcher's receiver.
+   * @returns false if the receiver is full. The caller must then pass the delivery to `keep`, which buffers it for a
+   * retry
+   */
   deliver(w: Watcher, events: readonly WatchEvent[], rev: number): boolean {
     const { stream } = w;
     if (stream.blocked || !stream.deliver({ watcher: w, events, rev, compactRev: 0 })) return false;
@@ -398,7 +402,7 @@ export class WatchHub {
     if (stream.blocked && stream.victims.size === 0 && state === 'victim') this.#unblock(stream);
   }
 
-  /** Called by `WatchStream.close`. */
+  /** Stops tracking a stream that has been closed. Called by `WatchStream.close`. */
   closed(stream: WatchStream): void {
     this.#streams.delete(stream);
     this.#progressRequests.delete(stream);
@@ -458,7 +462,7 @@ export class WatchHub {
   }
 
   /**
-   * Nothing may be applied while this is true: watchers are too far behind, or the store's content is being replaced.
+   * Whether applying raft entries must pause, because watchers are too far behind or a snapshot is replacing the store.
    */
   get mustWait(): boolean {
     return this.#notifier.isFull || this.#restores > 0;

@@ -1,6 +1,5 @@
 /**
- * Finds the watchers of a key: a map contains those of single keys, an interval tree those of
- * ranges.
+ * Finds the watchers of a key. Watchers of single keys are kept in a map, and watchers of ranges in an interval tree.
  */
 import { IntervalTree, type KeyInterval } from './interval-tree.ts';
 import { ShardedKeyMap } from './sharded-key-map.ts';

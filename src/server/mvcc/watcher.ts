@@ -148,8 +148,9 @@ export class WatchStream {
   }
 
   /**
-   * Adds a watcher. With `id` 0, it gets the lowest free id from 0 on. At a compacted revision this
-   * also succeeds; the first delivery then has `compactRev`. @returns undefined if the id is in use
+   * Adds a watcher to the stream. If `id` is 0, the next unused id is assigned, counting from 0. This succeeds even if
+   * the start revision is compacted; the watcher's first delivery then reports `compactRev`.
+   * @returns undefined if the id is in use or the stream is closed
    */
   watch(options: WatchOptions, id: number): Watcher | undefined {
     if (this.#closed) return undefined;
@@ -168,7 +169,7 @@ export class WatchStream {
   }
 
   /**
-   * Cancels a watcher. One that ended because of a compaction also exists until it is cancelled.
+   * Cancels a watcher. This also frees the id of a watcher that a compaction has already ended.
    * @returns false if no watcher has this id
    */
   cancel(id: number): boolean {

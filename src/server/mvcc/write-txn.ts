@@ -128,11 +128,14 @@ export class WriteTxn {
   }
 
   /**
-   * Reads the previous version of a key. Returns undefined if that row is corrupt and there is no other member; this
-   * write then counts as the key's creation, and repairs it.
+   * Reads the previous version of a key, for a put.
    *
-   * @throws RowRepairPendingError before the first write. After the first write, the transaction cannot be retried, and
-   * the member stops
+   * @returns undefined if that row is corrupt and this is the only member. The put then counts as the key's creation,
+   * which repairs the key
+   * @throws RowRepairPendingError if the row is being fetched and the transaction has not written yet, so that it can
+   * be retried
+   * @throws StoreCorruptError if the row is being fetched after the first write, or no peer has it; the member then
+   * stops
    */
   #readFields(version: StoredVersion): KeyValueFields | undefined {
     try {

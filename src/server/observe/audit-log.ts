@@ -31,7 +31,7 @@ const writesMax = 1000;
 
 export interface AuditLogOptions {
   readonly clock: Clock;
-  /** Writes whole lines, without waiting. */
+  /** Writes complete lines to the audit log, without waiting for the write to finish. */
   readonly write: (line: string) => void;
   /** The selected key prefixes; empty for all keys. */
   readonly prefixes: readonly string[];
@@ -128,8 +128,8 @@ export class AuditLog {
   }
 
   /**
-   * Records a learner promotion that another member requested: either its own promotion after `--join`, or one
-   * forwarded for a client, whose call is in that member's audit log.
+   * Records a learner promotion that another member requested. That member either promotes itself after `--join`, or
+   * forwards a client's request, which it records in its own audit log.
    */
   promoted(id: bigint, peer: CallPeerInfo): void {
     const about = { method: Cluster.memberPromote as MethodDef, request: { ID: id } };
@@ -221,7 +221,7 @@ function describeWrites({ method, request, response, answer }: CompletedCallInfo
   return { succeeded, written, ...more };
 }
 
-/** The revision in the header, with which every response starts: field 1, length, message. */
+/** Reads the revision from a response's header. The header is field 1, so every encoded response starts with it. */
 function readHeaderRevision({ answer, response }: CompletedCallInfo): number {
   const first = answer?.[0];
   if (first === undefined) return (response as { header?: ResponseHeader } | undefined)?.header?.revision ?? 0;

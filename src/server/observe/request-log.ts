@@ -189,7 +189,7 @@ interface TraceSteps {
 interface CallSummary {
   readonly stats: Stats | undefined;
   readonly read: SlowRead | undefined;
-  /** Undefined for a failed write, whose steps etcd does not show. */
+  /** The steps for the `trace` log line; undefined for a failed write, for which etcd logs no steps. */
   readonly trace: TraceSteps | undefined;
 }
 

@@ -321,7 +321,10 @@ export class ServerMetrics {
     registerLegacyV2Metrics(r);
   }
 
-  /** Pass this to the backend's disk; called when a commit was written and synced. */
+  /**
+   * Records the duration of a backend commit. Pass this to the backend's disk, which calls it after each commit is
+   * written and synced.
+   */
   readonly committed = (ms: number): void => {
     this.#commit.whole.observe(ms / 1000);
     this.#commit.write.observe(ms / 1000);
@@ -338,7 +341,7 @@ export class ServerMetrics {
     { readonly ok: Histogram | undefined; readonly failed: Histogram | undefined }
   >();
 
-  /** Pass this to the member; called for each applied entry. */
+  /** Records the metrics of one applied entry. Pass this to the member as `onApplied`. */
   readonly applied = (request: InternalRaftRequest, result: ApplyResult, ms: number): void => {
     for (const [field, name] of kinds) {
       if (request[field] === undefined) continue;

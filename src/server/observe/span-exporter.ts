@@ -40,7 +40,9 @@ const logEveryMs = 60_000;
  */
 const clockStepMs = 100;
 
-/** Trace flags: sampled, with a local parent; and with a remote parent. */
+/**
+ * The OTLP flags of a sampled span: `flagsLocal` if its parent is in this process, `flagsRemote` if it is in another.
+ */
 const flagsLocal = 0x101;
 const flagsRemote = 0x301;
 
@@ -90,7 +92,7 @@ export class OtlpSpanExporter {
     else this.#timer ??= this.#options.clock.after(batchDelayMs, () => this.#send());
   }
 
-  /** Sends the remaining spans, as far as the time allows. */
+  /** Sends the remaining spans, for at most `closeTimeoutMs`, and then closes the channel to the collector. */
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;

@@ -3,9 +3,9 @@
  */
 
 export interface TraceContext {
-  /** 16 bytes. */
+  /** The ID of the trace: 16 bytes. */
   readonly traceId: Uint8Array;
-  /** 8 bytes; empty for a trace without a parent span. */
+  /** The ID of the caller's span: 8 bytes, or empty for a trace without a parent span. */
   readonly spanId: Uint8Array;
   readonly sampled: boolean;
   /** The `tracestate` header, forwarded unchanged. */
