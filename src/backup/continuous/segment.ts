@@ -12,8 +12,9 @@
  *           compressed, and encrypted like backups if the state has a `keyId`
  *   −32     SHA-256 of everything before it
  *
- * Compressed records consist of parts: a byte 6, their length in four bytes, little-endian, and Brotli data (RFC 7932).
- * In version 1 they were one stream of DEFLATE (RFC 1951), which never begins with that byte.
+ * The compressed records are a sequence of parts. Each part is a tag byte with the value 6, a length (four bytes,
+ * little-endian), and Brotli data (RFC 7932). Version 1 used a single DEFLATE stream (RFC 1951) instead, whose first
+ * byte is never 6.
  *
  * Segments are immutable. Two machines may write segments of the same chain; where these overlap, they have the same
  * content.

@@ -1,5 +1,5 @@
 /**
- * `history KEY --from PLACE`: the changes of a key according to the backups of one cluster,
+ * `history KEY --from LOCATION`: the changes of a key according to the backups of one cluster,
  * including changes that the cluster has compacted.
  */
 import { KeyValue } from '../../api/gen/mvccpb.ts';

@@ -26,7 +26,7 @@ export const backupSourceFlags: readonly FlagSpec[] = [
   {
     name: 'from',
     type: 'string',
-    value: 'PLACE',
+    value: 'LOCATION',
     usage: 'backup location: a directory or s3://BUCKET/PREFIX',
     complete: 'files',
   },
@@ -36,7 +36,7 @@ export const backupDestinationFlags: readonly FlagSpec[] = [
   {
     name: 'to',
     type: 'string',
-    value: 'PLACE',
+    value: 'LOCATION',
     usage: 'backup location: a directory or s3://BUCKET/PREFIX',
     complete: 'files',
   },

@@ -240,7 +240,7 @@ function describeForcedStartRefusal(
   const { dataDir, walDir } = options.config;
   if (rule === 'outdated-rescue')
     return (
-      `${dataDir} was forced into a new cluster (cluster rescue), but this member has since run with the copy ${newerCopy}. Started from ${dataDir}, the member would serve older data and remove the other members. ` +
+      `${dataDir} is outdated: cluster rescue prepared it for a new cluster and saved the original as ${newerCopy}, but this member has since run with that original. Started from ${dataDir}, the member would serve older data and remove the other members. ` +
       `Start it with --data-dir ${newerCopy}${walDir === '' ? '' : ` --wal-dir ${newerCopy}.wal`}. ${outdatedDataCopyMessage(dataDir)}`
     );
   const what = hasLeft
@@ -250,7 +250,7 @@ function describeForcedStartRefusal(
   const override =
     'To force a new cluster from this data, stop the others first, and start it with --force-new-cluster';
   if (rule === 'others-ran')
-    return `the other members were running at an earlier start, and may still be running: ${what} would remove them. ${remedy}. ${override}; if their machines are down, add --unsafe-skip-fencing`;
+    return `the other members were running at an earlier attempt to start this one, and may still be running: ${what} would remove them. ${remedy}. ${override}; if their machines are down, add --unsafe-skip-fencing`;
   if (rule === 'quorum-possible')
     return `${other?.name || 'a member'} is running at ${other?.peerUrls.join(',')}, and with this member the cluster has a majority: ${what} would remove that member, and lose the writes that this one has missed. ${remedy}. ${override}`;
   const there = serving?.theirs?.find(byId(memberId));

@@ -20,7 +20,7 @@ export async function loadPeerTlsFiles(config: ServerConfig, log: Log): Promise<
   try {
     return await loadOrCreateTlsFiles(config, config.peerTls, 'peer', config.listenPeerUrls, log);
   } catch (error) {
-    // Report `discovery failed`, as etcd does for this error because it opens its peer listeners first.
+    // etcd logs this error in the peer TLS files as `discovery failed`, so use the same summary.
     if (error instanceof TlsFilesError && error.summary === 'listener failed')
       throw new TlsFilesError(error.message, 'discovery failed');
     throw error;

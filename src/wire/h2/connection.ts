@@ -948,7 +948,7 @@ export class Http2ServerConnection implements ConnectionLoad {
 
   // ---- output
 
-  /** The output buffer of this turn; the next flush sends it. */
+  /** The buffer that collects outgoing frames until the next flush writes them to the socket. */
   out(): ProtoWriter {
     let w = this.#writer;
     if (w === undefined) {

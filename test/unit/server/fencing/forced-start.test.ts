@@ -119,7 +119,7 @@ it.each([{}, rescued])(
     );
     const later = { ...how, ...nobody, disk };
     await expect(start(later)).rejects.toThrow(
-      /^the other members were running at an earlier start.* add --unsafe-skip-fencing$/,
+      /^the other members were running at an earlier attempt.* add --unsafe-skip-fencing$/,
     );
     await start({ ...later, flags: ['--force-new-cluster', '--unsafe-skip-fencing'] });
     await expect(start(later)).resolves.toBeUndefined();
@@ -138,9 +138,9 @@ it('succeeds with the flag when those that ran are stopped, although another mac
     disk,
     remote: { isStoppedAt: (urls) => Promise.resolve(urls.every((u) => u === url(id))) },
   });
-  await expect(start(stopped(3n))).rejects.toThrow('were running at an earlier start');
+  await expect(start(stopped(3n))).rejects.toThrow('were running at an earlier attempt');
   // Without the flag, nobody has asked for this start: they may only be restarting.
-  await expect(start({ ...rescued, ...stopped(2n) })).rejects.toThrow('were running at an earlier start');
+  await expect(start({ ...rescued, ...stopped(2n) })).rejects.toThrow('were running at an earlier attempt');
   await start(stopped(2n));
   expect(disk.list('member')).toEqual([]);
 });
@@ -151,7 +151,7 @@ it('is refused by a note that was stored by the first version with notes', async
   note.write(readFileSync(join(import.meta.dirname, '../../../data/stores/others-ran-1.txt')), 0);
   note.close();
   await expect(start({ ...rescued, ...nobody, disk })).rejects.toThrow(
-    /^the other members were running at an earlier start/,
+    /^the other members were running at an earlier attempt/,
   );
 });
 
