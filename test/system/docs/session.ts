@@ -50,8 +50,9 @@ export class Session {
       TMPDIR: this.dir,
     };
     this.#shell = spawn('bash', ['--noprofile', '--norc'], { cwd: this.dir, stdio: 'pipe', env });
-    for (const stream of [this.#shell.stdout, this.#shell.stderr])
-      stream?.setEncoding('utf8').on('data', (text: string) => (this.#said += text));
+    // Use one pipe. With two, a command's last error output could be read after the marker that ends its output.
+    this.#shell.stdin?.write('exec 2>&1\n');
+    this.#shell.stdout?.setEncoding('utf8').on('data', (text: string) => (this.#said += text));
   }
 
   static async open(): Promise<Session> {
