@@ -149,7 +149,8 @@ export const historyCommand: CommandSpec = {
       name: 'backup',
       type: 'string',
       value: 'NAME',
-      usage: 'with --from: the backup to start from; choose an older one to see changes from before a cluster restore',
+      usage:
+        'with --from: read the backups that are related to this one; name an older backup to see changes from before a cluster restore',
     },
     { name: 'from-rev', type: 'int', usage: 'start at this revision' },
     { name: 'limit', type: 'int', usage: 'show only this many of the newest changes; 0 shows all' },
