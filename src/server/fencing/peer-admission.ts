@@ -122,7 +122,7 @@ export class PeerAdmission {
       onStop();
     } else if (answers.theirs !== undefined && !check.wasDoubted) {
       check.wasDoubted = true;
-      log.warn(describeDoubt(rule), { 'remote-peer-id': peerId });
+      log.warn(describeDoubt(rule), { 'remote-peer-id': peerId, rule });
     }
   }
 

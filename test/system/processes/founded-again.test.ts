@@ -85,12 +85,7 @@ it('the vote of an etcd that lost its data costs no write that it had acknowledg
   for (const m of [emptied, late]) await m.stop('SIGKILL');
   rmSync(emptied.options.dataDir, { recursive: true });
   for (const m of [emptied, behind]) m.spawn();
-  await until('the vote to come', () => Promise.resolve(behind.log.includes('another member has lost its data'))).catch(
-    (e: unknown) => {
-      for (const m of [emptied, behind]) console.log('=====', m.options.name, m.log);
-      throw e;
-    },
-  );
+  await until('the vote to be ignored', () => behind.log.includes('"rule":"emptied-voter"'));
   late.spawn();
   for (const m of cluster.members) await m.ready();
   for (const m of cluster.members) expect(await keysOf(m)).toContain('new');
