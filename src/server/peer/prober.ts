@@ -34,11 +34,11 @@ export class PeerProber {
   /** The peer's wall clock minus the local monotonic clock, ms. It stays valid if the local wall clock is changed. */
   #wallOffsetMs: number | undefined;
   #error = '';
-  #loggedMs: number;
+  /** As in etcd, the first round trip is reported at the first status check, without a full interval's wait. */
+  #loggedMs = -Infinity;
 
   constructor(options: PeerProberOptions) {
     this.#options = options;
-    this.#loggedMs = options.clock.mono();
     this.#timers.push(
       options.clock.every(intervalMs, () => this.probe()),
       options.clock.every(unhealthyLogIntervalMs, () => this.#logStatus()),

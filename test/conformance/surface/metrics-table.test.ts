@@ -96,7 +96,7 @@ describe('metrics', () => {
       await client.get('k0');
       await httpGet(`${m.url}/readyz`, 10_000);
     }
-    // Round trips are told twice a minute.
+    // The first round trips are reported after five seconds.
     scrapes = await until(
       'members to have measured each other',
       async () => {

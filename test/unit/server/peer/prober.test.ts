@@ -41,22 +41,25 @@ const answer = (driftMs: number, tookMs: number): void => {
   asked.shift()?.(undefined, { status: 200, headers: {}, body: Buffer.from(`{"OK":true,"Now":"${now}"}`) });
 };
 
-it('asks every four seconds, one question at a time, and tells every thirty', () => {
+it('asks every four seconds, one question at a time, and reports after five seconds, then every thirty', () => {
   runTo(3999);
   expect(asked.length).toBe(0);
   runTo(4000);
   answer(0, 100);
+  runTo(4999);
+  expect(roundTrips).toEqual([]);
+  runTo(5000);
   runTo(8000);
   answer(0, 200);
   runTo(17_000);
   expect(asked.length).toBe(1);
-  runTo(29_999);
-  expect(roundTrips).toEqual([]);
-  runTo(30_000);
+  runTo(34_999);
+  expect(roundTrips).toEqual([0.1]);
+  runTo(35_000);
   // A new one counts for an eighth.
-  expect(roundTrips).toEqual([0.1125]);
-  runTo(59_000);
-  expect([roundTrips.length, warnings]).toEqual([1, []]);
+  expect(roundTrips).toEqual([0.1, 0.1125]);
+  runTo(64_000);
+  expect([roundTrips.length, warnings]).toEqual([2, []]);
 });
 
 it.each([
