@@ -5,57 +5,55 @@ import { planOf } from './knobs.ts';
 import { run } from './simulation.ts';
 
 /**
- * A seed that finds each, when this was written. A change of the server may move it: the search begins a little before and goes on for as long as
- * it takes, within reason.
+ * A seed that finds each bug. After a change to the server, it may no longer do so. The search then continues with the
+ * following seeds, which is slower: replace the seed with the one that `npm run sim -- --bug NAME` reports.
  */
 const found: Readonly<Record<string, number>> = {
-  'acknowledge-before-sync': 1,
+  'acknowledge-before-sync': 11,
   'apply-before-durable': 11,
   'vote-forgotten': 1,
   'term-not-synced': 11,
-  'commit-of-an-older-term': 17,
+  'commit-of-an-older-term': 15,
   'commit-without-a-majority': 6,
-  'read-without-a-quorum': 2,
+  'read-without-a-quorum': 35,
   'read-before-applied': 1,
   'lease-revoked-by-a-deposed-leader': 20,
-  'lease-shortened-by-a-new-leader': 17,
+  'lease-shortened-by-a-new-leader': 29,
   'lease-renewed-by-a-follower': 1,
   'leases-lost-in-a-snapshot': 1,
-  'watch-skips-at-a-compaction': 14,
-  'watch-skips-at-a-snapshot': 2,
-  'progress-too-early': 11,
+  'watch-skips-at-a-compaction': 31,
+  'watch-skips-at-a-snapshot': 1,
+  'progress-too-early': 10,
   'index-outside-the-transaction': 1,
-  'snapshot-on-a-volatile-store': 6,
-  'snapshot-acknowledged-before-sync': 3,
+  'snapshot-on-a-volatile-store': 9,
+  'snapshot-acknowledged-before-sync': 27,
   'store-committed-before-sync': 2,
   'index-lost-for-good': 3,
-  'dead-rows-come-back': 3,
+  'dead-rows-come-back': 2,
   'refused-change-counts': 1,
   'ghost-voter': 1,
-  'forgetful-member-goes-on': 1,
+  'forgetful-member-goes-on': 55,
   'older-copy-starts-again': 1,
   'failed-sync-forgotten': 3,
   'later-format-not-known': 1,
-  'reader-given-up': 1,
-  'change-answered-before-commit': 33,
-  'housekeeping-needs-room': 1,
-  'bad-sector-under-the-index': 1,
-  'snapshot-above-the-log': 12,
+  'reader-given-up': 2,
+  'change-answered-before-commit': 35,
+  'housekeeping-needs-room': 2,
+  'bad-sector-under-the-index': 2,
+  'snapshot-above-the-log': 27,
   'log-kept-for-a-refusing-member': 2,
   'unreadable-row-stays-alive': 2,
   'proposed-twice': 1,
 };
-const seedsBefore = 2;
 const seedsMax = 400;
 
 it('knows a seed for each mistake', () => {
   expect(Object.keys(found).sort()).toEqual(bugs.map((b) => b.name).sort());
 });
 
-for (const [name, seed] of Object.entries(found)) {
+for (const [name, first] of Object.entries(found)) {
   const bug = bugNamed(name);
   it(`finds ${name} (${bug.rule})`, async () => {
-    const first = Math.max(1, seed - seedsBefore);
     for (let s = first; s < first + seedsMax; s++) if ((await run(planOf(s), { bug })).failure !== undefined) return;
     expect.fail(`not found from seed ${first} to ${first + seedsMax - 1}`);
   }, 600_000);
