@@ -68,7 +68,9 @@ describe.each(['TCP', 'TLS'])('over %s', (kind) => {
 
   it('makes no long pauses while much arrives', async () => {
     const much = Buffer.alloc(16 * 1024 * 1024, 'much ');
-    const pieces = await read(60_000, (socket) => new Promise((resolve) => socket.write(much, () => resolve())));
+    // This is 64 batches, so a full pause after each would exceed the test's timeout. A single one is correct, if the
+    // sender falls behind.
+    const pieces = await read(2000, (socket) => new Promise((resolve) => socket.write(much, () => resolve())));
     expect(Buffer.concat(pieces).equals(much)).toBe(true);
   });
 });

@@ -8,6 +8,7 @@ import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import { commandLine, type RanBytes, startLine } from '../../../support/command-line.ts';
+import { speedUpProcessClock } from '../../../support/fast-clock.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { ScriptedMember } from '../scripted-member.ts';
 
@@ -42,6 +43,7 @@ const named = (id: bigint, name: string, clientURLs: string[]): Member => ({
 });
 
 beforeEach(async () => {
+  speedUpProcessClock();
   dir = mkdtempSync(join(tmpdir(), 'tsetcd-replace-'));
   [one, old] = [await ScriptedMember.start(), await ScriptedMember.start()];
   members = [named(1n, 'm1', [one.url]), named(2n, 'm2', [old.url]), named(3n, 'm3', [])];

@@ -4,10 +4,12 @@ import { resolve } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
+import * as peerListener from '../../../../src/ops/peer-listener.ts';
 import { otherSettingsHint } from '../../../../src/ops/start-commands.ts';
 import * as offline from '../../../../src/commands/util/offline.ts';
 import type { SurvivingMember } from '../../../../src/commands/util/offline.ts';
 import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
+import { speedUpProcessClock } from '../../../support/fast-clock.ts';
 import { nobody } from '../../../support/nobody.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 
@@ -39,10 +41,14 @@ const log = (id: bigint, terms: readonly number[], more: Partial<SurvivingMember
   ...more,
 });
 
+const { listenForPeerConnection } = peerListener;
 let logs: readonly SurvivingMember[];
 let made: unknown[];
 beforeEach(() => {
   made = [];
+  speedUpProcessClock();
+  // Scripted members never dial a peer, so there is no reason to listen for long.
+  vi.spyOn(peerListener, 'listenForPeerConnection').mockImplementation((urls) => listenForPeerConnection(urls, 20));
   vi.spyOn(offline, 'readSurvivingMember').mockImplementation((_tool, dir, walDir) => {
     const found = logs.find((l) => l.dataDir === dir);
     return found === undefined
