@@ -1,4 +1,5 @@
 // Rows of the security checklist (test/data/security/checklist.tsv) that small parts show. Each test is named by its rows.
+import { setMaxListeners } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { lookup } from 'node:dns';
@@ -304,6 +305,7 @@ describe('abuse', () => {
       return sliced(...args);
     };
     const abort = new AbortController();
+    setMaxListeners(1000, abort.signal);
     const calls = Array.from({ length: 1000 }, () =>
       channel.unary(KV.range, { key: b('k'), rangeEnd: b('l') }, { signal: abort.signal }),
     );
