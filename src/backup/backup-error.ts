@@ -1,9 +1,10 @@
+import { ErrorWithReason, type ReasonOptions } from '../base/error-with-reason.ts';
 import { formatIoError } from '../base/text/io-error.ts';
 
 /** An error while making, finding or reading a backup, with a message for the user. */
-export class BackupError extends Error {
+export class BackupError extends ErrorWithReason {
   /** @param remedy  what the user can do */
-  constructor(what: string, remedy?: string, options?: ErrorOptions) {
+  constructor(what: string, remedy?: string, options?: ReasonOptions) {
     super(remedy === undefined ? what : `${what}; ${remedy}`, options);
     this.name = 'BackupError';
   }

@@ -13,6 +13,7 @@ import { runProgram } from '../../src/commands/control.ts';
 import { startMember, type EmbeddedMember, type StartMemberOptions } from '../../src/server/embed.ts';
 import { stdin } from '../../src/commands/process/output.ts';
 import { atEnd, atTestEnd } from './at-end.ts';
+import { failureOf, jsonErrors, type Failure } from './failure.ts';
 import { freePorts, type Ran } from './member.ts';
 import { until } from './wait.mjs';
 
@@ -250,7 +251,12 @@ export class Desk {
     return stdout;
   }
 
-  /** Runs a command line that must fail. Returns its message without `Error: `. */
+  /** Runs a command line that must fail with one of tsetcd's own errors. Compare the result with `exitsWith`. */
+  async failure(words: readonly string[], options: LineOptions = {}): Promise<Failure> {
+    return failureOf(await this.run([jsonErrors, ...words], options));
+  }
+
+  /** Runs a command line that must fail with one of etcd's messages. Returns the message without `Error: `. */
   async fails(
     words: readonly string[],
     options: LineOptions = {},

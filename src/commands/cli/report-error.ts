@@ -25,7 +25,7 @@ export function reportCommandError(error: OperationError, inv: CommandInvocation
         error: error.message,
         exit: exitCodeFor(error),
         ...(cause === undefined
-          ? {}
+          ? { reason: error.reason }
           : { code: grpcCodeName(cause.code), reason: etcdErrorName(cause.status), detail: cause.message }),
         ...(hint === undefined ? {} : { hint }),
       })}\n`,

@@ -1,4 +1,5 @@
 /** etcdctl's exit codes, and an error that contains one. */
+import type { ReasonOptions } from '../../base/error-with-reason.ts';
 import { OperationError, type FailureKind } from '../../base/operation-error.ts';
 
 export const ExitCode = {
@@ -19,7 +20,7 @@ export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 export class CommandError extends OperationError {
   readonly exit: number;
 
-  constructor(exit: number, text: string, options?: ErrorOptions) {
+  constructor(exit: number, text: string, options?: ReasonOptions) {
     super('failed', text, options);
     this.name = 'CommandError';
     this.exit = exit;
@@ -51,6 +52,6 @@ export function exitCodeFor(error: OperationError): number {
   return error instanceof CommandError ? error.exit : exitCodeByKind[error.kind];
 }
 
-export function badArgsError(text: string): CommandError {
-  return new CommandError(ExitCode.BadArgs, text);
+export function badArgsError(text: string, reason?: string): CommandError {
+  return new CommandError(ExitCode.BadArgs, text, { reason });
 }

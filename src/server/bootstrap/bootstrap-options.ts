@@ -1,4 +1,5 @@
 /** Input and result of bootstrapping a member. */
+import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import type { RemoteClusterSource } from '../membership/remote-cluster.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Disk, DiskError } from '../../base/disk.ts';
@@ -72,7 +73,7 @@ export interface BootstrapResult {
 }
 
 /** The member cannot start with this configuration. Exit code 1. */
-export class BootstrapError extends Error {
+export class BootstrapError extends ErrorWithReason {
   readonly code = 'bootstrap';
   /** Set when a discovery registry refused this member. */
   discovery: { readonly token: string; readonly endpoints: readonly string[] } | undefined;

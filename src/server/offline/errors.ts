@@ -1,20 +1,18 @@
 /** Errors of the offline tools, with etcdutl's messages and exit codes. */
 import { errnoText } from '../../base/text/errno-text.ts';
+import { ErrorWithReason, type ReasonOptions } from '../../base/error-with-reason.ts';
 import { DiskError } from '../../base/disk.ts';
 import { StoreCorruptError } from '../../store/backend.ts';
 import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
 
-export class OfflineToolError extends Error {
+export class OfflineToolError extends ErrorWithReason {
   readonly code = 'offline';
   readonly exitCode: number;
   /** An additional line for the user: what was found and what to try. */
   readonly hint: string | undefined;
 
-  constructor(
-    message: string,
-    options: { readonly exitCode?: number; readonly hint?: string; readonly cause?: unknown } = {},
-  ) {
-    super(message, { cause: options.cause });
+  constructor(message: string, options: ReasonOptions & { readonly exitCode?: number; readonly hint?: string } = {}) {
+    super(message, { cause: options.cause, reason: options.reason });
     this.exitCode = options.exitCode ?? 1;
     this.hint = options.hint;
   }

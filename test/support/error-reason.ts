@@ -1,0 +1,25 @@
+/** For assertions on tsetcd's own errors, which check the reason and not the sentence. */
+import { expect } from 'vitest';
+import type { Failure } from './failure.ts';
+
+/**
+ * Matches an error by its reason, as in `toThrow(withReason('nameTaken', 'm1'))`.
+ * @param mentions  values that the message must contain: names, paths, numbers, flags, or a command to run
+ */
+export function withReason(reason: string, ...mentions: readonly (string | number)[]): Error {
+  return expect.objectContaining({ reason, message: mentioning(...mentions) });
+}
+
+/** Matches a `Failure` by exit status and reason. For `mentions`, see `withReason`. */
+export function exitsWith(code: number, reason: string, ...mentions: readonly (string | number)[]): Failure {
+  return expect.objectContaining({ code, reason, message: mentioning(...mentions) });
+}
+
+/** Matches a text that contains all of these values, in any order. A number must not be part of a longer number. */
+export function mentioning(...values: readonly (string | number)[]): string {
+  const pattern = values
+    .map((value) => (typeof value === 'number' ? `(?<!\\d)${value}(?!\\d)` : value.replace(/[^\w\s]/g, '\\$&')))
+    .map((value) => `(?=.*${value})`)
+    .join('');
+  return expect.stringMatching(new RegExp(`^${pattern}`, 's'));
+}
