@@ -10,6 +10,7 @@ import { isatty } from 'node:tty';
 import { StoreCorruptError } from '../../store/backend.ts';
 import type { LogFields, LogRotation } from '../../base/log.ts';
 import { DiskError } from '../../base/disk.ts';
+import { reasonOf } from '../../base/error-with-reason.ts';
 import { setFailpoints } from '../../base/failpoint.ts';
 import { findDefaultRouteAddress } from '../../host/default-host.ts';
 import { createLog, type HostLog, openLogSink, type LogLevel } from '../../host/log/log.ts';
@@ -144,7 +145,7 @@ export async function runServer(
           void running?.stop().finally(() => flushLogAndExit(log, 0));
           return;
         }
-        log.fatal(fatalStopMessage(error), { error, code: (error as { code?: unknown }).code });
+        log.fatal(fatalStopMessage(error), { error, code: (error as { code?: unknown }).code, ...reasonField(error) });
         flushLogAndExit(log, serverExitCode(error));
       },
     });
@@ -503,13 +504,13 @@ function configFailure(log: HostLog, error: ConfigError, program: string, args: 
       flushLogAndExit(log, ExitCode.Startup);
     case 'verify':
       log.info('Running: ', { args });
-      log.warn('failed to verify flags', { error: error.message });
+      log.warn('failed to verify flags', { error: error.message, ...reasonField(error) });
       if (error.fields['advertise-client-urls'] === 'missing')
         log.warn('advertise client URLs are not set', { error: error.message });
       flushLogAndExit(log, ExitCode.Startup);
     case 'setup':
       log.info('Running: ', { args });
-      log.fatal('discovery failed', { error: error.message });
+      log.fatal('discovery failed', { error: error.message, ...reasonField(error) });
       flushLogAndExit(log, ExitCode.Startup);
   }
 }
@@ -522,23 +523,23 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
     log.warn('failed to bootstrap; discovery token was already used', fields);
     log.warn('do not reuse discovery token; generate a new one to bootstrap a cluster');
   } else if (error instanceof JoinError) {
-    log.fatal('cannot join the cluster', { error });
+    log.fatal('cannot join the cluster', { error, ...reasonField(error) });
     if (isatty(2)) process.stderr.write(escapeTextForTerminal(`\nCannot join the cluster: ${error.message}\n`));
   }
   // etcd gives no details about invalid token options.
   else if (error instanceof AuthTokenOptionsError)
     log.fatal('discovery failed', { error: 'auth: invalid auth options', reason: error.message });
   else if (error instanceof BootstrapError || error instanceof DataInconsistencyError)
-    log.fatal('discovery failed', { error });
+    log.fatal('discovery failed', { error, ...reasonField(error) });
   else if (
     error instanceof UnusableDataError ||
     error instanceof WalError ||
     error instanceof StoreCorruptError ||
     error instanceof BackendFormatError
   )
-    log.fatal('refused the data directory', { error });
+    log.fatal('refused the data directory', { error, ...reasonField(error) });
   else if (error instanceof DataDirLockedError || error instanceof UnsupportedPlatformError)
-    log.fatal('failed to lock the data directory', { error });
+    log.fatal('failed to lock the data directory', { error, ...reasonField(error) });
   else if (error instanceof DiskError) {
     const { op, path, code } = error;
     const words = errnoText(code);
@@ -547,7 +548,7 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
       path,
       errno: code,
     });
-  } else if (error instanceof TlsFilesError) log.fatal(error.summary, { error });
+  } else if (error instanceof TlsFilesError) log.fatal(error.summary, { error, ...reasonField(error) });
   else if (isListenError(error)) {
     const taken = called === 'etcd' ? undefined : addressInUseMessage(error);
     log.fatal('discovery failed', {
@@ -555,8 +556,19 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
       ...(taken === undefined ? {} : { reason: taken }),
     });
     if (taken !== undefined && isatty(2)) process.stderr.write(`\n${taken}\n`);
-  } else log.fatal('failed to start', { error, stack: error instanceof Error ? error.stack : undefined });
+  } else
+    log.fatal('failed to start', {
+      error,
+      stack: error instanceof Error ? error.stack : undefined,
+      ...reasonField(error),
+    });
   flushLogAndExit(log, serverExitCode(error));
+}
+
+/** The log field `reason`, if the error has one. An undefined field would be logged as null. */
+function reasonField(error: unknown): LogFields {
+  const reason = reasonOf(error);
+  return reason === undefined ? {} : { reason };
 }
 
 function isListenError(error: unknown): boolean {
