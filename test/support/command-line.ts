@@ -13,7 +13,7 @@ import { runProgram } from '../../src/commands/control.ts';
 import { startMember, type EmbeddedMember, type StartMemberOptions } from '../../src/server/embed.ts';
 import { stdin } from '../../src/commands/process/output.ts';
 import { atEnd, atTestEnd } from './at-end.ts';
-import { failureOf, jsonErrors, type Failure } from './failure.ts';
+import { failureOf, jsonErrors, type Failure } from './error-reason.ts';
 import { freePorts, type Ran } from './member.ts';
 import { until } from './wait.mjs';
 
