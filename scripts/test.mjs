@@ -1,6 +1,7 @@
 // Runs one tier of tests (unit, integration or system), or the files that the arguments select. Prints failures in
 // full, then the ten slowest files, then the line "N passed, N failed". See docs/internals/testing.md.
 import { relative } from 'node:path';
+import { Writable } from 'node:stream';
 import { startVitest } from 'vitest/node';
 
 const tiers = {
@@ -11,6 +12,7 @@ const tiers = {
 const slowestShown = 10;
 /** If more files than this fail, the failures are not flaky, and the files are not rerun. */
 const rerunFilesMax = 12;
+const recentChunksMax = 1000;
 
 /** @param args  `--all`, `--unit`, `--integration`, `--system`, or parts of paths. Without any, the unit tier. */
 export async function runTests(args) {
@@ -62,15 +64,29 @@ async function rerunFailedSystemTests(files) {
 /** Runs test files once. Returns the results by path. */
 async function run(filters, options) {
   const reporter = new QuietReporter();
-  const vitest = await startVitest('test', filters, {
-    run: true,
-    watch: false,
-    passWithNoTests: false,
-    reporters: [reporter],
-    ...options,
-  });
+  const settings = { run: true, watch: false, passWithNoTests: false, reporters: [reporter], ...options };
+  const vitest = await startVitest('test', filters, settings, {}, { stdout: reporter.output, stderr: reporter.output });
   await vitest.close();
   return reporter.files;
+}
+
+/** Keeps the most recent output of vitest and its worker processes, which is printed only with a failure. */
+class RecentOutput extends Writable {
+  #chunks = [];
+
+  _write(chunk, _encoding, done) {
+    if (this.#chunks.push(chunk) > recentChunksMax) this.#chunks.shift();
+    done();
+  }
+
+  /** Every worker's output is piped here, so the stream must stay open when a worker exits. */
+  end() {
+    return this;
+  }
+
+  take() {
+    return Buffer.concat(this.#chunks.splice(0));
+  }
 }
 
 /**
@@ -80,6 +96,7 @@ async function run(filters, options) {
 class QuietReporter {
   /** Path → `{ passed, skipped, failures, ms }`; `failures` are names. */
   files = new Map();
+  output = new RecentOutput();
   #logs = new Map();
   #vitest;
   #total = 0;
@@ -116,6 +133,7 @@ class QuietReporter {
 
   onTestRunEnd(_modules, unhandledErrors) {
     for (const error of unhandledErrors) this.#fail(error.VITEST_TEST_PATH ?? 'vitest', 'unhandled error', [error]);
+    if (this.files.size === 0) console.log('No test file matches.');
   }
 
   #results(path) {
@@ -128,6 +146,9 @@ class QuietReporter {
     const results = this.#results(path);
     results.failures.push(`${results.file} > ${name}`);
     console.log(`\nFAIL ${results.failures.at(-1)}\n${logged}`);
-    for (const error of errors) this.#vitest.logger.printError(error, { project: this.#vitest.getRootProject() });
+    for (const error of errors) {
+      this.#vitest.logger.printError(error, { project: this.#vitest.getRootProject() });
+      process.stdout.write(this.output.take());
+    }
   }
 }
