@@ -121,10 +121,12 @@ export function parseManifest(file: string, bytes: Uint8Array): Manifest {
   try {
     ({ sum, ...o } = Object(JSON.parse(Buffer.from(bytes).toString('utf8'))) as typeof o & { readonly sum?: unknown });
   } catch {
-    throw new BackupError(`${file} is not a valid backup manifest`);
+    throw new BackupError(`${file} is not a valid backup manifest`, undefined, { reason: 'invalidManifest' });
   }
   if (typeof o.format === 'number' && o.format > formatVersion)
-    throw new BackupError(`${file} was written by a newer version`, 'upgrade tsetcd');
+    throw new BackupError(`${file} was written by a newer version`, 'upgrade tsetcd', {
+      reason: 'unsupportedBackupFormat',
+    });
   const timeMs = typeof o.time === 'string' ? Date.parse(o.time) : NaN;
   const sound =
     (o.since === undefined ? o.format === 1 : o.format === 2 && parseBackupFileName(String(o.since))?.kind === 'db') &&
@@ -139,7 +141,7 @@ export function parseManifest(file: string, bytes: Uint8Array): Manifest {
       (Array.isArray(o.recipients) && o.recipients.every((one) => typeof one === 'string'))) &&
     !Number.isNaN(timeMs) &&
     manifestFileName(parseBackupFileName(o.name as string)?.backupId ?? '') === file;
-  if (!sound) throw new BackupError(`${file} is not a valid backup manifest`);
+  if (!sound) throw new BackupError(`${file} is not a valid backup manifest`, undefined, { reason: 'invalidManifest' });
   const isAltered = sum !== undefined && sum !== manifestChecksum(o);
   const { trace, ...rest } = o as unknown as Manifest;
   // Ignore a store fingerprint that another release wrote in a different format. It is recomputed from the backup when
@@ -277,16 +279,21 @@ export async function readManifestByName(storage: BackupStorage, name: string): 
   const manifest = backupId === undefined ? undefined : await readManifest(storage, manifestFileName(backupId));
   const file = backupId === undefined ? undefined : await storage.stat(backupDataFileName(backupId));
   if (manifest === undefined && file !== undefined)
-    throw new BackupError(`${file.name} has no manifest in ${storage.name}`, '`backup relist` rebuilds it');
+    throw new BackupError(`${file.name} has no manifest in ${storage.name}`, '`backup relist` rebuilds it', {
+      reason: 'manifestMissing',
+    });
   if (manifest === undefined)
-    throw new BackupError(`no backup ${name} in ${storage.name}`, '`backup list` shows the available backups');
+    throw new BackupError(`no backup ${name} in ${storage.name}`, '`backup list` shows the available backups', {
+      reason: 'backupNotFound',
+    });
   const wrong = describeFileMismatch(manifest, file);
   if (wrong !== undefined) throw new BackupError(wrong);
   const lack =
     manifest.since === undefined
       ? undefined
       : describeMissingFullBackup(manifest.since, await storage.stat(manifest.since));
-  if (lack !== undefined) throw new BackupError(`${manifest.name} needs ${lack}`);
+  if (lack !== undefined)
+    throw new BackupError(`${manifest.name} needs ${lack}`, undefined, { reason: 'fullBackupUnavailable' });
   return manifest;
 }
 

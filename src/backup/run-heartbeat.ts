@@ -50,7 +50,9 @@ export class BackupRunHeartbeat {
     await this.#writeRunFile();
     const now = (await this.#storage.stat(this.#name))?.changedMs;
     if (now === undefined)
-      throw new BackupError(`${this.#storage.name} does not list a file that was just written to it`);
+      throw new BackupError(`${this.#storage.name} does not list a file that was just written to it`, undefined, {
+        reason: 'heartbeatNotListed',
+      });
     this.#timer = setInterval(() => {
       // Errors are ignored here, since the next update follows soon. `check` throws if updates
       // failed for too long.
@@ -92,6 +94,8 @@ export class BackupRunHeartbeat {
     if (this.#quiet > this.#silenceMs / 2)
       throw new BackupError(
         `${this.#storage.name} could not be written to for ${Math.round(this.#quiet / 1000)} s, and other jobs may have deleted parts of the backup`,
+        undefined,
+        { reason: 'heartbeatExpired' },
       );
   }
 

@@ -69,7 +69,9 @@ async function rankSnapshotSources(cluster: ClusterAccess, open: Client[]): Prom
     isCorrupt: corrupt.has(0n) || corrupt.has(m.status.header?.memberId ?? 0n),
   }));
   if (new Set(members.map((m) => m.status.header?.clusterId)).size > 1)
-    throw new OperationError('failed', 'the endpoints belong to several clusters: back up one at a time');
+    throw new OperationError('failed', 'the endpoints belong to several clusters: back up one at a time', {
+      reason: 'multipleClusters',
+    });
   const revision = (m: Member): number => m.status.header?.revision ?? 0;
   const newest = Math.max(...members.map(revision));
   const cost = (m: Member): number => {

@@ -30,6 +30,7 @@ export async function waitUntilFilesListed(
       throw new FileNotListedError(
         `${storage.name} has ${missing}, but does not list it`,
         'a restore would not find the backups in this location',
+        { reason: 'fileNotListed' },
       );
     await wait(pauseMs);
   }

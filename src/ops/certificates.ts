@@ -6,6 +6,7 @@
  * Files are PEM: `ca.crt` and `ca.key` for the CA, `NAME.crt` and `NAME.key` for issued certificates. Keys have mode
  * 0600, in a directory with mode 0700.
  */
+import { ErrorWithReason, type ReasonOptions } from '../base/error-with-reason.ts';
 import { errnoText } from '../base/text/errno-text.ts';
 import { createPrivateKey, X509Certificate, type KeyObject, webcrypto } from 'node:crypto';
 import { mkdirSync, readFileSync, statSync } from 'node:fs';
@@ -35,10 +36,10 @@ export const caFileNames = { cert: 'ca.crt', key: 'ca.key' } as const;
 export type CertificatePurpose = 'member' | 'client' | 'server';
 
 /** An error for the user; `hint` says what to try. */
-export class CertificateError extends Error {
+export class CertificateError extends ErrorWithReason {
   readonly hint: string | undefined;
 
-  constructor(message: string, hint?: string, options?: ErrorOptions) {
+  constructor(message: string, hint?: string, options?: ReasonOptions) {
     super(message, options);
     this.name = 'CertificateError';
     this.hint = hint;
@@ -112,7 +113,9 @@ export async function issueCertificate(
   const ca = readCa(dir);
   const caEnd = Date.parse(ca.certificate.validTo);
   if (caEnd <= options.nowMs)
-    throw new CertificateError(`the CA in ${dir} has expired`, 'create a new one: cert init --force');
+    throw new CertificateError(`the CA in ${dir} has expired`, 'create a new one: cert init --force', {
+      reason: 'caExpired',
+    });
   const files = { certFile: join(dir, `${name}.crt`), keyFile: join(dir, `${name}.key`) };
   refuseExisting([files.certFile, files.keyFile], options.force);
   // A certificate must not outlive its CA.
@@ -208,7 +211,8 @@ function checkHost(host: string): void {
 function refuseExisting(files: readonly string[], force: boolean): void {
   if (force) return;
   const existing = files.find((f) => statSync(f, { throwIfNoEntry: false }) !== undefined);
-  if (existing !== undefined) throw new CertificateError(`${existing} already exists`, 'pass --force to replace it');
+  if (existing !== undefined)
+    throw new CertificateError(`${existing} already exists`, 'pass --force to replace it', { reason: 'fileExists' });
 }
 
 function makeDir(dir: string): void {

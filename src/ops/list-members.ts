@@ -42,6 +42,7 @@ export async function listMembersRejectingProxy(cluster: ClusterAccess): Promise
   throw new OperationError(
     'failed',
     `a gRPC proxy answers at ${endpoints.join(', ')}, and does not list the real members: give the endpoints of members`,
+    { reason: 'endpointIsProxy' },
   );
 }
 

@@ -70,7 +70,9 @@ export function parseChainState(text: Uint8Array, name: string): BackupChainStat
     throw new BackupError(`${name} is not a valid state file of a continuous backup`);
   }
   if (typeof state.format === 'number' && state.format > formatVersion)
-    throw new BackupError(`${name} was written by a newer version`, 'upgrade tsetcd');
+    throw new BackupError(`${name} was written by a newer version`, 'upgrade tsetcd', {
+      reason: 'unsupportedBackupFormat',
+    });
   const isSound =
     typeof state.clusterId === 'string' &&
     [state.revision, state.timeMs, state.idle].every(Number.isSafeInteger) &&

@@ -140,7 +140,9 @@ function withStopDeadline({ clock, stop }: RecorderOptions, work: Promise<void>)
   return new Promise((resolve, reject) => {
     let timer: Timer | undefined;
     const expire = (): void =>
-      reject(recorderError('the backup location does not answer: the last changes may be missing'));
+      reject(
+        recorderError('the backup location does not answer: the last changes may be missing', 'storageTimeoutAtStop'),
+      );
     const arm = (): void => void (timer = clock.after(stopMsMax, expire));
     if (stop.aborted) arm();
     else stop.addEventListener('abort', arm);
@@ -320,7 +322,10 @@ class ChainRecorder {
     await this.#writer.cover(this.#lag.coveredMs, this.#lag.fault);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
     if (this.#base === undefined)
-      throw recorderError('stopped before the first full backup: the changes cannot be restored without one');
+      throw recorderError(
+        'stopped before the first full backup: the changes cannot be restored without one',
+        'stoppedBeforeFullBackup',
+      );
     const lack = await drained;
     if (lack !== undefined) throw recorderError(`${lack}: changes after revision ${this.#tail.last} may be missing`);
   }
@@ -649,7 +654,8 @@ class ChainRecorder {
   }
 }
 
-const recorderError = (message: string): OperationError => new OperationError('failed', message);
+const recorderError = (message: string, reason?: string): OperationError =>
+  new OperationError('failed', message, { reason });
 
 /** A linearizable read, so the returned revision includes every acknowledged change. */
 async function readHeader({ client, watch, timeoutMs }: RecorderSession): Promise<ResponseHeader> {

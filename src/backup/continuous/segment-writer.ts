@@ -280,6 +280,7 @@ export class SegmentWriter {
     throw new StorageReplaced(
       `${storage.name} does not have the newest changes that this job wrote to it`,
       `if its disk is not mounted, mount it; otherwise the job starts over from the stored files in ${replacedMsMax / 60_000} minutes`,
+      { reason: 'storageReplaced' },
     );
   }
 
@@ -392,6 +393,8 @@ export class SegmentWriter {
       if (!this.#hurry.signal.aborted) throw error;
       throw new BackupError(
         `changes after revision ${this.#written} are missing in the backup: ${describeStorageError(error)}`,
+        undefined,
+        { reason: 'changesNotWritten' },
       );
     } finally {
       stop.removeEventListener('abort', hurry);

@@ -139,10 +139,14 @@ export function parseSegmentFile(file: Uint8Array, name: string): VerifiedSegmen
   if (bytes.length < headerBytes + digestBytes || !bytes.subarray(0, magic.length).equals(magic))
     throw new BackupError(`${name} is not a change segment, or is truncated`);
   if ((bytes[8] as number) > formatVersion)
-    throw new BackupError(`${name} was written by a newer version`, 'upgrade tsetcd');
+    throw new BackupError(`${name} was written by a newer version`, 'upgrade tsetcd', {
+      reason: 'unsupportedBackupFormat',
+    });
   const end = bytes.length - digestBytes;
   if (!computeDigest(bytes.subarray(0, end)).equals(bytes.subarray(end)))
-    throw new BackupError(`${name} was altered, or is corrupt or truncated`);
+    throw new BackupError(`${name} was altered, or is corrupt or truncated`, undefined, {
+      reason: 'backupFileCorrupt',
+    });
   const from = headerBytes + bytes.readUInt32LE(12);
   return { note: parseChainState(bytes.subarray(headerBytes, from), name), body: bytes.subarray(from, end) };
 }

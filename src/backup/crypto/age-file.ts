@@ -126,11 +126,13 @@ function invalidRecipientError(recipient: string): BackupError {
     return new BackupError(
       'an age secret key was given as a recipient',
       'give its public key: `age-keygen -y FILE` prints it',
+      { reason: 'secretKeyAsRecipient' },
     );
   const what = /^(age1|ssh-)/.test(recipient) ? `"${recipient}"` : 'one of the recipients';
   return new BackupError(
     `${what} is not an age public key`,
     'use a key from age-keygen, which begins with age1; SSH and plugin keys are not supported',
+    { reason: 'invalidRecipient' },
   );
 }
 
@@ -143,6 +145,7 @@ export function isAgeFile(file: DiskFile): boolean {
     throw new BackupError(
       `${file.path} is in age's ASCII format (--armor), which is not supported`,
       'decrypt it with `age --decrypt`, and use `snapshot restore`',
+      { reason: 'armoredAgeFile' },
     );
   return text === firstLine;
 }
@@ -169,7 +172,10 @@ export async function openAgeFile(
   file.read(begin, 0);
   const mac = begin.indexOf('\n--- ');
   const end = mac < 0 ? -1 : begin.indexOf('\n', mac + 1);
-  if (end < 0) throw new BackupError(`${file.path} is corrupt: its header is incomplete`);
+  if (end < 0)
+    throw new BackupError(`${file.path} is corrupt: its header is incomplete`, undefined, {
+      reason: 'ageHeaderIncomplete',
+    });
   const header = begin.subarray(0, end + 1);
   const decrypter = new Decrypter();
   for (const identity of identities) decrypter.addIdentity(identity);
@@ -184,6 +190,7 @@ export async function openAgeFile(
       'give the identity or passphrase that it was encrypted for',
       {
         cause: error,
+        reason: 'ageDecryptionFailed',
       },
     );
   }
@@ -218,12 +225,14 @@ export async function ageIdentityToRecipient(identity: string): Promise<string> 
       throw new BackupError(
         'SSH and plugin keys are not supported for decryption',
         'try to decrypt the backup with `age --decrypt -i FILE`',
+        { reason: 'unsupportedIdentity' },
       );
     throw new BackupError(
       'this is not an age identity',
       'an identity is a secret key from age-keygen, and begins with AGE-SECRET-KEY-',
       {
         cause: error,
+        reason: 'invalidIdentity',
       },
     );
   }

@@ -150,6 +150,7 @@ export class DecryptingChunkedFile implements DiskFile {
     return new BackupError(
       `${this.path} was altered, or is corrupt or truncated (from byte ${from} on)`,
       'use another backup: `backup list` shows them',
+      { reason: 'backupFileCorrupt' },
     );
   }
 

@@ -119,7 +119,11 @@ export class SecretKeyDecryptingFile extends DecryptingChunkedFile {
     if (header === undefined) throw new BackupError(`${file.path} is not an encrypted backup`);
     const id = header.toString('hex', keyIdAt, saltAt);
     if (id !== key.id)
-      throw new BackupError(`${file.path} was encrypted with the key ${id}, but the given key is ${key.id}`);
+      throw new BackupError(
+        `${file.path} was encrypted with the key ${id}, but the given key is ${key.id}`,
+        undefined,
+        { reason: 'wrongEncryptionKey' },
+      );
     const power = header[9] as number;
     if (header[8] !== formatVersion || power < 12 || power > 24)
       throw new BackupError(`${file.path} has a format that this version does not support`, 'upgrade tsetcd');

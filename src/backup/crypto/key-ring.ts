@@ -60,24 +60,34 @@ export class DecryptionKeyRing {
       throw new BackupError(
         `${name} is not encrypted, though a key was given: anyone with write access to the backup location may have put it there`,
         'pass --allow-unencrypted to accept it',
+        { reason: 'backupNotEncrypted' },
       );
     }
     if (keyId !== ageKeyId) {
       if (key === undefined)
-        throw new BackupError(`${name} is encrypted`, 'give --encryption-key-file or --encryption-key-command');
+        throw new BackupError(`${name} is encrypted`, 'give --encryption-key-file or --encryption-key-command', {
+          reason: 'encryptionKeyRequired',
+        });
       if (this.#keyWithId(keyId) === undefined)
-        throw new BackupError(`${name} was encrypted with the key ${keyId}, but the given key is ${key.id}`);
+        throw new BackupError(
+          `${name} was encrypted with the key ${keyId}, but the given key is ${key.id}`,
+          undefined,
+          { reason: 'wrongEncryptionKey' },
+        );
       return;
     }
     // A rebuilt manifest does not list the recipients.
     if (recipients === undefined && !this.#empty) return;
     if (recipients?.length === 0) {
       if (passphrase === undefined)
-        throw new BackupError(`${name} is encrypted with a passphrase`, 'give --passphrase-file');
+        throw new BackupError(`${name} is encrypted with a passphrase`, 'give --passphrase-file', {
+          reason: 'passphraseRequired',
+        });
     } else if (recipients === undefined || !recipients.some((one) => this.#recipients.includes(one)))
       throw new BackupError(
         `${name} is encrypted${recipients === undefined ? '' : ` for ${recipients.join(', ')}`}`,
         'pass the matching secret key with --identity-file',
+        { reason: 'identityRequired' },
       );
   }
 

@@ -149,7 +149,9 @@ async function openFullBackup(
   const file = await openStoredFile(storage, manifest);
   try {
     if (manifest.keyId !== undefined && (await hashBackupFile(file)).sha256 !== sha256)
-      throw new BackupError(`${file.path} is corrupt, or was altered or replaced`);
+      throw new BackupError(`${file.path} is corrupt, or was altered or replaced`, undefined, {
+        reason: 'backupFileReplaced',
+      });
     return await keys.open(file, manifest);
   } catch (error) {
     file.close();

@@ -94,7 +94,9 @@ export class DifferentialBackup {
     const header = Buffer.alloc(headerBytes);
     if (file.read(header, 0) < headerBytes || !header.subarray(0, magic.length).equals(magic)) return undefined;
     if (header[8] !== formatVersion)
-      throw new BackupError(`${file.path} was written by a newer version`, 'upgrade tsetcd');
+      throw new BackupError(`${file.path} was written by a newer version`, 'upgrade tsetcd', {
+        reason: 'unsupportedBackupFormat',
+      });
     const bytes = header.readUInt32LE(12);
     if (bytes > headBytesMax) throw corruptFileError(file);
     const head = parseHeader(readBytes(file, headerBytes, bytes));
@@ -176,7 +178,7 @@ function parseHeader(text: Buffer): DifferentialHeader | undefined {
 }
 
 const corruptFileError = (file: DiskFile): BackupError =>
-  new BackupError(`${file.path} was altered, or is corrupt or truncated`);
+  new BackupError(`${file.path} was altered, or is corrupt or truncated`, undefined, { reason: 'backupFileCorrupt' });
 
 function readBytes(file: DiskFile, from: number, length: number): Buffer {
   if (!(length >= 0 && from + length <= file.size())) throw corruptFileError(file);

@@ -142,6 +142,7 @@ export async function readChangesToTarget(
     throw new BackupError(
       `${manifest.name} does not have revision ${revision} any more: it was compacted`,
       'use --revision without --backup to search the other backups',
+      { reason: 'revisionCompactedInBackup' },
     );
   const segments = manifest.line === undefined ? [] : (groupSegmentsByChain(files).get(manifest.line) ?? []);
   const corrupt = new Map<string, SegmentCorruptError>();

@@ -104,12 +104,17 @@ export function planRestore(
       throw new BackupError(
         `no backup leads to revision ${revision}`,
         '`backup list` shows which revisions can be restored',
+        { reason: 'revisionNotBackedUp' },
       );
     const oldest = manifests.at(-1);
     if (oldest !== undefined)
-      throw new BackupError(`no backup in ${location} is old enough: the oldest is from ${oldest.time}`);
+      throw new BackupError(`no backup in ${location} is old enough: the oldest is from ${oldest.time}`, undefined, {
+        reason: 'noBackupOldEnough',
+      });
     throw new BackupError(
       `no backup${graph.entries.length === 0 ? '' : ` of the cluster ${clusterId}`} in ${location}`,
+      undefined,
+      { reason: 'noBackups' },
     );
   }
   const bases = [best, ...others].map(({ base }) => base);
@@ -124,13 +129,16 @@ export function planRestore(
         : atMs !== undefined
           ? ' that had a backup at that time'
           : '';
-    throw new BackupError(`${location} has backups of ${clusters} clusters`, `choose one${which}: ${flags}`);
+    throw new BackupError(`${location} has backups of ${clusters} clusters`, `choose one${which}: ${flags}`, {
+      reason: 'ambiguousCluster',
+    });
   }
   const twin = revision === undefined ? findSameIdClusterBackup(best.base, manifests, atMs) : undefined;
   if (twin !== undefined)
     throw new BackupError(
       `${location} has backups of several clusters with the id ${twin.clusterId}`,
       `select one with --backup; the newest backups of two of them are ${best.base.name} by ${best.base.host}, ${twin.name} by ${twin.host}`,
+      { reason: 'ambiguousHistory' },
     );
   return [best, ...others];
 }

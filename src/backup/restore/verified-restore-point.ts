@@ -95,6 +95,9 @@ export async function verifyBeforeRestore(
         : isFullBackupCorrupt && nearest !== undefined
           ? `the nearest backup that does not depend on the corrupt one: --backup=${nearest.name}`
           : `select another one with --backup: \`backup list\` shows them${isOther ? '; to use this file as it is, copy it alone to another directory and run `backup relist` there' : ''}`;
-    throw new backups.BackupError(`${manifest.name} cannot be restored: ${error.message}`, others, { cause: error });
+    throw new backups.BackupError(`${manifest.name} cannot be restored: ${error.message}`, others, {
+      cause: error,
+      reason: 'backupNotRestorable',
+    });
   }
 }

@@ -48,6 +48,7 @@ export function parseRetentionRules(parts: readonly string[]): RetentionRule[] {
       throw new BackupError(
         `invalid --keep rule "${part}"`,
         'write a list such as 24h,7d,4w; the units are h (hours), d (days), w (weeks) and y (years)',
+        { reason: 'invalidRetentionRule' },
       );
     return { count: Number(m[1]), unit: m[2] as RetentionRule['unit'] };
   });

@@ -44,6 +44,7 @@ export class DirectoryStorage implements BackupStorage {
       throw new BackupError(
         `${this.name} is ${stat === undefined ? 'not there' : 'no folder'}`,
         'a backup location is a directory or s3://BUCKET/PREFIX',
+        { reason: stat === undefined ? 'backupLocationNotFound' : 'backupLocationNotDirectory' },
       );
   }
 
@@ -85,7 +86,10 @@ export class DirectoryStorage implements BackupStorage {
       const bytes = Buffer.alloc(smallFileBytesMax + 1);
       let n = 0;
       for (let more = -1; more !== 0 && n < bytes.length; n += more) more = readSync(fd, bytes, n, bytes.length - n, n);
-      if (n > smallFileBytesMax) throw new BackupError(`${join(this.name, name)} is too large to be a backup manifest`);
+      if (n > smallFileBytesMax)
+        throw new BackupError(`${join(this.name, name)} is too large to be a backup manifest`, undefined, {
+          reason: 'manifestTooLarge',
+        });
       return bytes.subarray(0, n);
     } finally {
       closeSync(fd);

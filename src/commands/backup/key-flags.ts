@@ -96,6 +96,7 @@ function runKeyCommand(command: string): Buffer {
   throw new CommandError(
     ExitCode.Error,
     `the key command failed (${ran.error?.message ?? ran.signal ?? `exit status ${ran.status}`})`,
+    { reason: 'keyCommandFailed' },
   );
 }
 

@@ -12,7 +12,8 @@ export async function parseRestoreSelection(
   const { flags } = inv;
   const keys = await loadDecryptionKeyRing(inv, backups);
   for (const other of ['revision', 'backup'])
-    if (flags.given('at') && flags.given(other)) throw badArgsError(`--at and --${other} cannot be given together`);
+    if (flags.given('at') && flags.given(other))
+      throw badArgsError(`--at and --${other} cannot be given together`, 'conflictingFlags');
   const revision = flags.given('revision') ? flags.int('revision') : undefined;
   if (revision !== undefined && revision < 1) throw badArgsError('--revision must be 1 or greater');
   const target = { revision, atMs: await parseAtFlagMs(inv), clusterId: flags.string('cluster-id') };

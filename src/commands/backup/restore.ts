@@ -81,7 +81,8 @@ export const backupRestoreCommand: CommandSpec = {
   required: ['from'],
   run: (inv) =>
     withStorage(inv, 'from', async (all) => {
-      if (inv.args.length > 0) throw badArgsError('backup restore takes no arguments: select a backup with --backup');
+      if (inv.args.length > 0)
+        throw badArgsError('backup restore takes no arguments: select a backup with --backup', 'unexpectedArguments');
       const { offline, tool, backups } = all;
       const { flags } = inv;
       const prepare = async ({ base, revision }: RestorePlan): Promise<void> => {

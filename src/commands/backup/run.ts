@@ -154,18 +154,20 @@ async function backUpOnce(
           throw new PruneFailedError(
             ExitCode.Interrupted,
             `interrupted: ${entry.name} was made, but old backups may not have been removed`,
+            { reason: 'pruneInterrupted' },
           );
         if (!(failure instanceof OperationError)) throw failure;
         throw new PruneFailedError(
           exitCodeFor(failure),
           `${entry.name} was made, but old backups could not be removed: ${failure.message}`,
-          { cause: failure },
+          { cause: failure, reason: 'pruneFailed' },
         );
       }
       if (!there)
         throw new backups.BackupError(
           `${entry.name} was made, but is not in ${storage.name} any more`,
           'check what else deletes files in the backup location',
+          { reason: 'newBackupMissing' },
         );
     },
     { make, stop },
@@ -334,7 +336,7 @@ export const backupRunCommand: CommandSpec = {
     if (inv.args.length > 0) throw badArgsError('backup run takes no arguments: specify the backup location with --to');
     const everyMs = flags.duration('every');
     if (flags.given('every') && !(everyMs >= everyMinMs && everyMs <= everyMaxMs))
-      throw badArgsError('--every must be at least 1s and at most 596h');
+      throw badArgsError('--every must be at least 1s and at most 596h', 'flagOutOfRange');
     if (flags.duration('silence') < heartbeatTimeoutMsMin) throw badArgsError('--silence must be at least 5s');
     if (flags.duration('whole-every') < 0) throw badArgsError('--whole-every cannot be negative');
     const isService = flags.bool('continuous') || everyMs > 0;
@@ -354,7 +356,7 @@ export const backupRunCommand: CommandSpec = {
     if (isService) return runAsService(inv, options);
     await backUpOnce(inv, options).catch((error: unknown) => {
       throw stop.aborted && !(error instanceof PruneFailedError)
-        ? new CommandError(ExitCode.Interrupted, 'interrupted: no backup was made')
+        ? new CommandError(ExitCode.Interrupted, 'interrupted: no backup was made', { reason: 'backupInterrupted' })
         : error;
     });
     return 0;

@@ -181,7 +181,7 @@ export const backupVerifyCommand: CommandSpec = {
       last.close();
       // Pruning removes old backups only when newer ones remain, so an empty location is an error.
       if (removed > 0 && (await backups.readBackupCatalog(storage)).entries.length === 0)
-        throw new backups.BackupError(`no backup is left in ${storage.name}`);
+        throw new backups.BackupError(`no backup is left in ${storage.name}`, undefined, { reason: 'noBackupsLeft' });
       return bad === 0 ? 0 : ExitCode.Error;
     }),
 };

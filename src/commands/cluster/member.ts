@@ -305,6 +305,7 @@ async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<
     throw new CommandError(
       ExitCode.Error,
       `nothing was done: a gRPC proxy answers at ${(await inv.client()).endpoints.join(', ')} and hides whether learner ${formatUnpaddedHexId(id)} is running. Promoting a stopped learner would put the quorum at risk. Use the members' own endpoints, or pass --yes if you are sure that the learner is running`,
+      { reason: 'endpointIsProxy' },
     );
   }
   const learner = members.find((m) => m.ID === id);
@@ -328,6 +329,7 @@ async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<
     found.presence === 'gone'
       ? `nothing was done: ${name} is not running (${found.why}), and promoting it would put the quorum at risk: start it first`
       : `nothing was done: ${name} is not participating (${found.why}), and promoting it would put the quorum at risk. Its log shows the reason; also check that the members can reach each other at their peer URLs`,
+    { reason: found.presence === 'gone' ? 'learnerNotRunning' : 'learnerNotParticipating' },
   );
 }
 
@@ -380,6 +382,7 @@ function checkQuorumRemains(present: readonly MemberHealth[], id: bigint): void 
   throw new CommandError(
     ExitCode.Error,
     `nothing was done: ${computeFaultToleranceChange(now, after).text}. \`doctor\` shows what to fix first. To proceed anyway, pass --writes-may-stop`,
+    { reason: 'quorumAtRisk' },
   );
 }
 

@@ -66,11 +66,16 @@ export const rescueCommand: CommandSpec = {
   complete: ['files'],
   async run(inv) {
     const { flags, args } = inv;
-    if (args.length === 0) throw badArgsError('cluster rescue needs the data directories of the surviving members');
+    if (args.length === 0)
+      throw badArgsError('cluster rescue needs the data directories of the surviving members', 'missingArgument');
     if (args.includes(''))
-      throw badArgsError('cluster rescue: the path of a data directory is empty; is a variable not set?');
+      throw badArgsError(
+        'cluster rescue: the path of a data directory is empty; is a variable not set?',
+        'emptyArgument',
+      );
     const walDir = flags.string('wal-dir');
-    if (walDir !== '' && args.length > 1) throw badArgsError('--wal-dir can only be used with a single data directory');
+    if (walDir !== '' && args.length > 1)
+      throw badArgsError('--wal-dir can only be used with a single data directory', 'walDirWithMultipleDataDirs');
     const { format } = await inv.printer();
     if (format !== 'simple') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const left = await readSurvivors(inv, walDir);
@@ -90,6 +95,7 @@ export const rescueCommand: CommandSpec = {
         throw new CommandError(
           ExitCode.Error,
           'nothing was done: there is no terminal to ask for confirmation; pass --yes to confirm',
+          { reason: 'confirmationRequired' },
         );
       if (!(await promptYesNo(`Force a new cluster with ${nameOf(newest, newest.memberId)} as its only member?`)))
         return 0;
@@ -170,6 +176,7 @@ async function checkAgain(
     throw new CommandError(
       ExitCode.Error,
       `nothing was done: ${nameOf(changed, changed.memberId)} (${changed.dataDir}) was started while this prompt was open. Stop it, and run the command again`,
+      { reason: 'memberStartedMeanwhile' },
     );
   const [newest] = found;
   if (newest === undefined) return;
@@ -200,10 +207,14 @@ function checkSameCluster(found: readonly SurvivingMember[]): void {
     if (s.clusterId !== first?.clusterId)
       throw badArgsError(
         `${s.dataDir} belongs to cluster ${formatUnpaddedHexId(s.clusterId)}, and ${first?.dataDir} to ${formatUnpaddedHexId(first?.clusterId ?? 0n)}`,
+        'dataDirsOfDifferentClusters',
       );
     const twin = found.slice(0, i).find((o) => o.memberId === s.memberId);
     if (twin !== undefined)
-      throw badArgsError(`${s.dataDir} and ${twin.dataDir} belong to the same member: pass only the newer copy`);
+      throw badArgsError(
+        `${s.dataDir} and ${twin.dataDir} belong to the same member: pass only the newer copy`,
+        'dataDirsOfSameMember',
+      );
   }
   const removed = found.find((s) => s.removed.has(s.memberId));
   if (removed !== undefined)
@@ -211,6 +222,7 @@ function checkSameCluster(found: readonly SurvivingMember[]): void {
       ExitCode.Error,
       `nothing was done: ${nameOf(removed, removed.memberId)} (${removed.dataDir}) was removed from its cluster, and cannot be used. The other members may have later writes, so look for their data directories first. ` +
         `If nothing else is left, start a new cluster with the removed member's data: tsetcd util snapshot restore ${quoteShellWord(`${removed.dataDir}/member/snap/db`)} --skip-hash-check --data-dir NEW`,
+      { reason: 'survivorRemoved' },
     );
   // Two raft logs are comparable only while their members belong to the same cluster, so check whether one member has
   // removed the other.
@@ -223,6 +235,7 @@ function checkSameCluster(found: readonly SurvivingMember[]): void {
           `nothing was done: for ${own} (${s.dataDir}), ${left} (${other.dataDir}) is no longer a member. ` +
             `Either ${left} was removed, or an earlier rescue forced ${own} into a new cluster. Each may have writes that the other lacks, and only one can be kept, so pass only the directory that you want to keep. ` +
             `If nothing was written on ${own} since that rescue, pass the copy that the rescue saved (${s.dataDir}.before-rescue or ${s.dataDir}/before-rescue) instead of ${s.dataDir}`,
+          { reason: 'survivorsDiverged' },
         );
       }
 }
@@ -293,6 +306,7 @@ async function refuseLiveCluster(
           // The message advises replacing the member because an etcd member that starts empty alongside restored
           // members never gets their data unless it is re-added.
           `To continue with the running cluster's data, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
+        { reason: 'clusterBootstrappedAgain' },
       );
     const isOut = now !== undefined && !now.some((m) => isHere(m.ID));
     const alone = found.find(hasLeft);
@@ -300,6 +314,7 @@ async function refuseLiveCluster(
       throw new CommandError(
         ExitCode.Error,
         `${at}: there is nothing to rescue. ${rejoinInstructions(inv, alone, isOut)}`,
+        { reason: 'survivorLeftCluster' },
       );
     throw new CommandError(
       ExitCode.Error,
@@ -309,6 +324,7 @@ async function refuseLiveCluster(
             'If the others have lost their data and bootstrapped the cluster again, stop them instead, and run this command again'
           : 'Start this member again with its data, or replace it: tsetcd cluster replace'
       }`,
+      { reason: isOut ? 'clusterRunsWithoutSurvivor' : 'clusterHasLeader' },
     );
   }
   const running = answers.find((m) => m.status !== undefined);
@@ -316,6 +332,7 @@ async function refuseLiveCluster(
     throw new CommandError(
       ExitCode.Error,
       `${running.who} at ${running.endpoint} still runs, and its log may be the newest: stop it, and include its data directory`,
+      { reason: 'memberStillRunning' },
     );
   const others = known.filter((m) => m.mayLive && !isHere(m.id));
   const doubts = [
@@ -431,6 +448,7 @@ function confirmAbandonedMembers(inv: CommandInvocation, doubts: readonly Possib
     `nothing was done: other members may still be running, and the cluster may still be serving.\n${doubts.map(({ who, why }) => `  ${who}: ${why}\n`).join('')}` +
       'Pass their addresses, as reachable from this machine, with --endpoints, and give the credentials and certificates that they require (--user, --cacert, --cert, --key). ' +
       'Pass --end-other-members only if you are sure that they are lost: a member that is still running then stops permanently, and writes that only it has are lost.',
+    { reason: 'membersMayBeRunning' },
   );
 }
 

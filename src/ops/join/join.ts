@@ -124,6 +124,8 @@ async function checkLocalPortsAndFiles(config: ServerConfig): ReturnType<typeof 
 /** Why the cluster cannot add the member yet. Blockers with the same `key` have the same cause. */
 interface JoinBlocker {
   readonly key: string;
+  /** A stable name for the cause: the `event` of the log line, and the `reason` of the error if the join gives up. */
+  readonly reason: string;
   readonly what: string;
   readonly forMs?: number;
 }
@@ -151,10 +153,11 @@ class ClusterJoiner {
       if (!('key' in found)) return found;
       const now = this.#clock.mono();
       if (known?.key !== found.key) {
-        this.#log.info('waiting for the cluster', { reason: found.what });
+        this.#log.info('waiting for the cluster', { event: found.reason, reason: found.what });
         known = { key: found.key, since: now };
       }
-      if (now - known.since > (found.forMs ?? retryTimeoutMs)) throw new JoinError(found.what);
+      if (now - known.since > (found.forMs ?? retryTimeoutMs))
+        throw new JoinError(found.what, { reason: found.reason });
       await sleep(this.#clock, retryMs);
     }
   }
@@ -166,6 +169,7 @@ class ClusterJoiner {
       if (isGrpcProxyMemberList(members))
         throw new JoinError(
           `a gRPC proxy answers at ${this.#config.join.endpoints.join(', ')}, and does not list the real members: give the client URL of a member`,
+          { reason: 'endpointIsProxy' },
         );
       await this.#checkQuota();
       const own = members.find((m) => sameUrls(m.peerURLs, urls));
@@ -179,16 +183,25 @@ class ClusterJoiner {
           { peerURLs: [...urls], isLearner: true },
           { timeoutMs: callMs },
         );
-        this.#log.info('the cluster has this member as a learner', { 'member-id': formatIdAsHex(member?.ID ?? 0n) });
+        this.#log.info('the cluster has this member as a learner', {
+          event: 'addedAsLearner',
+          'member-id': formatIdAsHex(member?.ID ?? 0n),
+        });
         // The next check will find this member in the list.
-        return { key: 'added', what: 'the other members have not applied the addition of this member yet' };
+        return {
+          key: 'added',
+          reason: 'additionNotApplied',
+          what: 'the other members have not applied the addition of this member yet',
+        };
       }
-      if (own.name !== '' || own.clientURLs.length > 0) throw new JoinError(missingDataMessage(own, this.#config));
+      if (own.name !== '' || own.clientURLs.length > 0)
+        throw new JoinError(missingDataMessage(own, this.#config), { reason: 'memberDataMissing' });
       // A starting member fetches the member list from one of its peers, so wait until that peer knows about the new
       // member.
       if (view === undefined || !view.members.some((m) => m.id === own.ID) || view.members.length !== members.length)
         return {
           key: 'unknown',
+          reason: 'unknownToPeers',
           what: 'the other members do not know of this one yet, or do not answer at their peer URLs',
         };
       return Object.freeze({ ...this.#config, initialCluster: buildInitialCluster(this.#config, members) });
@@ -249,6 +262,7 @@ class ClusterJoiner {
       throw new JoinError(
         `the cluster has a member called ${JSON.stringify(name)} already, at ${namesake.peerURLs.join(',')}: give this one another --name; ` +
           `if it replaces that member, first run: tsetcd member remove ${formatIdAsHex(namesake.ID)}`,
+        { reason: 'nameTaken' },
       );
     const learners = members.filter((m) => m.isLearner && m.name !== '');
     if (learners.length >= maxLearners) {
@@ -258,10 +272,12 @@ class ClusterJoiner {
       if (down !== undefined)
         return {
           key: `away ${down.ID}`,
+          reason: 'learnerDown',
           what: `${down.name} is a learner, and does not respond at ${down.peerURLs.join(',')}: start it again, or remove it with tsetcd member remove ${formatIdAsHex(down.ID)}`,
         };
       return {
         key: 'learner',
+        reason: 'learnerLimitReached',
         what: `${learners.map((m) => m.name).join(', ')} is a learner, and there may be only ${maxLearners} (--max-learners): promote it with tsetcd member promote ${formatIdAsHex(learners[0]?.ID ?? 0n)}`,
         forMs: learnerMs,
       };
@@ -270,6 +286,7 @@ class ClusterJoiner {
     if (unstarted !== undefined)
       return {
         key: `unstarted ${unstarted.ID}`,
+        reason: 'memberNotStarted',
         what:
           `member ${formatIdAsHex(unstarted.ID)} at ${unstarted.peerURLs.join(',')} was added and has not started: ` +
           `start it, or remove it with tsetcd member remove ${formatIdAsHex(unstarted.ID)}`,
@@ -277,26 +294,34 @@ class ClusterJoiner {
     if (view === undefined)
       return {
         key: 'peers',
+        reason: 'peersUnreachable',
         what: `no member answers at its peer URL (${peerUrls.join(', ')}): the peer URLs must be reachable from this machine; if they are wrong, change them with tsetcd member update`,
       };
     if (view.clusterId !== clusterId)
       throw new JoinError(
         `the peer URLs ${peerUrls.join(', ')} belong, as seen from this machine, to a different cluster than ${this.#config.join.endpoints.join(', ')}`,
+        { reason: 'peerUrlsOfOtherCluster' },
       );
     return this.#checkVersion(peerUrls);
   }
 
   async #checkVersion(peerUrls: readonly string[]): Promise<JoinBlocker | undefined> {
     const { cluster = 'not_decided' } = (await this.#remote.version(peerUrls, peerMs)) ?? {};
-    if (cluster === 'not_decided') return { key: 'version', what: 'the members have not agreed on a version yet' };
+    if (cluster === 'not_decided')
+      return {
+        key: 'version',
+        reason: 'clusterVersionUndecided',
+        what: 'the members have not agreed on a version yet',
+      };
     const tooOld = checkJoinableClusterVersion(cluster);
-    if (tooOld !== undefined) throw new JoinError(tooOld);
+    if (tooOld !== undefined) throw new JoinError(tooOld, { reason: 'clusterTooOld' });
     if (
       compareMinorVersions(cluster, etcdServerVersion) > 0 &&
       !(await this.#remote.downgradeEnabled(peerUrls, peerMs))
     )
       throw new JoinError(
         `the cluster is at version ${cluster}, and this program at ${etcdServerVersion}: use a program that is at least as new as the cluster`,
+        { reason: 'clusterTooNew' },
       );
     return undefined;
   }
@@ -309,6 +334,7 @@ class ClusterJoiner {
       case 'tooManyLearners':
         return {
           key: reason,
+          reason,
           what: 'another learner is catching up, and the number of learners is limited (--max-learners)',
           forMs: learnerMs,
         };
@@ -317,6 +343,7 @@ class ClusterJoiner {
       case 'memberNotEnoughStartedUnknown':
         return {
           key: reason,
+          reason: 'quorumAtRisk',
           what: `one more failure could stop the cluster (${what}). ${await this.#describeDownMembers()}`,
         };
       case 'userEmpty':
@@ -326,16 +353,19 @@ class ClusterJoiner {
       case 'invalidAuthToken':
         throw new JoinError(
           `authentication is enabled, and adding a member requires a user with the root role (${what}): pass --join-user NAME, with the password in TSETCD_JOIN_PASSWORD or --join-password-file`,
+          { reason: 'rootRoleRequired' },
         );
       case 'peerURLExist':
         throw new JoinError(
           `some of ${this.#config.initialAdvertisePeerUrls.join(', ')} belong to another member already: tsetcd member list shows which one`,
+          { reason: 'peerUrlsOverlap' },
         );
     }
     // A protocol error suggests that the user gave a peer port, which speaks HTTP/1.
     if (what.includes('protocol error'))
       throw new JoinError(
         `no member serves clients at ${this.#config.join.endpoints.join(', ')}: give a port from a member's --listen-client-urls, usually 2379 (${what})`,
+        { reason: 'notClientUrl' },
       );
     if (
       error.code === Code.Unavailable ||
@@ -345,6 +375,7 @@ class ClusterJoiner {
     )
       return {
         key: 'away',
+        reason: 'clusterUnavailable',
         what: `no answer from a cluster with a leader at ${this.#config.join.endpoints.join(', ')} (${what})`,
       };
     throw new JoinError(what);
@@ -437,7 +468,7 @@ export function requestPromotionToVoter(
     if (lastReported !== reason) log.info('this member is not promoted yet', { reason });
     lastReported = reason;
   };
-  log.info('this member is a learner, and will be promoted when it has caught up');
+  log.info('this member is a learner, and will be promoted when it has caught up', { event: 'awaitingPromotion' });
   const attemptPromotion = async (): Promise<void> => {
     if (member.stopped) return;
     const missing = await findMissingVoterConnection(member, present);
@@ -457,8 +488,11 @@ export function requestPromotionToVoter(
     }
     member.promoteMember(member.memberId, (error) => {
       if (error === undefined || !member.isLearner) {
-        log.info('this member has caught up and was promoted to a voter');
-        if (isSecond) log.warn('the cluster now has two voters, and writes stop if either fails: add a third member');
+        log.info('this member has caught up and was promoted to a voter', { event: 'promotedToVoter' });
+        if (isSecond)
+          log.warn('the cluster now has two voters, and writes stop if either fails: add a third member', {
+            event: 'twoVoters',
+          });
         return;
       }
       if (permanentErrors.includes(etcdErrorName(error))) return;

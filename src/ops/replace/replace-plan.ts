@@ -159,6 +159,7 @@ export class ReplacementPlanner {
       throw new OperationError(
         'failed',
         `nothing was done: the cluster changed while the prompt was open. Run the command again; it would now\n${now.trimEnd()}`,
+        { reason: 'clusterChangedMeanwhile' },
       );
   }
 
@@ -192,6 +193,7 @@ export class ReplacementPlanner {
       throw new OperationError(
         'usage',
         `there are ${named.length} members called ${toPrintableText(this.old)}: specify the member by its ID`,
+        { reason: 'ambiguousMemberName' },
       );
     return named[0] ?? members.find((m) => formatUnpaddedHexId(m.ID) === this.old.toLowerCase().replace(/^0+/, ''));
   }
@@ -219,6 +221,7 @@ export class ReplacementPlanner {
       'failed',
       `nothing was done: the endpoints lead to two clusters, since a member was rescued or forced into a new cluster. ` +
         `${other.endpoint} belongs to one, and the other has the members ${names}. Give the endpoints of only one of them`,
+      { reason: 'clusterSplit' },
     );
   }
 
@@ -237,24 +240,28 @@ export class ReplacementPlanner {
       throw new OperationError(
         'usage',
         `${this.urls.join(',')} are the peer URLs of ${toPrintableText(next.name)}, which is a member already: give the peer URLs of ${toPrintableText(this.name)}`,
+        { reason: 'peerUrlsTaken' },
       );
     const taken = members.find((m) => m !== next && m !== old && m.peerURLs.some((url) => this.urls.includes(url)));
     if (taken !== undefined)
       throw new OperationError(
         'usage',
         `${this.urls.join(',')}: some of these are peer URLs of ${toPrintableText(taken.name === '' ? formatUnpaddedHexId(taken.ID) : taken.name)}`,
+        { reason: 'peerUrlsOverlap' },
       );
     const served = members.find((m) => m.clientURLs.some((url) => this.urls.includes(url)));
     if (served !== undefined)
       throw new OperationError(
         'usage',
         `${this.urls.join(',')}: clients reach ${toPrintableText(served.name)} there, so this is not a peer URL; give the address at which the other members reach ${toPrintableText(this.name)}`,
+        { reason: 'peerUrlIsClientUrl' },
       );
     const namesake = members.find((m) => m.name === this.name && m !== next && m !== old);
     if (namesake !== undefined)
       throw new OperationError(
         'usage',
         `there is a member called ${toPrintableText(this.name)} already, at ${namesake.peerURLs.join(',')}: give the new one another --name`,
+        { reason: 'nameTaken' },
       );
     if (old === undefined || was?.mayLive !== true) return;
     const isSameAddress = old.peerURLs.some((url) => this.urls.includes(url));
@@ -265,6 +272,7 @@ export class ReplacementPlanner {
     throw new OperationError(
       'usage',
       `${same}, which may still be running${was.why === '' ? '' : ` (${was.why})`}: stop it first if you are replacing its machine or its disk; otherwise give the new member its own --name and --peer-urls`,
+      { reason: 'oldMemberMayBeRunning' },
     );
   }
 

@@ -329,6 +329,7 @@ export class Replacement {
           throw new OperationError(
             'failed',
             `waited ${Math.round(limitMs / 1000)} s for ${what}${reason}; run the same command again to continue`,
+            { reason: 'replacementTimedOut' },
           );
         await sleep(clock, retryMs);
       }

@@ -14,6 +14,7 @@ import { CommandInvocation } from '../../../src/commands/cli/invocation.ts';
 import { clientRootCommand } from '../../../src/commands/client-commands.ts';
 import { ScriptedMember } from '../commands/scripted-member.ts';
 import { written, type Written } from '../../unit/commands/written.ts';
+import { reasonOf } from '../../../src/base/error-with-reason.ts';
 import { OperationError } from '../../../src/base/operation-error.ts';
 import { exitCodeFor } from '../../../src/commands/process/exit.ts';
 import { clusterAccess, createReporter } from '../../../src/commands/cluster/engine-access.ts';
@@ -89,7 +90,10 @@ async function takeSince(
     new AbortController().signal,
     7n,
     async () => whole,
-  ).catch((error: Error) => [error instanceof OperationError ? exitCodeFor(error) : undefined, error.message]);
+  ).catch((error: Error) => [
+    error instanceof OperationError ? exitCodeFor(error) : undefined,
+    reasonOf(error) ?? error.message,
+  ]);
   return { taken, written: got };
 }
 
@@ -220,10 +224,7 @@ describe('a snapshot', () => {
 
 it('endpoints of several clusters are a mistake, and away ones are told', async () => {
   const [one, other] = [await member(header(1), [whole]), await member(header(1, 5000, 0xdn), [whole])];
-  expect((await take(one, other)).taken).toEqual([
-    1,
-    'the endpoints belong to several clusters: back up one at a time',
-  ]);
+  expect((await take(one, other)).taken).toEqual([1, 'multipleClusters']);
   one.on(Maintenance.status, () => {
     throw new RpcError(errors.corrupt);
   });

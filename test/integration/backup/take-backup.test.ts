@@ -13,6 +13,7 @@ import { replace } from '../../support/command-line.ts';
 import { scratch } from '../../support/member.ts';
 import { choose, olderButFurther } from '../../support/backup/restore-plans.ts';
 import { sleep } from '../../support/wait.mjs';
+import { withReason } from '../../support/error-reason.ts';
 
 const tmp = scratch();
 const disk = new RealDisk();
@@ -247,7 +248,7 @@ describe('a backup', () => {
       for (const until = Date.now() + silenceMs; Date.now() < until;);
       return { revision: 7 };
     };
-    await expect(makeBackup(options(place, { silenceMs, check }))).rejects.toThrow('could not be written to');
+    await expect(makeBackup(options(place, { silenceMs, check }))).rejects.toThrow(withReason('heartbeatExpired'));
     expect(readdirSync(dir)).toEqual([]);
   });
 });
@@ -314,8 +315,8 @@ describe('the one that is restored', () => {
     expect(choose(all, 'x', wanted).name).toBe('c');
     expect(choose(all, 'x', { ...wanted, atMs: 20 }).name).toBe('b');
     expect(choose(all, 'x', { ...wanted, atMs: 19 }).name).toBe('a');
-    expect(() => choose(all, 'x', { ...wanted, atMs: 9 })).toThrow('the oldest is from 1970');
-    expect(() => choose(of(), 'x', wanted)).toThrow('no backup in x');
+    expect(() => choose(all, 'x', { ...wanted, atMs: 9 })).toThrow(withReason('noBackupOldEnough', 1970));
+    expect(() => choose(of(), 'x', wanted)).toThrow(withReason('noBackups', ' x'));
   });
 
   it('is not always the one that goes furthest, when clocks differ', () => {

@@ -14,6 +14,7 @@ import {
 import { TrustedCertificates } from '../../../src/base/certificate-chain.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';
+import { mentioning, withReason } from '../../support/error-reason.ts';
 
 const place = scratch();
 const dir = join(place.dir, 'pki');
@@ -80,8 +81,10 @@ describe('an authority', () => {
   });
 
   it('replaces nothing unasked, and a link instead of what it leads to', async () => {
-    await expect(createCa(dir, { name: 'x', days: 10, nowMs: now, force: false })).rejects.toThrow('already exists');
-    await expect(issue('m1')).rejects.toThrow('m1.crt already exists');
+    await expect(createCa(dir, { name: 'x', days: 10, nowMs: now, force: false })).rejects.toThrow(
+      withReason('fileExists'),
+    );
+    await expect(issue('m1')).rejects.toThrow(withReason('fileExists', 'm1.crt'));
     const victim = join(place.dir, 'victim');
     writeFileSync(victim, 'untouched');
     symlinkSync(victim, join(dir, 'link.crt'));
@@ -93,7 +96,7 @@ describe('an authority', () => {
   it('lets nothing outlive itself, and signs no more once it has ended', async () => {
     const made = await issue('long', { days: 5000 });
     expect(made.notAfter.getTime()).toBe(Date.parse(new X509Certificate(readFileSync(join(dir, 'ca.crt'))).validTo));
-    await expect(issue('late', { nowMs: now + 301 * dayMs })).rejects.toThrow('has expired');
+    await expect(issue('late', { nowMs: now + 301 * dayMs })).rejects.toThrow(withReason('caExpired'));
   });
 
   it.each([
@@ -170,23 +173,21 @@ describe('a check', () => {
     await issue('soon', { days: 3 });
     expect(bad('old')).toEqual([expect.stringMatching(/^error validity: the certificate expired on 20/)]);
     expect(bad('new')).toEqual([expect.stringMatching(/^error validity: the certificate is not valid before 20/)]);
-    expect(bad('soon')).toEqual([expect.stringMatching(/^warning validity: the certificate expires in [23] days/)]);
+    expect(bad('soon')).toEqual([expect.stringMatching(/^warning validity: .* [23] days/)]);
   });
 
   it('tells of names, use and common name', () => {
     expect(bad('m1', { hosts: ['10.0.0.9', 'localhost', 'elsewhere'] })).toEqual([
-      expect.stringContaining('error names: it is not valid for 10.0.0.9, only for localhost'),
-      expect.stringContaining('it is not valid for elsewhere'),
+      mentioning('error names:', '10.0.0.9', 'localhost'),
+      mentioning('error names:', 'elsewhere'),
     ]);
     expect(bad('alice', { hosts: [] })).toEqual([
-      'error usage: the extended key usage lacks serverAuth',
-      'error names: there are no subject alternative names, and the common name is not used as a host name',
+      mentioning('error usage:', 'serverAuth'),
+      mentioning('error names:', 'subject alternative names'),
     ]);
-    expect(bad('server', { hosts: [] })).toEqual([
-      'error usage: the extended key usage lacks clientAuth: members are clients of each other',
-    ]);
+    expect(bad('server', { hosts: [] })).toEqual([mentioning('error usage:', 'clientAuth')]);
     expect(bad('alice', { purpose: 'client', hosts: [], commonName: 'bob' })).toEqual([
-      'error common name: the common name is "alice", not "bob"',
+      mentioning('error common name:', '"alice"', '"bob"'),
     ]);
   });
 
@@ -203,9 +204,7 @@ describe('a check', () => {
     const open = join(dir, 'open.key');
     copyFileSync(join(dir, 'm1.key'), open);
     chmodSync(open, 0o644);
-    expect(bad('m1', { keyFile: open })).toEqual([
-      `warning permissions: ${open} can be read or written by others (0644)`,
-    ]);
+    expect(bad('m1', { keyFile: open })).toEqual([mentioning('warning permissions:', open, '0644')]);
     const locked = join(dir, 'locked.key');
     writeFileSync(locked, '-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n', {
       mode: 0o600,

@@ -23,6 +23,7 @@ import { commandLine } from '../../support/command-line.ts';
 import { freePorts, MemberProcess, oneMember, program, reference, run, scratch } from '../../support/member.ts';
 import { random } from '../../support/random.ts';
 import { until } from '../../support/wait.mjs';
+import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 const steps = Number(process.env['TSETCD_PAST_STEPS'] ?? 200);
@@ -481,17 +482,9 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
   });
 
   it('says in words what cannot be restored, as it is built', async () => {
-    const { code, stderr } = await run(
-      process.execPath,
-      [program, 'backup', 'show', '--from=place', '--revision=999999'],
-      {
-        cwd: place.dir,
-      },
-    );
-    expect({ code, stderr }).toEqual({
-      code: 1,
-      stderr: expect.stringMatching(/^Error: no backup leads to revision 999999; .*\n$/) as string,
-    });
+    const show = ['backup', 'show', '--from=place', '--revision=999999', jsonErrors];
+    const ran = await run(process.execPath, [program, ...show], { cwd: place.dir });
+    expect(failureOf(ran)).toEqual(exitsWith(1, 'revisionNotBackedUp', 999999));
   });
 
   it('begins anew when a compaction came first, and keeps what was before', async () => {

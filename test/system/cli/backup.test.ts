@@ -17,6 +17,7 @@ import {
 } from '../../support/member.ts';
 import { type S3Server, s3Server } from '../../support/backup/s3.ts';
 import { sleep, until } from '../../support/wait.mjs';
+import { exitsWith, failureOf, jsonErrors, withReason } from '../../support/error-reason.ts';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 const kills = Number(process.env['TSETCD_BACKUP_KILLS'] ?? 8);
@@ -123,8 +124,8 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     );
     writeFileSync(join(place.dir, 'short.key'), 'password');
     expect(await backup('run', '--to=sealed', '--encryption-key-file=short.key')).toMatchObject({ code: 3 });
-    expect((await backup('run', '--to=sealed', '--encryption-key-command=exit 3')).stderr).toBe(
-      'Error: the key command failed (exit status 3)\n',
+    expect(failureOf(await backup('run', '--to=sealed', '--encryption-key-command=exit 3', jsonErrors))).toEqual(
+      withReason('keyCommandFailed', 'exit status 3'),
     );
   });
 
@@ -198,18 +199,23 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
   it('tells a script what is wrong', async () => {
     const wrong: readonly (readonly [readonly string[], number, string])[] = [
       [['run'], 1, 'required flag(s) "to" not set'],
-      [['run', '--to=x', '--keep=5'], 1, 'invalid --keep rule "5"'],
-      [['run', '--to=x', '--every=1ms'], 128, '--every must be at least 1s'],
       [['run', '--to=no/such'], 6, 'no such file or directory'],
       [['run', '--to=x', '-w', 'protobuf'], 4, 'protobuf not supported'],
-      [['list', '--from=nowhere'], 1, 'nowhere is not there'],
-      [['restore', '--from=.'], 1, 'no backup in .'],
       [['restore', '--from=.', '--at=yesterday'], 128, 'not a valid time'],
     ];
     for (const [words, code, text] of wrong) {
       const r = await backup(...words);
       expect([r.code, r.stdout], r.stderr).toEqual([code, '']);
       expect(r.stderr).toContain(text);
+    }
+    for (const [words, failure] of [
+      [['run', '--to=x', '--keep=5'], exitsWith(1, 'invalidRetentionRule', '--keep', '"5"')],
+      [['run', '--to=x', '--every=1ms'], exitsWith(128, 'flagOutOfRange', '--every', '1s')],
+      [['list', '--from=nowhere'], exitsWith(1, 'backupLocationNotFound', 'nowhere')],
+      [['restore', '--from=.'], exitsWith(1, 'noBackups', ' .')],
+    ] as const) {
+      const r = await backup(...words, jsonErrors);
+      expect([failureOf(r), r.stdout]).toEqual([failure, '']);
     }
   });
 });
@@ -283,14 +289,14 @@ describe('in a bucket', { timeout: 120_000 }, () => {
       AWS_ENDPOINT_URL: endpoint,
       NO_COLOR: '1',
     };
-    const child = spawn(process.execPath, [program, 'backup', 'run', '--to=s3://bucket'], { env });
+    const child = spawn(process.execPath, [program, 'backup', 'run', '--to=s3://bucket', jsonErrors], { env });
     let told = '';
     child.stderr.on('data', (d: Buffer) => (told += d.toString()));
     const code = new Promise((resolve) => child.once('close', resolve));
     await until('a request', () => asked.length > 0);
     child.kill('SIGTERM');
     expect(await code).toBe(5);
-    expect(told).toBe('Error: interrupted: no backup was made\n');
+    expect(JSON.parse(told)).toMatchObject({ reason: 'backupInterrupted' });
     for (const socket of asked) socket.destroy();
     silent.close();
   });
@@ -301,10 +307,10 @@ describe('in a bucket', { timeout: 120_000 }, () => {
     const [nobody = 0] = await freePorts(1);
     const wrong: readonly (readonly [readonly string[], Readonly<Record<string, string>>, string])[] = [
       [list, { AWS_SECRET_ACCESS_KEY: 'wrong' }, 's3://bucket/x: SignatureDoesNotMatch'],
-      [list, { AWS_ACCESS_KEY_ID: '' }, 'no credentials found for the bucket'],
+      [[...list, jsonErrors], { AWS_ACCESS_KEY_ID: '' }, 's3CredentialsNotFound'],
       [['list', '--from=s3://no-such-bucket'], {}, 's3://no-such-bucket: NoSuchBucket'],
       [['run', '--to=s3://no-such-bucket'], {}, 'NoSuchBucket'],
-      [['list', '--from=s3://'], {}, 's3:// names no bucket'],
+      [['list', '--from=s3://', jsonErrors], {}, 'bucketNotSpecified'],
       [
         [...list, `--s3-endpoint=http://127.0.0.1:${nobody}`],
         {},

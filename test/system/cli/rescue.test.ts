@@ -12,6 +12,7 @@ import { rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { freePorts, MemberProcess, program, reference, run } from '../../support/member.ts';
 import { nobody } from '../../support/nobody.ts';
+import { exitsWith, failureOf, jsonErrors, mentioning } from '../../support/error-reason.ts';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 
@@ -36,17 +37,21 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
       if (one === undefined || two === undefined) throw new Error('three members');
       await c.client(leader).put('acknowledged', 'yes');
       await one.stop();
-      const served = await rescue(one.options.dataDir, '--yes');
+      const served = await rescue(one.options.dataDir, '--yes', jsonErrors);
       expect([served.code, served.stdout]).toEqual([1, '']);
-      expect(served.stderr).toMatch(/^Error: the cluster has a leader, according to m\d at http/);
+      expect(failureOf(served)).toMatchObject({
+        reason: 'clusterHasLeader',
+        message: expect.stringMatching(/m\d at http/),
+      });
 
       // On the leader's disk, and nobody is left who could have it committed.
       await two.stop('SIGKILL');
       await expect(c.client(leader).put('on its way', 'yes', { timeoutMs: 3000 })).rejects.toThrow();
-      const running = await rescue(one.options.dataDir, two.options.dataDir, '--yes');
-      expect(running.stderr).toMatch(
-        new RegExp(`^Error: (the cluster has a leader, according to )?${leader.options.name} at http`),
-      );
+      const running = await rescue(one.options.dataDir, two.options.dataDir, '--yes', jsonErrors);
+      expect(failureOf(running)).toMatchObject({
+        reason: expect.toBeOneOf(['clusterHasLeader', 'memberStillRunning']),
+        message: mentioning(`${leader.options.name} at http`),
+      });
       await leader.stop('SIGKILL');
 
       const dirs = c.members.map((m) => m.options.dataDir);
@@ -58,11 +63,7 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
       );
       expect(look.stdout).toContain('m0, m1, m2 are a majority');
       expect(look.stdout).toMatch(/including the tail \(\d+ entr(y|ies)\) that was not yet known to be committed/);
-      const unasked = await rescue(...dirs);
-      expect([unasked.code, unasked.stderr]).toEqual([
-        1,
-        'Error: nothing was done: there is no terminal to ask for confirmation; pass --yes to confirm\n',
-      ]);
+      expect(failureOf(await rescue(...dirs, jsonErrors))).toEqual(exitsWith(1, 'confirmationRequired', '--yes'));
       expect(dirs.map(digest)).toEqual(before);
 
       expect(await rescue(...dirs, '--yes')).toMatchObject({ code: 0, stderr: '' });

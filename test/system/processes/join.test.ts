@@ -18,6 +18,7 @@ import {
   scratch,
 } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
+import { withReason } from '../../support/error-reason.ts';
 
 const place = scratch();
 const started: { remove(): Promise<unknown> }[] = [];
@@ -54,12 +55,16 @@ const votes = async (client: Client, name = 'late'): Promise<boolean> =>
   (await client.members().catch(() => [])).some((m) => m.name === name && !m.isLearner);
 
 /** Starts it and waits for its refusal. */
-async function refusal(member: MemberProcess): Promise<string> {
+async function refusal(member: MemberProcess): Promise<{ reason: string | undefined; message: string }> {
   member.spawn();
   expect(await member.exit).toEqual({ code: 1, signal: null });
-  const last = JSON.parse(member.log.trimEnd().split('\n').at(-1) ?? '') as { level: string; error: string };
+  const last = JSON.parse(member.log.trimEnd().split('\n').at(-1) ?? '') as {
+    level: string;
+    error: string;
+    reason?: string;
+  };
   expect(last.level).toBe('fatal');
-  return last.error;
+  return { reason: last.reason, message: last.error };
 }
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
@@ -67,9 +72,9 @@ const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' |
 /** What the log says when a start is this far. */
 const stages = [
   'joining a running cluster',
-  'the cluster has this member as a learner',
+  '"event":"addedAsLearner"',
   'joining an existing cluster',
-  'this member is a learner, and will be promoted',
+  '"event":"awaitingPromotion"',
 ];
 
 it.each(kinds)(
@@ -86,11 +91,7 @@ it.each(kinds)(
     for (const stage of stages) {
       const before = existsSync(late.logFile) ? late.log.length : 0;
       late.spawn();
-      await until(
-        stage,
-        () => late.log.slice(before).includes(stage) || late.log.includes('was promoted to a voter'),
-        60_000,
-      );
+      await until(stage, () => late.log.slice(before).includes(stage) || late.log.includes('promotedToVoter'), 60_000);
       await late.stop('SIGKILL');
       const { members } = await client.call(rpc.Cluster.memberList, { linearizable: false });
       expect(members.length).toBeLessThanOrEqual(2);
@@ -173,11 +174,11 @@ describe('refuses, and the cluster stays as it is', () => {
     taken.spawn();
     expect(await taken.exit).toEqual({ code: 1, signal: null });
     expect(taken.log).toContain('address already in use');
-    expect(await refusal(await joiner(there.endpoint, { name: 'm0' }))).toContain(
-      `has a member called "m0" already, at ${own?.peerURLs[0]}`,
+    expect(await refusal(await joiner(there.endpoint, { name: 'm0' }))).toEqual(
+      withReason('nameTaken', '"m0"', `${own?.peerURLs[0]}`),
     );
     const [nobody] = await freePorts(1);
-    expect(await refusal(await joiner(`127.0.0.1:${nobody}`))).toContain('no answer from a cluster with a leader');
+    expect(await refusal(await joiner(`127.0.0.1:${nobody}`))).toEqual(withReason('clusterUnavailable'));
     expect(await client.members()).toEqual([own]);
 
     // Another one was added by hand and never started.
@@ -186,19 +187,21 @@ describe('refuses, and the cluster stays as it is', () => {
       peerURLs: [`http://127.0.0.1:${free}`],
       isLearner: true,
     });
-    expect(await refusal(await joiner(there.endpoint))).toContain(`tsetcd member remove ${member?.ID.toString(16)}`);
+    expect(await refusal(await joiner(there.endpoint))).toEqual(
+      withReason('memberNotStarted', `tsetcd member remove ${member?.ID.toString(16)}`),
+    );
     expect(await client.members()).toHaveLength(2);
   }, 120_000);
 
   it('while a member of three is down, and names it; and a member that has lost its data', async () => {
     const { c, client } = await cluster('tsetcd', 'tsetcd', 'tsetcd');
     await c.member(2).stop('SIGKILL');
-    const away = `No answer from m2 (http://127.0.0.1:${c.member(2).options.peerPort})`;
-    expect(await refusal(await joiner(c.member(0).endpoint))).toContain(away);
+    const away = `m2 (http://127.0.0.1:${c.member(2).options.peerPort})`;
+    expect(await refusal(await joiner(c.member(0).endpoint))).toEqual(withReason('quorumAtRisk', away));
     expect(await client.members()).toHaveLength(3);
     const { clientPort, peerPort } = c.member(2).options;
     const forgetful = await joiner(c.member(0).endpoint, { name: 'm2', clientPort, peerPort });
-    expect(await refusal(forgetful)).toContain('writes that it acknowledged could be lost');
+    expect(await refusal(forgetful)).toEqual(withReason('memberDataMissing'));
   }, 120_000);
 });
 
@@ -270,7 +273,7 @@ it('asks a cluster with users and certificates by name and with its own certific
     ...more,
   ];
   const refused = await run(process.execPath, two());
-  expect(refused.stderr).toContain('authentication is enabled, and adding a member requires a user with the root role');
+  expect(refused.stderr).toContain('rootRoleRequired');
   writeFileSync(join(place.dir, 'password'), 'wrong\n');
   const wrong = await run(
     process.execPath,
@@ -281,7 +284,7 @@ it('asks a cluster with users and certificates by name and with its own certific
   started.push({ remove: async () => late.kill('SIGKILL') });
   let log = '';
   late.stderr.setEncoding('utf8').on('data', (text: string) => (log += text));
-  await until('its vote', () => log.includes('was promoted to a voter'), 60_000);
+  await until('its vote', () => log.includes('promotedToVoter'), 60_000);
   expect(log).not.toContain('secret');
   expect((await ctl('--user=root:secret', 'member', 'list')).stdout).toMatch(/started, two, .*, false\n/);
 }, 120_000);

@@ -17,6 +17,7 @@ import {
 import type { BackupStorage, StorageFileInfo } from '../../../src/backup/storage/storage.ts';
 import { BackupRunHeartbeat, cleanUpKilledBackupRuns } from '../../../src/backup/run-heartbeat.ts';
 import { choose, lastBefore, olderButFurther } from '../../support/backup/restore-plans.ts';
+import { withReason } from '../../support/error-reason.ts';
 
 const stems = [
   'etcd-20260102T030405Z-0000000a',
@@ -89,10 +90,10 @@ describe('an entry', () => {
     try {
       return parseManifest(manifestFileName(a), Buffer.from(JSON.stringify({ format: 1, ...entry(a), ...more })));
     } catch (error) {
-      return (error as Error).message;
+      return error;
     }
   };
-  const none = `${a}.json is not a valid backup manifest`;
+  const none = withReason('invalidManifest', `${a}.json`);
 
   it('is read as it was written', () => {
     const whole = { format: 1, timeMs: Date.UTC(2026, 0, 2, 3), ...entry(a) };
@@ -115,7 +116,7 @@ describe('an entry', () => {
   });
 
   it('of a newer version is not understood', () => {
-    expect(parsed({ format: 3 })).toBe(`${a}.json was written by a newer version; upgrade tsetcd`);
+    expect(parsed({ format: 3 })).toEqual(withReason('unsupportedBackupFormat', `${a}.json`));
   });
 
   it.each([
@@ -134,7 +135,7 @@ describe('an entry', () => {
     { revision: '7' },
     { keyId: 1 },
   ])('with %j is none', (wrong) => {
-    expect(parsed(wrong)).toBe(none);
+    expect(parsed(wrong)).toEqual(none);
   });
 
   it('is no other text', () => {
@@ -231,11 +232,11 @@ it('a backup without its entry is named, unless somebody is making it', async ()
   const why = `${backupDataFileName(a)} has no ${manifestFileName(a)}; \`backup relist\` rebuilds it`;
   expect(await readBackupCatalog(held.storage)).toEqual({ entries: [], problems: [why] });
   await expect(readManifestByName(held.storage, backupDataFileName(a))).rejects.toThrow(
-    'has no manifest in the place; `backup relist` rebuilds it',
+    withReason('manifestMissing', 'the place', 'backup relist'),
   );
-  await expect(readManifestByName(held.storage, backupDataFileName(c))).rejects.toThrow('no backup');
+  await expect(readManifestByName(held.storage, backupDataFileName(c))).rejects.toThrow(withReason('backupNotFound'));
   await expect(readManifestByName(held.storage, 'notes')).rejects.toThrow(
-    'no backup notes in the place; `backup list` shows the available backups',
+    withReason('backupNotFound', 'notes', 'the place', 'backup list'),
   );
 });
 
@@ -258,9 +259,9 @@ describe('the one that is meant', () => {
 
   it('is said to be missing in so many words', () => {
     const all = of(entry(c), entry(a));
-    expect(() => choose(all, 'x', { ...wanted, clusterId: 'c2' })).toThrow(/^no backup of the cluster c2 in x$/);
+    expect(() => choose(all, 'x', { ...wanted, clusterId: 'c2' })).toThrow(withReason('noBackups', 'c2', ' x'));
     expect(() => choose(all, 'x', { ...wanted, atMs: 0 })).toThrow(
-      /^no backup in x is old enough: the oldest is from 2026-01-02T03:00:00.000Z$/,
+      withReason('noBackupOldEnough', ' x', '2026-01-02T03:00:00.000Z'),
     );
   });
 
@@ -340,7 +341,7 @@ describe('the one that is meant', () => {
     );
     // The second cluster has no backup yet.
     expect(answer(Date.parse(further.time))).toMatch(new RegExp(`choose one that had a backup at that time: ${of1}$`));
-    expect(answer(0)).toMatch(/the oldest is from/);
+    expect(() => choose(all, 'x', { ...wanted, atMs: 0 })).toThrow(withReason('noBackupOldEnough'));
   });
 
   it('is not asked for because a corrupt member was backed up in turn with the others', () => {
@@ -368,7 +369,7 @@ describe('the one that is meant', () => {
         }),
       );
     expect(() => choose(turns('xyxyxy'), 'x', wanted)).toThrow(
-      /^x has backups of several clusters with the id c1; select one with --backup; .* by host-x, etcd-20260102T22.* by host-y$/,
+      withReason('ambiguousHistory', 'c1', '--backup', 'host-x', 'etcd-20260102T22', 'host-y'),
     );
     expect(choose(turns('xxxyyy'), 'x', wanted).history).toBe('x');
     // One backup of the lost cluster has a wrong time.
@@ -551,7 +552,7 @@ describe('the sign of life of a backup', () => {
     expect(held.written).toBe(6);
     hold.check();
     await vi.advanceTimersByTimeAsync(600);
-    const why = 'the place could not be written to for 6 s, and other jobs may have deleted parts of the backup';
+    const why = withReason('heartbeatExpired', 'the place', '6 s');
     expect(() => hold.check()).toThrow(why);
     held.broken = false;
     await vi.advanceTimersByTimeAsync(20_000);
@@ -572,7 +573,7 @@ describe('the sign of life of a backup', () => {
     const held = new Listed();
     const blind = { ...held.storage, stat: async () => undefined } as BackupStorage;
     await expect(new BackupRunHeartbeat(blind, a, 10_000).begin()).rejects.toThrow(
-      'the place does not list a file that was just written to it',
+      withReason('heartbeatNotListed', 'the place'),
     );
   });
 });

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import type { BackupStorage } from '../../../src/backup/storage/storage.ts';
 import { waitUntilFilesListed } from '../../../src/backup/wait-listed.ts';
+import { withReason } from '../../support/error-reason.ts';
 
 /** A place whose list shows a file only after so many looks. */
 function slow(looks: number): Pick<BackupStorage, 'name' | 'list'> & { looked: number } {
@@ -19,6 +20,6 @@ it('waits for a list that comes late, and not for ever', async () => {
   await waitUntilFilesListed(late as unknown as BackupStorage, ['a'], wait);
   expect([late.looked, waits]).toEqual([4, [1000, 1000, 1000]]);
   await expect(waitUntilFilesListed(slow(Infinity) as unknown as BackupStorage, ['a'], wait)).rejects.toThrow(
-    'there has a, but does not list it',
+    withReason('fileNotListed', 'there', ' a,'),
   );
 });

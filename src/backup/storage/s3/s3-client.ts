@@ -260,7 +260,9 @@ export class S3Client {
     const text = body.toString('utf8');
     const region = getResponseHeader(headers, 'x-amz-bucket-region') || xmlElementText(text, 'Region');
     if (status >= 300 && status < 500 && region !== '' && region !== this.#settings.region)
-      return new BackupError(`the bucket of ${this.#name} is in the region ${region}`, `set AWS_REGION=${region}`);
+      return new BackupError(`the bucket of ${this.#name} is in the region ${region}`, `set AWS_REGION=${region}`, {
+        reason: 'wrongRegion',
+      });
     const message = xmlElementText(text, 'Message');
     const what = `${this.#name}${name === '' ? '' : `, ${name}`}: ${code || `status ${status}`}${message === '' ? '' : ` (${message})`}`;
     return new BackupError(what, remedyFor(status, code, getResponseHeader(headers, 'location')));

@@ -89,6 +89,7 @@ export function chooseCredentialSource(env: AwsEnvironment, profile: AwsProfile)
   throw new BackupError(
     'no credentials found for the bucket',
     `set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add an access key or a credential_process to the profile ${name} in ${files.credentials}`,
+    { reason: 's3CredentialsNotFound' },
   );
 }
 

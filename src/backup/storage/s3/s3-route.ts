@@ -41,6 +41,7 @@ export function httpProxyForUrl(url: URL, env: AwsEnvironment): URL | undefined 
     throw new BackupError(
       `${name} is not a valid HTTP proxy URL`,
       'set it to a URL such as http://proxy.example.com:3128',
+      { reason: 'invalidProxyUrl' },
     );
   return new URL(text);
 }

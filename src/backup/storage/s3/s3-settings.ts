@@ -36,7 +36,9 @@ export function resolveS3Settings(location: string, endpoint: string, env: AwsEn
   const m = /^s3:\/\/([^/]+)(?:\/(.*))?$/s.exec(location);
   const bucket = m?.[1] ?? '';
   if (!bucketName.test(bucket))
-    throw new BackupError(`${location} names no bucket`, 'use s3://BUCKET or s3://BUCKET/PREFIX');
+    throw new BackupError(`${location} names no bucket`, 'use s3://BUCKET or s3://BUCKET/PREFIX', {
+      reason: 'bucketNotSpecified',
+    });
   const path = (m?.[2] ?? '').replace(/\/+$/, '');
   if (path.split('/').some((part) => part === '.' || part === '..'))
     throw new BackupError(

@@ -98,6 +98,7 @@ export class S3Storage implements BackupStorage {
         throw new BackupError(
           `the storage service of ${this.name} is not S3-compatible`,
           "check the endpoint: the port may belong to the service's web console instead of its S3 API",
+          { reason: 'notS3Compatible' },
         );
       yield text;
       if (xmlElementText(text, 'IsTruncated') !== 'true') return;
@@ -184,7 +185,8 @@ export class S3Storage implements BackupStorage {
     if (status === 404) return undefined;
     // Status 416: an empty file has no first byte.
     if (status === 416) return new Uint8Array();
-    if (body.length > smallFileBytesMax) throw new BackupError(`${name} is too large to be a backup manifest`);
+    if (body.length > smallFileBytesMax)
+      throw new BackupError(`${name} is too large to be a backup manifest`, undefined, { reason: 'manifestTooLarge' });
     return body;
   }
 

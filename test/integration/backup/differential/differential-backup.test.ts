@@ -13,6 +13,7 @@ import type { StoreContent } from '../../../../src/store/bbolt/bolt-store.ts';
 import { commandLine, Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 import { random } from '../../../support/random.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
 
 const disk = new RealDisk();
 const place = scratch();
@@ -318,11 +319,15 @@ it('is encrypted like the whole one, or whole', async () => {
   // The same key opens another backup in place of the whole one, which must not be taken for it.
   const [file, before] = [join(folder, whole.name), readFileSync(join(folder, whole.name))];
   writeFileSync(file, Buffer.concat([before.subarray(0, -1), Buffer.from([1])]));
-  const mixed = await commandLine(['backup', 'show', 'secret', `--from=${folder}`, `--encryption-key-file=${one}`]);
-  expect(mixed).toMatchObject({
-    code: 1,
-    stderr: expect.stringContaining(`${whole.name} is corrupt, or was altered or replaced`) as string,
-  });
+  const mixed = await commandLine([
+    'backup',
+    'show',
+    'secret',
+    `--from=${folder}`,
+    `--encryption-key-file=${one}`,
+    jsonErrors,
+  ]);
+  expect(failureOf(mixed)).toEqual(exitsWith(1, 'backupFileReplaced', whole.name));
   writeFileSync(file, before);
   expect((await run(`--encryption-key-file=${other}`)).since).toBeUndefined();
   const phrase = key('phrase', 'a long phrase that nobody guesses\n');

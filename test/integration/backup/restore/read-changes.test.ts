@@ -33,6 +33,7 @@ import { BackupSecretKey } from '../../../../src/backup/crypto/encrypted-file.ts
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
 import type { StoreContent } from '../../../../src/store/bbolt/bolt-store.ts';
 import { scratch } from '../../../support/member.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const line = '0a1b2c3d';
 const start = Date.UTC(2026, 5, 1);
@@ -231,7 +232,7 @@ it('gives no earlier revision of a backup that was compacted since', async () =>
   expect(await read(8, { ...base, trace })).toMatchObject({ revision: 8 });
   for (const of of [{ ...base, trace }, base])
     await expect(read(7, of)).rejects.toThrow(
-      'etcd-base.db does not have revision 7 any more: it was compacted; use --revision without --backup',
+      withReason('revisionCompactedInBackup', 'etcd-base.db', 7, '--revision', '--backup'),
     );
   files.close();
 });
@@ -393,7 +394,7 @@ it('finds a sound backup for a revision, and names one that leads there in anoth
   expect(found(corrupt)).toEqual(['corrupt', undefined]);
   expect(found(later, corrupt, lost)).toEqual(['later', 'lost']);
   expect(() => found(corrupt, made('another', 15, { trace, clusterId: 'another' }))).toThrow(
-    /2 clusters; choose one that leads to revision 12: --cluster-id=.* or --cluster-id=another /,
+    withReason('ambiguousCluster', 2, 12, '--cluster-id=another '),
   );
   expect(() => found(later, made('behind', 5, { clusterId: 'another' }))).toThrow(
     /2 clusters; choose one that leads to revision 12: --cluster-id=\S+ \(later by \S+$/,

@@ -21,6 +21,7 @@ import { commandLine, Desk, type LineOptions, type RanBytes } from '../../../sup
 import { reference, run, scratch } from '../../../support/member.ts';
 import { nobody } from '../../../support/nobody.ts';
 import { sleep } from '../../../support/wait.mjs';
+import { exitsWith, withReason } from '../../../support/error-reason.ts';
 
 let desk: Desk;
 const place = scratch();
@@ -125,10 +126,7 @@ it('verify passes over what is removed while it reads, unless nothing is left', 
     stdout: `${second.name}: sound\n${first.name}: was removed meanwhile\n`,
   });
   goes = [second.name];
-  expect(await backup(['verify', from])).toMatchObject({
-    code: 1,
-    stderr: `Error: no backup is left in ${at('gone')}\n`,
-  });
+  expect(await desk.failure(['backup', 'verify', from])).toEqual(exitsWith(1, 'noBackupsLeft', at('gone')));
   opened.mockRestore();
 });
 
@@ -209,8 +207,8 @@ describe('an earlier one', () => {
     expect(await taken('--at=0s')).toBe(second.name);
     expect(await taken(`--backup=${first.name}`)).toBe(first.name);
     expect(await taken('--at=100h')).toMatch(/^Error: /);
-    expect(await taken('--at=2999-01-01')).toMatch(
-      /^Error: "2999-01-01" is in the future: this machine's clock shows 2/,
+    expect(await desk.failure(['backup', 'fetch', at('t.db'), `--from=${at('times')}`, '--at=2999-01-01'])).toEqual(
+      withReason('timeInFuture', '"2999-01-01"'),
     );
     expect(await taken('--cluster-id=1')).toMatch(/^Error: /);
     for (const words of [['--at=soon'], ['--at=0s', `--backup=${first.name}`]])
@@ -276,11 +274,8 @@ describe('encrypted for a public key', () => {
   it('is no place for a backup that is not encrypted', async () => {
     const { name } = await made('age');
     const from = `--from=${at('age')}`;
-    const refused = await backup(['restore', from, identity(), `--data-dir=${at('never')}`]);
-    expect(refused).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining(`${name} is not encrypted, though a key was given`) as string,
-    });
+    const refused = await desk.failure(['backup', 'restore', from, identity(), `--data-dir=${at('never')}`]);
+    expect(refused).toEqual(exitsWith(1, 'backupNotEncrypted', name));
     expect((await backup(['verify', from, identity()])).code).toBe(1);
     expect((await backup(['verify', from, identity(), '--allow-unencrypted'])).code).toBe(0);
   });
@@ -310,10 +305,9 @@ describe('encrypted for a public key', () => {
 });
 
 it.each(['s3:bucket', 'S3://bucket', 'https://s3.example.com'])('%s is no folder to be made', async (to) => {
-  expect(await backup(['run', `--to=${to}`])).toMatchObject({
-    code: 1,
-    stderr: `Error: ${to} is not there; a backup location is a directory or s3://BUCKET/PREFIX\n`,
-  });
+  expect(await desk.failure(['backup', 'run', `--to=${to}`])).toEqual(
+    exitsWith(1, 'backupLocationNotFound', to, 's3://BUCKET/PREFIX'),
+  );
   expect(existsSync(to)).toBe(false);
 });
 

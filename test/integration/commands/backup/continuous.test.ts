@@ -12,6 +12,7 @@ import { RealClock } from '../../../../src/host/real-clock.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
+import { withReason } from '../../../support/error-reason.ts';
 
 afterEach(() => {
   vi.useRealTimers();
@@ -56,7 +57,7 @@ it('ends a minute after the signal at the latest, although nothing answers', { t
   stop.abort();
   await vi.advanceTimersByTimeAsync(60_000);
   expect(await running).toBe(false);
-  expect(told.map(String)).toEqual([expect.stringContaining('the last changes may be missing')]);
+  expect(told).toEqual([withReason('storageTimeoutAtStop')]);
   place.remove();
 });
 
@@ -119,10 +120,7 @@ describe('with a member', () => {
       report: (error) => told.push(error),
       clock,
     });
-    expect([isWhole, told.map(String)]).toEqual([
-      false,
-      [expect.stringContaining('stopped before the first full backup')],
-    ]);
+    expect([isWhole, told]).toEqual([false, [withReason('stoppedBeforeFullBackup')]]);
   });
 
   it('asks the cluster on while the place does not answer, so that changes do not count as late', async () => {
@@ -149,7 +147,7 @@ describe('with a member', () => {
 
   it('does not blame the connection for a watch that is refused once, as during an election', async () => {
     const stop = new AbortController();
-    const told: string[] = [];
+    const told: unknown[] = [];
     const follow = vi.spyOn(ChangeStream.prototype, 'follow');
     follow.mockRejectedValueOnce(
       new EtcdError(new RpcError(errors.timeoutDueToLeaderFail), inv.flags.strings('endpoints')[0] ?? ''),
@@ -159,13 +157,13 @@ describe('with a member', () => {
       stop: stop.signal,
       everyMs: 60_000,
       makeBase: () => failOnStop(stop.signal),
-      report: (error) => told.push(String(error)),
+      report: (error) => told.push(error),
       clock,
     });
     await until('the next watch', () => follow.mock.calls.length > 1);
     stop.abort();
     await running;
-    expect(told).toEqual([expect.stringContaining('stopped before the first full backup')]);
+    expect(told).toEqual([withReason('stoppedBeforeFullBackup')]);
   });
 
   it('soon tries again to make the first whole backup', async () => {

@@ -8,6 +8,7 @@ import { DirectoryStorage } from '../../../../src/backup/storage/directory-stora
 import * as offline from '../../../../src/commands/util/offline.ts';
 import { Desk, type RanBytes } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
+import { exitsWith, failureOf, jsonErrors, type Failure } from '../../../support/error-reason.ts';
 
 const place = scratch();
 const at = (name: string): string => join(place.dir, name);
@@ -253,12 +254,9 @@ it('hands on what the new member is to be, and checks the backup before', async 
     initialCluster: `m=${peer}`,
   });
   check.mockRejectedValue(new offline.OfflineToolError('damaged'));
-  expect(await restore(key)).toMatchObject({
-    code: 1,
-    stderr: expect.stringMatching(
-      /^taking .*\n.*\nError: \S+\.db cannot be restored: damaged; select another one with --backup: `backup list` shows them\n$/,
-    ) as string,
-  });
+  const refused = await restore(key, jsonErrors);
+  expect(failureOf(refused)).toEqual(exitsWith(1, 'backupNotRestorable', '.db', 'damaged', '--backup', 'backup list'));
+  expect(refused.stderr).toMatch(/^taking .*\n.*\n.*\n$/);
   expect(into).toHaveBeenCalledOnce();
 });
 
@@ -279,19 +277,16 @@ it('says that a newer one was left out, as where a place was copied in part', as
 
 it('says what it leaves out, and refuses what cannot be meant', async () => {
   const into = vi.spyOn(offline, 'restoreSnapshot');
-  const why = async (...words: string[]): Promise<string> => {
-    const { code, stderr } = await restore(...words);
-    return `${code}: ${stderr}`;
-  };
-  expect(await why('x')).toContain('128: Error: backup restore takes no arguments: select a backup with --backup\n');
-  expect(await why('--at=1h', '--backup=x')).toContain('128: Error: --at and --backup cannot be given together\n');
-  expect(await why(`--backup=${further.name}`)).toBe(
-    `1: Error: ${further.name} is encrypted; give --encryption-key-file or --encryption-key-command\n`,
+  const why = async (...words: string[]): Promise<Failure> => failureOf(await restore(jsonErrors, ...words));
+  expect(await why('x')).toEqual(exitsWith(128, 'unexpectedArguments', '--backup'));
+  expect(await why('--at=1h', '--backup=x')).toEqual(exitsWith(128, 'conflictingFlags', '--at', '--backup'));
+  expect(await why(`--backup=${further.name}`)).toEqual(
+    exitsWith(1, 'encryptionKeyRequired', further.name, '--encryption-key-file', '--encryption-key-command'),
   );
   const noEntry = 'etcd-20260102T030405Z-0000000a.json';
   writeFileSync(join(backups, noEntry), '{');
-  expect(await why('--cluster-id=none')).toBe(
-    `1: left out: ${noEntry} is not a valid backup manifest\nError: no backup of the cluster none in ${backups}\n`,
-  );
+  const none = await restore(jsonErrors, '--cluster-id=none');
+  expect(failureOf(none)).toEqual(exitsWith(1, 'noBackups', 'none', backups));
+  expect(none.stderr.split('\n').slice(0, -2)).toEqual([`left out: ${noEntry} is not a valid backup manifest`]);
   expect(into).not.toHaveBeenCalled();
 });

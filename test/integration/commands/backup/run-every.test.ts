@@ -10,6 +10,7 @@ import * as signals from '../../../../src/commands/process/signals.ts';
 import * as log from '../../../../src/host/log/log.ts';
 import { commandLine, Desk, type RanBytes } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
+import { exitsWith, failureOf, jsonErrors, mentioning, withReason } from '../../../support/error-reason.ts';
 
 const place = scratch();
 const dir = join(place.dir, 'backups');
@@ -82,15 +83,12 @@ it('tells a backup that was made from old ones that could not be removed', async
   read.mockImplementation(async () => {
     throw new BackupError('aborted');
   });
-  expect(await run('--keep=1d')).toMatchObject({
-    code: 5,
-    stdout: line,
-    stderr: `Error: interrupted: ${entry.name} was made, but old backups may not have been removed\n`,
-  });
+  const interrupted = await run('--keep=1d', jsonErrors);
+  expect([failureOf(interrupted), interrupted.stdout]).toEqual([exitsWith(5, 'pruneInterrupted', entry.name), line]);
   read.mockResolvedValue({ entries: [], problems: [] });
   stop = new AbortController();
   vi.spyOn(signals, 'createStopSignal').mockReturnValue(stop.signal);
-  expect((await run('--keep=1d')).stderr).toContain(`${entry.name} was made, but is not in ${dir} any more`);
+  expect(failureOf(await run('--keep=1d', jsonErrors))).toEqual(withReason('newBackupMissing', entry.name, dir));
 });
 
 it('once, it ends with what came of it', async () => {
@@ -99,7 +97,8 @@ it('once, it ends with what came of it', async () => {
   make.mockRejectedValue(new BackupError('no room'));
   expect(await run()).toMatchObject({ code: 1, stdout: '', stderr: 'Error: no room\n' });
   stop.abort();
-  expect(await run()).toMatchObject({ code: 5, stdout: '', stderr: 'Error: interrupted: no backup was made\n' });
+  const interrupted = await run(jsonErrors);
+  expect([failureOf(interrupted), interrupted.stdout]).toEqual([exitsWith(5, 'backupInterrupted'), '']);
 });
 
 it('fails when a continuous run is stopped before its first whole backup', async () => {
@@ -108,9 +107,9 @@ it('fails when a continuous run is stopped before its first whole backup', async
     stop.abort();
     throw new BackupError('stopped');
   });
-  const { code, stderr } = await desk.run(['backup', 'run', '--continuous', `--to=${join(place.dir, 'changes')}`]);
+  const ran = await desk.run(['backup', 'run', '--continuous', `--to=${join(place.dir, 'changes')}`, jsonErrors]);
   await desk.close();
-  expect([code, stderr]).toEqual([1, expect.stringContaining('Error: stopped before the first full backup: ')]);
+  expect([ran.code, ran.stderr]).toEqual([1, mentioning('"reason":"stoppedBeforeFullBackup"')]);
 });
 
 it('removes old backups first when there is no room, and tries once more', async () => {
@@ -155,11 +154,8 @@ it('removes no more old backups after a signal to stop', async () => {
     stop.abort();
     return true;
   });
-  expect(await run('--keep=1d')).toMatchObject({
-    code: 5,
-    stdout: line,
-    stderr: `Error: interrupted: ${entry.name} was made, but old backups may not have been removed\n`,
-  });
+  const ran = await run('--keep=1d', jsonErrors);
+  expect([failureOf(ran), ran.stdout]).toEqual([exitsWith(5, 'pruneInterrupted', entry.name), line]);
   expect(removed).toHaveBeenCalledOnce();
 });
 

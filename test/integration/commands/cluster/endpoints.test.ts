@@ -10,6 +10,7 @@ import { Code, errors, RpcError } from '../../../../src/api/status.ts';
 import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
 import { onlyOwnSockets } from '../../../support/own-sockets.ts';
 import { ScriptedMember } from '../scripted-member.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
 
 let a: ScriptedMember;
 let b: ScriptedMember;
@@ -209,10 +210,9 @@ it('behind a gRPC proxy nobody can say what a removal leaves', async () => {
     ['member', 'remove', 'b'],
     ['cluster', 'replace', 'm2', '--name=m4', '--peer-urls=http://127.0.0.1:9'],
   ])
-    expect(await line([...words, '--dry-run'], { env })).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining('a gRPC proxy answers at') as string,
-    });
+    expect(failureOf(await line([...words, '--dry-run', jsonErrors], { env }))).toEqual(
+      exitsWith(1, 'endpointIsProxy'),
+    );
 });
 
 it('--cluster says when a gRPC proxy lists itself, so that the members are left out', async () => {

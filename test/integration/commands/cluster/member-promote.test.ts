@@ -8,6 +8,7 @@ import { commandLine, type LineOptions, type RanBytes } from '../../../support/c
 import { nobody } from '../../../support/nobody.ts';
 import { onlyOwnSockets } from '../../../support/own-sockets.ts';
 import { ScriptedMember } from '../scripted-member.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
 
 it.each<[string, { readonly leader: bigint; readonly hasUrl: boolean }, string]>([
   ['follows', { leader: 7n, hasUrl: true }, "it has 5 of the leader's 5 log entries"],
@@ -51,13 +52,8 @@ it('one that hangs gets no vote either', async () => {
   ];
   one.on(Maintenance.status, () => ({ header, leader: 7n })).on(Cluster.memberList, () => ({ header, members }));
   try {
-    const { code, stderr } = await commandLine(['member', 'promote', '8'], {
-      env: { ETCDCTL_ENDPOINTS: one.endpoint },
-    });
-    expect([code, stderr]).toEqual([
-      1,
-      expect.stringContaining('m8 is not participating (it accepts connections, but does not answer)'),
-    ]);
+    const ran = await commandLine(['member', 'promote', '8', jsonErrors], { env: { ETCDCTL_ENDPOINTS: one.endpoint } });
+    expect(failureOf(ran)).toEqual(exitsWith(1, 'learnerNotParticipating', 'm8', 'does not answer'));
     expect(one.asked).not.toContain('MemberPromote');
   } finally {
     mute.close();
@@ -123,8 +119,7 @@ it('through a gRPC proxy, which does not tell whether the learner runs, nobody g
       ...(program && { program }),
     });
   try {
-    const { code, stderr } = await promote();
-    expect([code, stderr]).toEqual([1, expect.stringContaining('a gRPC proxy answers at')]);
+    expect(failureOf(await promote(undefined, jsonErrors))).toEqual(exitsWith(1, 'endpointIsProxy'));
     expect(proxy.asked).not.toContain('MemberPromote');
     expect((await promote('etcdctl')).code).toBe(0);
     expect((await promote(undefined, '--yes')).code).toBe(0);

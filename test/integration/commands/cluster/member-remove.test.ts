@@ -4,6 +4,7 @@ import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { commandLine, type LineOptions, type RanBytes } from '../../../support/command-line.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { ScriptedMember } from '../scripted-member.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
 
 let three: ScriptedMember[];
 let removed: bigint[];
@@ -36,11 +37,9 @@ const remove = (words: readonly string[], options: LineOptions = {}): Promise<Ra
   commandLine(['member', 'remove', ...words, `--endpoints=${three[0]?.url}`], options);
 
 it.each([[[]], [['--yes']], [['--dry-run']]])('is refused when no majority would be left: %j', async (more) => {
-  const { code, stderr } = await remove(['2', ...more]);
-  expect([code, stderr]).toEqual([
-    1,
-    expect.stringMatching(/nothing was done: .*nothing can be written afterwards.*--writes-may-stop/),
-  ]);
+  expect(failureOf(await remove(['2', ...more, jsonErrors]))).toEqual(
+    exitsWith(1, 'quorumAtRisk', '--writes-may-stop'),
+  );
   expect(removed).toEqual([]);
 });
 

@@ -11,6 +11,7 @@ import { commandLine, type RanBytes, startLine } from '../../../support/command-
 import { speedUpProcessClock } from '../../../support/fast-clock.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { ScriptedMember } from '../scripted-member.ts';
+import { exitsWith, failureOf, jsonErrors, withReason, type Failure } from '../../../support/error-reason.ts';
 
 const [first = 0, second = 0, third = 0, fourth = 0] = await freePorts(4);
 /** Peer URLs where nobody listens. */
@@ -146,13 +147,17 @@ describe('a member that serves', () => {
       members = members.filter((m) => m.ID !== 3n);
       return answer;
     });
-    const ran = await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--confirm'], {
-      env: { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir },
-      terminal: true,
-      stdin: 'y\n',
-    });
-    expect(ran.code).toBe(1);
-    expect(ran.stderr).toContain('nothing was done: the cluster changed while the prompt was open');
+    const ran = await commandLine(
+      ['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--confirm', jsonErrors],
+      {
+        env: { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir },
+        terminal: true,
+        stdin: 'y\n',
+      },
+    );
+    // The answer is not echoed, so the error follows the prompt on the same line.
+    const stderr = ran.stderr.replace('[y/N] ', '\n');
+    expect(failureOf({ ...ran, stderr })).toEqual(exitsWith(1, 'clusterChangedMeanwhile'));
     expect(ids()).toEqual(['1 m1', '2 m2']);
   });
 
@@ -273,11 +278,9 @@ describe('the new member', () => {
 
   it('is to be started by what is printed, and is waited for no longer than wanted', async () => {
     startsAs = '';
-    const ran = await replace('--for=100ms');
-    expect(ran).toMatchObject({
-      code: 1,
-      stderr: `${may(0)}added m4 as a learner\nError: waited 0 s for m4 to start; run the same command again to continue\n`,
-    });
+    const ran = await replace('--for=100ms', jsonErrors);
+    expect(failureOf(ran)).toEqual(exitsWith(1, 'replacementTimedOut', '0 s', 'm4 to start'));
+    expect(ran.stderr.replace(/.*\n$/, '')).toBe(`${may(0)}added m4 as a learner\n`);
     expect(ran.stdout).toContain(
       `  tsetcd server --name m4 --data-dir /var/lib/m4.etcd --join ${one.url},${old.url} --listen-peer-urls ${newUrl} `,
     );
@@ -301,35 +304,32 @@ describe('the new member', () => {
 
   it('of a name that several have is meant by its id alone', async () => {
     members = [...members, named(5n, 'm2', [])];
-    expect(await replace()).toMatchObject({
-      code: 128,
-      stderr: 'Error: there are 2 members called m2: specify the member by its ID\n',
-    });
+    expect(failureOf(await replace(jsonErrors))).toEqual(exitsWith(128, 'ambiguousMemberName', 'm2', ' 2 '));
   });
 });
 
 describe('nothing is changed', () => {
-  const refusal = async (...words: string[]): Promise<string> => {
+  const refusal = async (...words: string[]): Promise<Failure> => {
     const before = ids();
-    const ran = await commandLine(['cluster', 'replace', 'm2', ...words], {
+    const ran = await commandLine(['cluster', 'replace', 'm2', ...words, jsonErrors], {
       env: { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir },
     });
     expect([ran.code, ids()]).toEqual([128, before]);
-    return ran.stderr;
+    return failureOf(ran);
   };
   it.each([
     ['serves', false],
     ['is gone', true],
   ])('when the URL or the name of the new member is that of another one, and the old one %s', async (_, isGone) => {
     if (isGone) await away();
-    expect(await refusal('--name=m4', `--peer-urls=${peerUrls[2]}`)).toContain(
-      'are the peer URLs of m3, which is a member already',
+    expect(await refusal('--name=m4', `--peer-urls=${peerUrls[2]}`)).toEqual(withReason('peerUrlsTaken', 'm3'));
+    expect(await refusal('--name=m4', `--peer-urls=${newUrl},${peerUrls[2]}`)).toEqual(
+      withReason('peerUrlsOverlap', 'm3'),
     );
-    expect(await refusal('--name=m4', `--peer-urls=${newUrl},${peerUrls[2]}`)).toContain(
-      'some of these are peer URLs of m3',
+    expect(await refusal('--name=m4', `--peer-urls=${members[0]?.clientURLs[0]}`)).toEqual(
+      withReason('peerUrlIsClientUrl', 'm1'),
     );
-    expect(await refusal('--name=m4', `--peer-urls=${members[0]?.clientURLs[0]}`)).toContain('clients reach m1 there');
-    expect(await refusal('--name=m3', `--peer-urls=${newUrl}`)).toContain('there is a member called m3 already');
+    expect(await refusal('--name=m3', `--peer-urls=${newUrl}`)).toEqual(withReason('nameTaken', 'm3'));
   });
   it('when the old one is an unset variable, although a member without a name has been added', async () => {
     members = [...members, { ...named(5n, '', []), peerURLs: ['http://127.0.0.1:1'] }];
@@ -346,7 +346,7 @@ describe('nothing is changed', () => {
       .on(Cluster.memberList, () => ({ header: own, members: [two] }));
     const [two, before] = [members[1] as Member, ids()];
     const at = async (...endpoints: string[]): Promise<RanBytes> =>
-      commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`], {
+      commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, jsonErrors], {
         env: { ETCDCTL_ENDPOINTS: endpoints.join(), XDG_CACHE_HOME: dir },
       });
     // Whichever of both answers first.
@@ -354,19 +354,18 @@ describe('nothing is changed', () => {
       [one.endpoint, old.endpoint],
       [old.endpoint, one.endpoint],
     ])
-      expect(await at(...endpoints)).toMatchObject({
-        code: 1,
-        stderr: expect.stringContaining('nothing was done: the endpoints lead to two clusters') as unknown,
-      });
+      expect(failureOf(await at(...endpoints))).toEqual(exitsWith(1, 'clusterSplit'));
     expect(ids()).toEqual(before);
     expect((await at(one.endpoint)).code).toBe(0);
     expect(old.asked).not.toContain('MemberAdd');
   });
   it('while the old one serves under the URL or the name that the new one is to have', async () => {
-    expect(await refusal('--name=m4', `--peer-urls=${peerUrls[1]}`)).toContain(
-      'the peer URLs of the old member itself, which may still be running: stop it first',
+    expect(await refusal('--name=m4', `--peer-urls=${peerUrls[1]}`)).toEqual(
+      withReason('oldMemberMayBeRunning', `${peerUrls[1]}`),
     );
-    expect(await refusal('--name=m2', `--peer-urls=${newUrl}`)).toContain('the old member itself is called m2');
+    expect(await refusal('--name=m2', `--peer-urls=${newUrl}`)).toEqual(
+      withReason('oldMemberMayBeRunning', 'called m2'),
+    );
   });
 });
 

@@ -12,6 +12,7 @@ import { commandLine, type LineOptions, type RanBytes } from '../../../support/c
 import { speedUpProcessClock } from '../../../support/fast-clock.ts';
 import { nobody } from '../../../support/nobody.ts';
 import { ScriptedMember } from '../scripted-member.ts';
+import { exitsWith, failureOf, jsonErrors, withReason, type Failure } from '../../../support/error-reason.ts';
 
 type Members = SurvivingMember['members'];
 const member = (id: bigint, name: string, more: Partial<Members[number]> = {}): Members[number] => ({
@@ -66,6 +67,12 @@ afterEach(() => {
 });
 const rescue = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
   commandLine(['cluster', 'rescue', ...words], options);
+/** Runs a rescue that must fail before it prints a result. */
+async function refusal(...words: string[]): Promise<Failure> {
+  const ran = await rescue([...words, '--yes', jsonErrors]);
+  expect(ran.stdout).toBe('');
+  return failureOf(ran);
+}
 
 describe('the report', () => {
   it('tells of each log, the newest first, and of all that would be lost', async () => {
@@ -184,10 +191,7 @@ ${otherSettingsHint}
   });
 
   it('nothing happens without a yes', async () => {
-    expect(await rescue(['/m1', '/m2'])).toMatchObject({
-      code: 1,
-      stderr: 'Error: nothing was done: there is no terminal to ask for confirmation; pass --yes to confirm\n',
-    });
+    expect(failureOf(await rescue(['/m1', '/m2', jsonErrors]))).toEqual(exitsWith(1, 'confirmationRequired', '--yes'));
     const no = await rescue(['/m1', '/m2'], { terminal: true, stdin: 'n\n' });
     expect([no.code, no.stderr, made]).toEqual([0, 'Force a new cluster with m1 as its only member? [y/N] ', []]);
     expect((await rescue(['/m1', '/m2'], { terminal: true, stdin: 'y\n' })).code).toBe(0);
@@ -199,29 +203,28 @@ ${otherSettingsHint}
     vi.mocked(offline.readSurvivingMember).mockImplementation(() =>
       Promise.resolve(log(1n, ++reads === 1 ? [1, 2] : [1, 2, 2])),
     );
-    const late = await rescue(['/m1'], { terminal: true, stdin: 'y\n' });
-    expect([late.code, made]).toEqual([1, []]);
-    expect(late.stderr).toContain(
-      'Error: nothing was done: m1 (/m1) was started while this prompt was open. Stop it, and run the command again\n',
-    );
+    const late = await rescue(['/m1', jsonErrors], { terminal: true, stdin: 'y\n' });
+    // The answer is not echoed, so the error follows the prompt on the same line.
+    const stderr = late.stderr.replace('[y/N] ', '\n');
+    expect([failureOf({ ...late, stderr }), made]).toEqual([exitsWith(1, 'memberStartedMeanwhile', 'm1 (/m1)'), []]);
   });
 });
 
 describe('it is refused', () => {
-  it.each<readonly [readonly string[], number, string]>([
-    [[], 128, 'cluster rescue needs the data directories of the surviving members'],
-    [['/m1', '/m2', '--wal-dir=/wal'], 128, '--wal-dir can only be used with a single data directory'],
-    [['/m1', '/other'], 128, '/other belongs to cluster d, and /m1 to c'],
-    [['/m1', '/copy'], 128, '/copy and /m1 belong to the same member: pass only the newer copy'],
-    [['/none'], 1, 'no /none'],
-  ])('for %j', async (words, code, why) => {
+  it.each<readonly [readonly string[], unknown]>([
+    [[], exitsWith(128, 'missingArgument')],
+    [['/m1', '/m2', '--wal-dir=/wal'], exitsWith(128, 'walDirWithMultipleDataDirs', '--wal-dir')],
+    [['/m1', '/other'], exitsWith(128, 'dataDirsOfDifferentClusters', '/other', ' d,', '/m1 to c')],
+    [['/m1', '/copy'], exitsWith(128, 'dataDirsOfSameMember', '/copy', '/m1')],
+    [['/none'], { code: 1, message: 'no /none' }],
+  ])('for %j', async (words, failure) => {
     logs = [
       log(1n, [1, 2]),
       log(2n, [1]),
       log(3n, [1], { dataDir: '/other', clusterId: 0xdn }),
       log(1n, [1], { dataDir: '/copy' }),
     ];
-    expect(await rescue([...words, '--yes'])).toMatchObject({ code, stdout: '', stderr: `Error: ${why}\n` });
+    expect(await refusal(...words)).toEqual(failure);
     expect(made).toEqual([]);
   });
 
@@ -231,9 +234,7 @@ describe('it is refused', () => {
       ['/m1', '/m2'],
       ['/m2', '/m1'],
     ]) {
-      const { code, stdout, stderr } = await rescue([...dirs, '--yes']);
-      expect([code, stdout, made]).toEqual([1, '', []]);
-      expect(stderr).toContain('for m1 (/m1), m2 (/m2) is no longer a member');
+      expect([await refusal(...dirs), made]).toEqual([exitsWith(1, 'survivorsDiverged', 'm1 (/m1), m2 (/m2)'), []]);
     }
     expect((await rescue(['/m1', '--yes'])).code).toBe(0);
   });
@@ -241,10 +242,8 @@ describe('it is refused', () => {
   it('for a member that was removed: it would never start again', async () => {
     logs = [log(2n, [1, 1], { removed: new Set([2n]), members: three.filter((m) => m.id !== 2n) }), log(1n, [1, 1, 1])];
     for (const dirs of [['/m2'], ['/m1', '/m2']]) {
-      const { code, stdout, stderr } = await rescue([...dirs, '--yes']);
-      expect([code, stdout, made]).toEqual([1, '', []]);
-      expect(stderr).toContain('2 (/m2) was removed from its cluster, and cannot be used');
-      expect(stderr).toContain('tsetcd util snapshot restore /m2/member/snap/db --skip-hash-check --data-dir NEW');
+      const restore = 'tsetcd util snapshot restore /m2/member/snap/db --skip-hash-check --data-dir NEW';
+      expect([await refusal(...dirs), made]).toEqual([exitsWith(1, 'survivorRemoved', '2 (/m2)', restore), []]);
     }
   });
 
@@ -254,38 +253,26 @@ describe('it is refused', () => {
       const members = [...three.slice(0, 2), member(3n, 'm3', { clientUrls: [running.url] })];
       logs = [log(1n, [1], { members })];
       running.on(Maintenance.status, () => ({ leader: 3n }));
-      expect(await rescue(['/m1', '--yes'])).toMatchObject({
-        code: 1,
-        stdout: '',
-        stderr: `Error: the cluster has a leader, according to m3 at ${running.url}: there is nothing to rescue. Start this member again with its data, or replace it: tsetcd cluster replace\n`,
-      });
+      expect(await refusal('/m1')).toEqual(
+        exitsWith(1, 'clusterHasLeader', `m3 at ${running.url}`, 'tsetcd cluster replace'),
+      );
       // After a rescue of m3 the old data could still make up a second cluster.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
-      expect((await rescue(['/m1', '--yes'])).stderr).toContain(
-        'The cluster is running without m1: never start a removed member with its old data',
-      );
+      expect(await refusal('/m1')).toEqual(withReason('clusterRunsWithoutSurvivor', 'm1'));
       // A gRPC proxy lists itself: that does not mean that m1 was removed.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy' }] }));
-      expect((await rescue(['/m1', '--yes'])).stderr).toContain('Start this member again with its data, or replace it');
+      expect(await refusal('/m1')).toEqual(withReason('clusterHasLeader'));
       running.on(Maintenance.status, () => ({ leader: 0n }));
-      expect(await rescue(['/m1', '--yes'])).toMatchObject({
-        code: 1,
-        stderr: `Error: m3 at ${running.url} still runs, and its log may be the newest: stop it, and include its data directory\n`,
-      });
+      expect(await refusal('/m1')).toEqual(exitsWith(1, 'memberStillRunning', `m3 at ${running.url}`));
       expect(made).toEqual([]);
       // A refusal is an answer, and so is an open port.
-      for (const refusal of [errors.userEmpty, errors.permissionDenied]) {
+      for (const status of [errors.userEmpty, errors.permissionDenied]) {
         running.on(Maintenance.status, () => {
-          throw new RpcError(refusal);
+          throw new RpcError(status);
         });
-        const { code, stderr } = await rescue(['/m1', '--yes']);
-        expect([code, stderr.split('\n').slice(0, 2)]).toEqual([
-          1,
-          [
-            'Error: nothing was done: other members may still be running, and the cluster may still be serving.',
-            `  m3: ${refusal.message}`,
-          ],
-        ]);
+        expect(failureOf(await rescue(['/m1', '--yes', jsonErrors]))).toEqual(
+          exitsWith(1, 'membersMayBeRunning', `\n  m3: ${status.message}\n`),
+        );
         expect(made).toEqual([]);
       }
       expect((await rescue(['/m1', '--yes', '--end-other-members'])).code).toBe(0);
@@ -304,9 +291,7 @@ describe('it is refused', () => {
       running.on(Maintenance.status, () => ({ header: { memberId: 3n, clusterId: 0xcn }, leader: 3n, raftIndex: 9 }));
       running.pages['/metrics'] = () =>
         'etcd_server_id{server_id="3"} 1\netcd_server_has_leader 1\netcd_network_active_peers{Local="3",Remote="2"} 1\n';
-      expect((await rescue(['/m1', '--yes'])).stderr).toContain(
-        `the cluster has a leader, according to m3 at ${running.url}: there is nothing to rescue`,
-      );
+      expect(await refusal('/m1')).toEqual(withReason('clusterHasLeader', `m3 at ${running.url}`));
     } finally {
       await running.close();
     }
@@ -320,7 +305,7 @@ describe('it is refused', () => {
       const leads = (raftIndex: number): void => {
         running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex }));
       };
-      const said = async (): Promise<string> => (await rescue(['/m1', '--yes', '--end-other-members'])).stderr;
+      const said = (): Promise<Failure> => refusal('/m1', '--end-other-members');
       // It has more entries, and does not know that m1 has served.
       leads(90);
       running.on(Cluster.memberList, () => ({
@@ -329,14 +314,12 @@ describe('it is refused', () => {
           { ID: 3n, name: 'm3' },
         ],
       }));
-      expect(await said()).toMatch(
-        /but the cluster was bootstrapped again without the data in \/m1, which may be the only copy.* replace m1: tsetcd cluster replace\n$/,
-      );
+      expect(await said()).toEqual(withReason('clusterBootstrappedAgain', '/m1', 'm1: tsetcd cluster replace'));
       // m1 was removed there meanwhile, on the advice of a member that knows no better.
       running.on(Cluster.memberList, () => ({ members: [{ ID: 3n, name: 'm3' }] }));
-      expect(await said()).toContain('The cluster is running without m1');
+      expect(await said()).toEqual(withReason('clusterRunsWithoutSurvivor', 'm1'));
       leads(2);
-      expect(await said()).toContain('but the cluster was bootstrapped again without the data in /m1');
+      expect(await said()).toEqual(withReason('clusterBootstrappedAgain', '/m1'));
       expect(made).toEqual([]);
     } finally {
       await running.close();
@@ -346,22 +329,17 @@ describe('it is refused', () => {
   it('while members serve that have founded the cluster again with the member that this one has replaced', async () => {
     const running = await ScriptedMember.start();
     try {
-      const said = async (): Promise<string> =>
-        (await rescue(['/m1', '--yes', `--endpoints=${running.endpoint}`])).stderr;
+      const said = (): Promise<Failure> => refusal('/m1', `--endpoints=${running.endpoint}`);
       const third = { ID: 3n, name: 'm3', clientURLs: served };
       running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex: 90 }));
       running.on(Cluster.memberList, () => ({ members: [{ ID: 9n, name: 'm1' }, third] }));
       logs = [log(1n, [1, 1, 1], { removed: new Set([9n]) })];
-      expect(await said()).toContain('but the cluster was bootstrapped again without the data in /m1');
+      expect(await said()).toEqual(withReason('clusterBootstrappedAgain', '/m1'));
       // Nothing tells whether a cluster that does not list m1 has its data.
       running.on(Cluster.memberList, () => ({ members: [third] }));
-      expect(await said()).toMatch(
-        /The cluster is running without m1: .*, and keep \/m1\. If the others have lost their data .* stop them/,
-      );
+      expect(await said()).toEqual(withReason('clusterRunsWithoutSurvivor', ' m1', '/m1'));
       logs = [log(1n, [1, 1, 1], { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
-      expect(await said()).toMatch(
-        /may each have writes that the other lacks.* keep \/m1, .*--join\. To continue with this data/,
-      );
+      expect(await said()).toEqual(withReason('survivorLeftCluster', '/m1', '--join'));
       expect(made).toEqual([]);
     } finally {
       await running.close();
@@ -369,8 +347,7 @@ describe('it is refused', () => {
   });
 
   it('for an empty argument, as of a variable that is not set', async () => {
-    const { code, stderr } = await rescue(['', '--yes']);
-    expect([code, stderr]).toEqual([128, expect.stringContaining('a data directory is empty')]);
+    expect(await refusal('')).toEqual(exitsWith(128, 'emptyArgument'));
   });
 
   it('while members serve that this one has left: started with its data, it would end them', async () => {
@@ -380,16 +357,13 @@ describe('it is refused', () => {
       running.on(Cluster.memberList, () => ({
         members: three.map(({ id, name }) => ({ ID: id, name, clientURLs: served })),
       }));
-      const said = async (): Promise<string> =>
-        (await rescue(['/m1', '--yes', `--endpoints=${running.endpoint}`])).stderr;
+      const said = (): Promise<Failure> => refusal('/m1', `--endpoints=${running.endpoint}`);
       logs = [log(1n, [1, 1], { rescuedFrom: '/m1.before-rescue.2' })];
-      expect(await said()).toMatch(
-        /Do not start m1 with \/m1: .* Start it with the copy from before the rescue, \/m1\.before-rescue\.2: /,
-      );
+      expect(await said()).toEqual(withReason('survivorLeftCluster', ' m1', '/m1:', '/m1.before-rescue.2'));
       // With writes of its own, its log may be longer than that of the others.
       for (const terms of [[1], [1, 1, 2, 2]]) {
         logs = [log(1n, terms, { members: three.slice(0, 1), removed: new Set([2n, 3n]) })];
-        expect(await said()).toMatch(/Do not start m1 with \/m1: .* may each have writes that the other lacks/);
+        expect(await said()).toEqual(withReason('survivorLeftCluster', ' m1', '/m1:', 'writes that the other lacks'));
       }
       expect(made).toEqual([]);
     } finally {
@@ -403,14 +377,14 @@ describe('it is refused', () => {
       logs = [log(1n, [1])];
       const named = `--endpoints=${running.endpoint}`;
       running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 9n }, leader: 9n }));
-      expect((await rescue(['/m1', '--yes', named])).stderr).toContain(
-        'the cluster has a leader, according to a member at',
+      expect(await refusal('/m1', named)).toEqual(
+        withReason('clusterBootstrappedAgain', 'a member at', running.endpoint),
       );
       running.on(Maintenance.status, () => {
         throw new RpcError(errors.userEmpty);
       });
-      expect((await rescue(['/m1', '--yes', named])).stderr).toContain(
-        `  an unidentified member at ${running.endpoint}: ${errors.userEmpty.message}`,
+      expect(failureOf(await rescue(['/m1', '--yes', named, jsonErrors]))).toEqual(
+        withReason('membersMayBeRunning', `${running.endpoint}: ${errors.userEmpty.message}`),
       );
       expect(made).toEqual([]);
       // A member of another cluster says nothing about this one.

@@ -24,6 +24,7 @@ import { joinClientOptions } from '../../../../src/commands/server/join-client.t
 import type { RunningServer } from '../../../../src/server/server-types.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const open: { close(): unknown }[] = [];
 afterEach(async () => {
@@ -104,18 +105,14 @@ async function join({
 }
 
 describe('a cluster is left alone', () => {
-  it.each<readonly [string, Known, RegExp]>([
-    ['that has a member of this name', { name: 'm1' }, /^the cluster has a member called "m1" already, at http:/],
-    [
-      'of another id than the endpoints have',
-      { id: '8' },
-      /belong, as seen from this machine, to a different cluster than/,
-    ],
-    ['that is newer', { cluster: '3.9.0' }, /^the cluster is at version 3\.9\.0, and this program at 3\.7/],
+  it.each<readonly [string, Known, Error]>([
+    ['that has a member of this name', { name: 'm1' }, withReason('nameTaken', '"m1"', 'http:')],
+    ['of another id than the endpoints have', { id: '8' }, withReason('peerUrlsOfOtherCluster')],
+    ['that is newer', { cluster: '3.9.0' }, withReason('clusterTooNew', '3.9.0', '3.7')],
     [
       'where this member has served already',
       { others: (own) => [{ name: 'late', peerURLs: [own], clientURLs: ['http://127.0.0.1:3'] }] },
-      /\(late\) has run at these peer URLs before, but there is no data in /,
+      withReason('memberDataMissing', '(late)'),
     ],
   ])('%s', async (_what, known, why) => {
     await expect((await join(known)).result).rejects.toThrow(why);
@@ -132,7 +129,9 @@ it('gives up after 20 s on a cluster that has not agreed on a version', async ()
       return processClock.after(0, fn);
     },
   };
-  await expect((await join({ cluster: 'not_decided', clock })).result).rejects.toThrow(/not agreed on a version/);
+  await expect((await join({ cluster: 'not_decided', clock })).result).rejects.toThrow(
+    withReason('clusterVersionUndecided'),
+  );
   expect(now).toBe(20_500);
 });
 
@@ -168,7 +167,7 @@ it('a gRPC proxy, which lists itself alone, is refused at once, and is no answer
     clock: processClock,
     clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
   };
-  await expect(joinCluster(options)).rejects.toThrow(/^a gRPC proxy answers at .*: give the client URL of a member$/);
+  await expect(joinCluster(options)).rejects.toThrow(withReason('endpointIsProxy'));
   expect(await fetchCurrentMembership(options)).toBe(options.config);
 });
 
@@ -200,7 +199,8 @@ describe('the vote of a learner', () => {
   ): { readonly told: string[]; readonly times: () => number } {
     const told: string[] = [];
     let times = 0;
-    const tell = (text: string, { reason = text }: { reason?: string } = {}): void => void told.push(reason);
+    const tell = (text: string, fields: { event?: string; reason?: string } = {}): void =>
+      void told.push(fields.event ?? fields.reason ?? text);
     const log = { ...silentLog, info: tell, warn: tell } as Log;
     const member = {
       clock: new RealClock(),
@@ -226,22 +226,17 @@ describe('the vote of a learner', () => {
 
   it('is asked for until it is given, and each reason told once', async () => {
     const { told, times } = asked(true, errors.learnerNotReady, errors.learnerNotReady, undefined);
-    await expect
-      .poll(() => told.at(-1), { timeout: 15_000 })
-      .toBe('this member has caught up and was promoted to a voter');
+    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toBe('promotedToVoter');
     expect([times(), told.length]).toEqual([3, 3]);
   });
 
   it('that would make two voters of one is asked for after a while, or when a third member is there', async () => {
     const began = performance.now();
     const { told } = askedIn([voter(1n), learner(5n)], true, undefined);
-    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toMatch(/^the cluster now has two voters/);
-    expect([performance.now() - began > 1200, told.at(-2)]).toEqual([
-      true,
-      'this member has caught up and was promoted to a voter',
-    ]);
+    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toBe('twoVoters');
+    expect([performance.now() - began > 1200, told.at(-2)]).toEqual([true, 'promotedToVoter']);
     const third = askedIn([voter(1n), learner(5n), learner(6n)], true, undefined);
-    await expect.poll(() => third.told.at(-1)).toBe('this member has caught up and was promoted to a voter');
+    await expect.poll(() => third.told.at(-1)).toBe('promotedToVoter');
     // One that never started, or has failed since, is no third member.
     expect(askedIn([voter(1n), learner(5n), learner(absent)], true, undefined).times()).toBe(0);
   });
@@ -262,7 +257,7 @@ describe('the vote of a learner', () => {
     await expect.poll(() => told.at(-1)).toBe(`${back}${without}`);
     expect(times()).toBe(0);
     links.clear();
-    await expect.poll(() => told.at(-1)).toBe('this member has caught up and was promoted to a voter');
+    await expect.poll(() => told.at(-1)).toBe('promotedToVoter');
   });
 
   it('is missing after a wrong peer URL was corrected in the flags alone, and the log says what else to do', async () => {
@@ -273,14 +268,14 @@ describe('the vote of a learner', () => {
       .poll(() => told.at(-1), { timeout: 15_000 })
       .toMatch(/: tsetcd member update 5 --peer-urls=http:\/\/right:2380$/);
     links.clear();
-    await expect.poll(() => told.at(-1)).toBe('this member has caught up and was promoted to a voter');
+    await expect.poll(() => told.at(-1)).toBe('promotedToVoter');
   });
 
   it('is asked for at once when that voter is down, or nobody knows', async () => {
     links.set(2n, { reaches: false, isReached: false });
     for (present of [[{ id: 2n, takesPart: false }], [], undefined]) {
       const { told } = asked(true, undefined);
-      await expect.poll(() => told.at(-1)).toBe('this member has caught up and was promoted to a voter');
+      await expect.poll(() => told.at(-1)).toBe('promotedToVoter');
     }
   });
 
@@ -290,7 +285,7 @@ describe('the vote of a learner', () => {
     for (const takesPart of [false, undefined]) {
       present = [{ id: 2n, takesPart }];
       const { told } = asked(true, undefined);
-      await expect.poll(() => told.at(-1)).toBe('this member has caught up and was promoted to a voter');
+      await expect.poll(() => told.at(-1)).toBe('promotedToVoter');
     }
   });
 

@@ -14,6 +14,7 @@ import { freePorts } from '../../../support/free-ports.mjs';
 import { nobody } from '../../../support/nobody.ts';
 import { ScriptedMember } from '../../commands/scripted-member.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
+import { mentioning, withReason } from '../../../support/error-reason.ts';
 
 let member: ScriptedMember;
 let peer: Server;
@@ -67,7 +68,7 @@ afterEach(async () => {
 });
 const log = {
   ...silentLog,
-  info: (_text: string, fields?: { readonly reason?: unknown }) => void (fields?.reason && told.push(fields.reason)),
+  info: (_text: string, fields?: { readonly reason?: unknown }) => void (fields?.reason && told.push(fields)),
 } as Log;
 const join = async (): Promise<unknown> => [
   ...(await joinCluster({ config, log, clock: processClock, clientOptions: () => joinClientOptions(config, {}) }))
@@ -108,10 +109,10 @@ describe('a new member', () => {
     refusals = [errors.tooManyLearners, errors.tooManyLearners, errors.memberNotEnoughStarted, errors.notLeader];
     expect(await join()).toEqual(cluster());
     expect(told).toEqual([
-      'another learner is catching up, and the number of learners is limited (--max-learners)',
-      'one more failure could stop the cluster (re-configuration failed due to not enough started members). All its members respond, but they may have connected only a moment ago.',
-      `no answer from a cluster with a leader at ${member.url} (not leader)`,
-      'the other members have not applied the addition of this member yet',
+      { event: 'tooManyLearners', reason: mentioning('--max-learners') },
+      { event: 'quorumAtRisk', reason: mentioning('not enough started members', 'All its members respond') },
+      { event: 'clusterUnavailable', reason: mentioning(member.url, 'not leader') },
+      { event: 'additionNotApplied', reason: expect.any(String) },
     ]);
   });
 
@@ -132,21 +133,15 @@ describe('a new member', () => {
     });
     expect(await join()).toEqual(cluster());
     expect(told.slice(0, 2)).toEqual([
-      `m2 is a learner, and does not respond at http://${nobody}: start it again, or remove it with tsetcd member remove ab`,
-      'm2 is a learner, and there may be only 1 (--max-learners): promote it with tsetcd member promote ab',
+      { event: 'learnerDown', reason: mentioning('m2', `http://${nobody}`, 'tsetcd member remove ab') },
+      { event: 'learnerLimitReached', reason: mentioning('m2', 1, '--max-learners', 'tsetcd member promote ab') },
     ]);
   });
 
   it.each([
-    [
-      errors.userEmpty,
-      'authentication is enabled, and adding a member requires a user with the root role (user name is empty): pass --join-user NAME',
-    ],
-    [
-      errors.permissionDenied,
-      'authentication is enabled, and adding a member requires a user with the root role (permission denied): ',
-    ],
-    [errors.peerURLExist, 'some of http://127.0.0.1:'],
+    [errors.userEmpty, withReason('rootRoleRequired', 'user name is empty', '--join-user NAME')],
+    [errors.permissionDenied, withReason('rootRoleRequired', 'permission denied')],
+    [errors.peerURLExist, withReason('peerUrlsOverlap', 'http://127.0.0.1:')],
     [errors.memberBadURLs, 'given member URLs are invalid'],
   ])('is told what waiting does not mend: %o', async (status, why) => {
     refusals = [status];
@@ -158,7 +153,7 @@ it('the port for other members is no port to join at', async () => {
   const there = { ...config, join: { ...config.join, endpoints: [peerUrl] } };
   await expect(
     joinCluster({ config: there, log, clock: processClock, clientOptions: () => joinClientOptions(there, {}) }),
-  ).rejects.toThrow(/^no member serves clients at http:.*--listen-client-urls, usually 2379/);
+  ).rejects.toThrow(withReason('notClientUrl', peerUrl, '--listen-client-urls', 2379));
 });
 
 it('a member that has its data only asks who the others are', async () => {

@@ -10,6 +10,7 @@ import { FakeCluster } from '../../../support/fake-member.ts';
 import { freePorts } from '../../../support/free-ports.mjs';
 import { joinClientOptions } from '../../../../src/commands/server/join-client.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 it('leaves a cluster alone that is too old for it', async () => {
   // As an etcd 3.4 answers its peers.
@@ -37,7 +38,7 @@ it('leaves a cluster alone that is too old for it', async () => {
         clock: processClock,
         clientOptions: () => joinClientOptions(config as JoinOptions['config'], {}),
       }),
-    ).rejects.toThrow(/^the cluster is at version 3\.4, .* upgrade it to 3\.6 first, one minor version at a time$/);
+    ).rejects.toThrow(withReason('clusterTooOld', '3.4', '3.6'));
   } finally {
     await cluster.close();
     peer.close();

@@ -24,6 +24,7 @@ import { createOfflineToolContext } from '../../../../src/commands/util/offline.
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { MemoryPlace } from '../../../support/backup/backup-place.ts';
 import { random } from '../../../support/random.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const line = '0a1b2c3d';
 const pieceMs = 4000;
@@ -181,7 +182,7 @@ it('writes no changes to an empty folder in place of the one that has the earlie
   tail.add(rowsOf(11));
   writer.add(11, rowsOf(11));
   vi.advanceTimersByTime(pieceMs);
-  expect(String(await refusal)).toContain('if its disk is not mounted');
+  expect(await refusal).toEqual(withReason('storageReplaced'));
   expect(place.files.size).toBe(0);
   for (const [name, file] of disk) place.files.set(name, file);
   await vi.advanceTimersByTimeAsync(pieceMs);
@@ -225,7 +226,7 @@ it('says at the end which changes the place has not stored', async () => {
     Promise.reject(Object.assign(new Error('full'), { code: 'ENOSPC', syscall: 'write', path: 'x.changes' }));
   tail.add(rowsOf(11));
   writer.add(11, rowsOf(11));
-  const why = 'changes after revision 10 are missing in the backup: write x.changes: no space left on device';
+  const why = withReason('changesNotWritten', 10, 'write x.changes: no space left on device');
   await expect(writer.end(AbortSignal.abort())).rejects.toThrow(why);
 });
 
@@ -251,7 +252,7 @@ it('writes no changes behind a gap, to an older copy of the disk', async () => {
   place.files.clear();
   for (const [name, file] of copy) place.files.set(name, file);
   await add(13);
-  expect(String(await refusal)).toContain('does not have the newest changes');
+  expect(await refusal).toEqual(withReason('storageReplaced'));
   expect([...place.files.keys()]).toEqual([...copy.keys()]);
   for (const [name, file] of disk) place.files.set(name, file);
   await vi.advanceTimersByTimeAsync(pieceMs);

@@ -7,6 +7,7 @@ import { AgeEncryption, isAgeFile, openAgeFile } from '../../../../src/backup/cr
 import { DecryptionKeyRing } from '../../../../src/backup/crypto/key-ring.ts';
 import { BackupSecretKey } from '../../../../src/backup/crypto/encrypted-file.ts';
 import { fileOf } from '../../../support/store/bytes-file.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const chunk = 65536;
 let identity = '';
@@ -90,7 +91,7 @@ it('any number of recipients leaves an entry that can be read', async () => {
 
 it('the text form is told from what is not encrypted', () => {
   const text = armor.encode(Buffer.from('age-encryption.org/v1\n'));
-  expect(() => isAgeFile(fileOf(Buffer.from(text)))).toThrow("is in age's ASCII format (--armor)");
+  expect(() => isAgeFile(fileOf(Buffer.from(text)))).toThrow(withReason('armoredAgeFile', '--armor'));
 });
 
 it('what was changed, cut off or exchanged is refused', async () => {
@@ -115,7 +116,9 @@ it('what was changed, cut off or exchanged is refused', async () => {
     await expect(
       openAgeFile(fileOf(b), { identities: [identity], passphrase: undefined }).then(whole),
       what,
-    ).rejects.toThrow(/altered, or is corrupt or truncated|cannot be opened|header is incomplete/);
+    ).rejects.toMatchObject({
+      reason: expect.toBeOneOf(['backupFileCorrupt', 'ageDecryptionFailed', 'ageHeaderIncomplete']),
+    });
 });
 
 describe('keys', () => {
@@ -124,46 +127,52 @@ describe('keys', () => {
 
   it('are looked at before a backup is fetched', async () => {
     const recipients = [await identityToRecipient(identity)];
-    const why = async (entry: object, options: object): Promise<string> => {
+    const why = async (entry: object, options: object): Promise<unknown> => {
       const ring = await DecryptionKeyRing.of({ ...none, ...options });
       try {
         ring.check({ name, ...entry });
         return 'fits';
       } catch (error) {
-        return (error as Error).message;
+        return error;
       }
     };
     const key = new BackupSecretKey(Buffer.alloc(32, 1));
     const age = { keyId: 'age', recipients };
     expect(await why(age, { identities: [other, identity] })).toBe('fits');
-    expect(await why(age, { identities: [other] })).toMatch(
-      `x.db is encrypted for ${recipients[0]}; pass the matching secret key with --identity-file`,
+    expect(await why(age, { identities: [other] })).toEqual(
+      withReason('identityRequired', 'x.db', `${recipients[0]}`, '--identity-file'),
     );
-    expect(await why(age, { key })).toMatch('--identity-file');
-    expect(await why({ keyId: 'age', recipients: [] }, { identities: [identity] })).toMatch('--passphrase-file');
+    expect(await why(age, { key })).toEqual(withReason('identityRequired', '--identity-file'));
+    expect(await why({ keyId: 'age', recipients: [] }, { identities: [identity] })).toEqual(
+      withReason('passphraseRequired', '--passphrase-file'),
+    );
     expect(await why({ keyId: 'age', recipients: [] }, { passphrase: 'x' })).toBe('fits');
     expect(await why({ keyId: key.id }, { key })).toBe('fits');
-    expect(await why({ keyId: 'other' }, { key })).toMatch('was encrypted with the key other');
-    expect(await why({ keyId: key.id }, { identities: [identity] })).toMatch('--encryption-key-file');
+    expect(await why({ keyId: 'other' }, { key })).toEqual(withReason('wrongEncryptionKey', 'other'));
+    expect(await why({ keyId: key.id }, { identities: [identity] })).toEqual(
+      withReason('encryptionKeyRequired', '--encryption-key-file'),
+    );
     expect(await why({}, {})).toBe('fits');
     for (const options of [{ key }, { identities: [identity] }, { passphrase: 'x' }]) {
-      expect(await why({}, options)).toMatch('x.db is not encrypted, though a key was given');
+      expect(await why({}, options)).toEqual(withReason('backupNotEncrypted', 'x.db'));
       expect(await why({}, { ...options, allowUnencrypted: true })).toBe('fits');
     }
   });
 
   it('that are none are refused', async () => {
-    expect(() => new AgeEncryption({ recipients: ['age1x'] })).toThrow('"age1x" is not an age public key');
-    expect(() => new AgeEncryption({ recipients: ['ssh-ed25519 AAAA'] })).toThrow('is not an age public key');
-    await expect(DecryptionKeyRing.of({ ...none, identities: ['x'] })).rejects.toThrow('this is not an age identity');
+    expect(() => new AgeEncryption({ recipients: ['age1x'] })).toThrow(withReason('invalidRecipient', '"age1x"'));
+    expect(() => new AgeEncryption({ recipients: ['ssh-ed25519 AAAA'] })).toThrow(withReason('invalidRecipient'));
+    await expect(DecryptionKeyRing.of({ ...none, identities: ['x'] })).rejects.toThrow(withReason('invalidIdentity'));
     for (const one of ['AGE-PLUGIN-YUBIKEY-1', '-----BEGIN OPENSSH PRIVATE KEY-----'])
-      await expect(DecryptionKeyRing.of({ ...none, identities: [one] })).rejects.toThrow('SSH and plugin keys');
+      await expect(DecryptionKeyRing.of({ ...none, identities: [one] })).rejects.toThrow(
+        withReason('unsupportedIdentity'),
+      );
   });
 
   it('that are secret are not told to anybody', () => {
     for (const secret of [identity, 'correct horse']) {
       const use = (): unknown => new AgeEncryption({ recipients: [secret] });
-      expect(use).toThrow(/an age secret key was given|one of the recipients is not an age public key/);
+      expect(use).toThrow(withReason(secret === identity ? 'secretKeyAsRecipient' : 'invalidRecipient'));
       expect(use).not.toThrow(secret);
     }
   });

@@ -6,6 +6,7 @@ import {
   SecretKeyEncryptingWriter,
 } from '../../../../src/backup/crypto/encrypted-file.ts';
 import { fileOf } from '../../../support/store/bytes-file.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const secret = 'f'.repeat(64);
 const key = new BackupSecretKey(Buffer.from(`${secret}\n`));
@@ -91,14 +92,12 @@ describe('an encrypted file', () => {
       'changed tag': flipped(sealed.length - 1),
     };
     for (const [what, bytes] of Object.entries(wrong))
-      expect(() => all(bytes), what).toThrow('altered, or is corrupt or truncated');
+      expect(() => all(bytes), what).toThrow(withReason('backupFileCorrupt'));
   });
 
   it('names the key that it wants', () => {
     const other = new BackupSecretKey(Buffer.from('0'.repeat(32)));
-    expect(() => all(seal(randomBytes(5)), other)).toThrow(
-      `was encrypted with the key ${key.id}, but the given key is ${other.id}`,
-    );
+    expect(() => all(seal(randomBytes(5)), other)).toThrow(withReason('wrongEncryptionKey', key.id, other.id));
     expect(() => new BackupSecretKey(Buffer.from('password'))).toThrow('openssl rand -hex 32');
     expect(() => all(randomBytes(500))).toThrow('not an encrypted backup');
   });

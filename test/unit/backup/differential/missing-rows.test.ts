@@ -7,6 +7,7 @@ import {
 } from '../../../../src/backup/differential/differential-backup.ts';
 import { RetainedRowSet } from '../../../../src/backup/differential/retained-rows.ts';
 import { fileOf } from '../../../support/store/bytes-file.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const since: FullBackupRef = { name: 'etcd-20260102T030405Z-0000000a.db', bytes: 1, sha256: '', revision: 20 };
 
@@ -65,11 +66,11 @@ describe('a file', () => {
   });
 
   it.each([
-    ['of a later format', changed(8, 2), 'x was written by a newer version; upgrade tsetcd'],
-    ['that was cut short', head.subarray(0, 100), 'x was altered, or is corrupt or truncated'],
-    ['with another description', changed(16, 0), 'x was altered, or is corrupt or truncated'],
-    ['with a very long one', changed(15, 1), 'x was altered, or is corrupt or truncated'],
+    ['of a later format', changed(8, 2), 'unsupportedBackupFormat'],
+    ['that was cut short', head.subarray(0, 100), 'backupFileCorrupt'],
+    ['with another description', changed(16, 0), 'backupFileCorrupt'],
+    ['with a very long one', changed(15, 1), 'backupFileCorrupt'],
   ])('%s is refused', (_what, bytes, why) => {
-    expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow(why);
+    expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow(withReason(why, 'x '));
   });
 });

@@ -9,6 +9,7 @@ import type { DoctorFinding } from '../../../../src/ops/doctor/rule-context.ts';
 import type { ProbeFailure, EndpointProbe } from '../../../../src/client/health/endpoint-probe.ts';
 import type { DoctorFacts } from '../../../../src/ops/doctor/facts.ts';
 import { diagnoseCluster } from '../../../../src/ops/doctor/diagnose.ts';
+import { mentioning } from '../../../support/error-reason.ts';
 
 const hourMs = 3_600_000;
 const nowMs = Date.UTC(2026, 0, 1);
@@ -96,9 +97,7 @@ it('two members that reach each other only through the third: it may not fail, a
   expect([found.verdict, found.spare, found.findings.map((f) => `${f.id}: ${f.what}`)]).toEqual([
     'warning',
     0,
-    [
-      'apart: m1 (http://10.0.0.1:2380) and m2 (http://10.0.0.2:2380) have no connection with each other: without m3, nothing can be written',
-    ],
+    [mentioning('apart:', 'm1 (http://10.0.0.1:2380)', 'm2 (http://10.0.0.2:2380)', 'm3')],
   ]);
   expect(found.findings[0]?.remedy).toContain('curl -k http://10.0.0.2:2380/version');
   // With its vote, a learner would only make the third one more important.
@@ -156,18 +155,8 @@ describe('figures of a member', () => {
   it.each([
     ['etcd_server_leader_changes_seen_total', 4, 1, []],
     ['etcd_server_leader_changes_seen_total', 5, 5, []],
-    [
-      'etcd_server_leader_changes_seen_total',
-      5,
-      4,
-      ['warning leader-changes: m1 has seen the leader change 5 times in 4.0 hours'],
-    ],
-    [
-      'etcd_server_leader_changes_seen_total',
-      25,
-      24,
-      ['warning leader-changes: m1 has seen the leader change 25 times in 24.0 hours'],
-    ],
+    ['etcd_server_leader_changes_seen_total', 5, 4, [mentioning('warning leader-changes:', 'm1', 5, '4.0 hours')]],
+    ['etcd_server_leader_changes_seen_total', 25, 24, [mentioning('warning leader-changes:', 'm1', 25, '24.0 hours')]],
     ['etcd_server_leader_changes_seen_total', 500, 25, []],
     ['etcd_server_heartbeat_send_failures_total', 50_000, 48, []],
     ['etcd_server_heartbeat_send_failures_total', 19, 0.1, []],
@@ -176,26 +165,30 @@ describe('figures of a member', () => {
       'etcd_server_heartbeat_send_failures_total',
       61,
       1,
-      ['warning late-heartbeats: m1 has sent its heartbeats late 61 times in 1.0 hours'],
+      [mentioning('warning late-heartbeats:', 'm1', 61, '1.0 hours')],
     ],
     [
       'etcd_server_heartbeat_send_failures_total',
       20,
       0.1,
-      ['warning late-heartbeats: m1 has sent its heartbeats late 20 times in 6 minutes'],
+      [mentioning('warning late-heartbeats:', 'm1', 20, '6 minutes')],
     ],
   ])('%s: %d in %d hours', (name, times, hours, what) => {
     expect(said(withMetrics(`${name} ${times}`, started(hours)))).toEqual(what);
   });
 
   it.each([
-    ['etcd_server_leader_changes_seen_total', 'leader-changes: m1 has seen the leader change 2 times just now'],
-    ['etcd_server_heartbeat_send_failures_total', 'late-heartbeats: m1 has sent its heartbeats late 2 times just now'],
-  ])('%s: an old night counts only while they rise', (name, what) => {
+    ['etcd_server_leader_changes_seen_total', 'leader-changes'],
+    ['etcd_server_heartbeat_send_failures_total', 'late-heartbeats'],
+  ])('%s: an old night counts only while they rise', (name, id) => {
     const at = (n: number): ScrapedMetrics => metricsOf(`${name} ${n}`, started(48));
     const found = (before: ScrapedMetrics | undefined): string[] =>
       said({ ...withMetrics(`${name} 50000`, started(48)), latencies: [{ member: 1n, metrics: at(50_000), before }] });
-    expect([found(undefined), found(at(49_999)), found(at(49_998))]).toEqual([[], [], [`warning ${what}`]]);
+    expect([found(undefined), found(at(49_999)), found(at(49_998))]).toEqual([
+      [],
+      [],
+      [mentioning(`warning ${id}:`, 'm1', 2, 'just now')],
+    ]);
   });
 
   it('changes of the leader in the last hour, where a member tells them', () => {
@@ -207,16 +200,13 @@ describe('figures of a member', () => {
           `tsetcd_leader_changes_last_hour ${lastHour}`,
         ),
       );
-    expect([found(4), found(5)]).toEqual([
-      [],
-      ['warning leader-changes: m1 has seen the leader change 5 times in the last hour'],
-    ]);
+    expect([found(4), found(5)]).toEqual([[], [mentioning('warning leader-changes:', 'm1', 5, 'last hour')]]);
   });
 
   it('open files are told from four fifths of the limit on', () => {
     expect(said(withMetrics('process_open_fds 80', 'process_max_fds 100'))).toEqual([]);
     expect(said(withMetrics('process_open_fds 81', 'process_max_fds 100'))).toEqual([
-      'warning descriptors: m1 has used 81 % of its file descriptor limit',
+      mentioning('warning descriptors:', 'm1', '81 %'),
     ]);
     expect(said(withMetrics('process_open_fds 81'))).toEqual([]);
   });
@@ -225,8 +215,8 @@ describe('figures of a member', () => {
     const found = (free: number): string[] => said(withMetrics(`tsetcd_disk_free_bytes ${free}`));
     expect([found(536_870_912), found(536_870_911), found(3_000_000)]).toEqual([
       [],
-      ['warning disk-space: m1 has 537 MB left on its disk, and stops when that is full'],
-      ['critical disk-space: m1 has 3.0 MB left on its disk, and stops when that is full'],
+      [mentioning('warning disk-space:', 'm1', '537 MB')],
+      [mentioning('critical disk-space:', 'm1', '3.0 MB')],
     ]);
   });
 
@@ -302,8 +292,8 @@ describe('members', () => {
 
   it('that do not answer are not called away: they may only be busy', () => {
     const trouble = { kind: 'silent', text: 'no answer within 3 s', hangs: true } as const;
-    expect(said({ probes: [visitOf(1), visitOf(2), { ...away(3), failure: trouble }] })).toContain(
-      'critical silent: m3 accepts connections at 10.0.0.3:2379, but does not answer: no answer within 3 s',
+    expect(said({ probes: [visitOf(1), visitOf(2), { ...away(3), failure: trouble }] })).toContainEqual(
+      mentioning('critical silent:', 'm3', '10.0.0.3:2379', 'no answer within 3 s'),
     );
   });
 
@@ -367,9 +357,7 @@ describe('members', () => {
 
   it('without a leader write nothing', () => {
     const visits = [1, 2, 3].map((id) => visitOf(id, {}, { leader: 0n }));
-    expect(said({ probes: visits })).toContain(
-      'critical no-leader: the cluster has no leader: 3 of 3 voters are up, and nothing can be written',
-    );
+    expect(said({ probes: visits })).toContainEqual(mentioning('critical no-leader:', '3 of 3'));
   });
 
   it('without a leader are not given up while the others may have one', () => {
@@ -423,9 +411,10 @@ describe('members', () => {
       members: membersOf({}, {}, {}, { isLearner: true }),
       probes: [...well.probes, visitOf(4, {}, { isLearner: true })],
     });
-    expect(learner.map((f) => [f.what, f.remedy])).toEqual([
+    expect(learner.map((f) => [f.id, f.what, f.remedy])).toEqual([
       [
-        'm4 is still a learner, which has no vote',
+        'learner',
+        mentioning('m4'),
         // The learner itself would refuse.
         'tsetcd member promote 4 --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379',
       ],
@@ -485,21 +474,20 @@ describe('members', () => {
   it('of an even number, or of one name', () => {
     const visits = [1, 2, 3, 4].map((id) => visitOf(id));
     expect(said({ members: membersOf({}, {}, {}, {}), probes: visits })).toEqual([
-      'warning even-voters: 4 voters tolerate no more failures than 3 would',
+      mentioning('warning even-voters:', 4, 3),
     ]);
     expect(said({ members: membersOf({}, {}, { name: 'm1' }) })).toEqual([
-      'warning same-name: 2 members have the name m1: 1, 3',
+      mentioning('warning same-name:', 2, 'm1', '1, 3'),
     ]);
   });
 
   it('of two clusters', () => {
     const visits = [visitOf(1), visitOf(2), visitOf(3, {}, { header: { clusterId: 8n } })];
-    expect(said({ probes: visits })).toEqual(['critical two-clusters: the endpoints belong to 2 clusters: 7, 8']);
+    expect(said({ probes: visits })).toEqual([mentioning('critical two-clusters:', 2, '7, 8')]);
   });
 
   it('of two that were one, and do not know each other', () => {
-    const what =
-      '10.0.0.1:2379 and 10.0.0.2:2379 have different leaders, and do not know each other: each takes writes that the other never gets';
+    const twoClusters = mentioning('critical two-clusters:', '10.0.0.1:2379', '10.0.0.2:2379');
     const metrics = new ScrapedMetrics('etcd_server_id{server_id="2"} 1\netcd_server_is_leader 1\n');
     const refused: Partial<EndpointProbe> = {
       status: undefined,
@@ -507,7 +495,7 @@ describe('members', () => {
       failure: { kind: 'login', text: 'invalid auth token' },
     };
     for (const other of [visitOf(2, {}, { leader: 2n }), visitOf(2, refused)])
-      expect(said({ members: membersOf({}), probes: [visitOf(1), other] })).toEqual([`critical two-clusters: ${what}`]);
+      expect(said({ members: membersOf({}), probes: [visitOf(1), other] })).toEqual([twoClusters]);
     // The first one is cut off, and has not heard of the new leader.
     const stale = [visitOf(1, {}, { leader: 0n }), visitOf(2, {}, { leader: 4n }), visitOf(4, {}, { leader: 4n })];
     expect(
@@ -523,7 +511,7 @@ describe('members', () => {
     const members = membersOf({});
     const visits = [twin(1, 100.5), twin(2, 107), twin(3, 109)];
     expect(said({ members, probes: visits })).toEqual([
-      'critical same-id: 10.0.0.1:2379, 10.0.0.2:2379, 10.0.0.3:2379 are 3 processes with the same member id: each takes writes that the others never get',
+      mentioning('critical same-id:', '10.0.0.1:2379, 10.0.0.2:2379, 10.0.0.3:2379', ' 3 '),
     ]);
     // One member at several addresses, and one that was started again between two visits.
     expect(said({ members, probes: [twin(1, 100), twin(2, 100), twin(3, 100)] })).toEqual([]);
@@ -535,7 +523,7 @@ describe('members', () => {
   it('of a member that was removed while it was cut off', () => {
     const visits = [visitOf(1), visitOf(2, {}, { leader: 0n })];
     expect(said({ members: membersOf({}), probes: visits })).toEqual([
-      'warning cut-off: 10.0.0.2:2379 is not a member of the cluster that 10.0.0.1:2379 belongs to, and knows no leader: clients may read stale data there',
+      mentioning('warning cut-off:', '10.0.0.2:2379', '10.0.0.1:2379'),
     ]);
   });
 
@@ -556,10 +544,10 @@ describe('members', () => {
       visitOf(2, {}, { downgradeInfo: { enabled: true, targetVersion: '3.6.0' } }),
       visitOf(3),
     ];
-    expect(said({ probes: visits })).toEqual(['warning downgrade: a downgrade to 3.6 is under way']);
+    expect(said({ probes: visits })).toEqual([mentioning('warning downgrade:', '3.6')]);
     // The newest version, which ends an upgrade, may not start any more.
     visits[2] = visitOf(3, {}, { version: '3.6.4' });
-    expect(said({ probes: visits })).toEqual(['warning downgrade: a downgrade to 3.6 is under way']);
+    expect(said({ probes: visits })).toEqual([mentioning('warning downgrade:', '3.6')]);
   });
 
   it('that hold different data, as far as their hashes can be compared', () => {
@@ -570,7 +558,7 @@ describe('members', () => {
     });
     expect(said({ hashes: [hash(1, 'a', 5), hash(2, 'a', 5), hash(3, 'b', 6)] })).toEqual([]);
     expect(said({ hashes: [hash(1, 'a', 5), hash(2, 'a', 6), hash(3, 'b', 6)] })).toEqual([
-      'critical different-data: members hold different data: m1 5, m2 6',
+      mentioning('critical different-data:', 'm1 5, m2 6'),
     ]);
   });
 
@@ -647,9 +635,7 @@ describe('members', () => {
       [],
     ]);
     expect(found?.remedy).toMatch(/write it again, or delete it; .*damaged-data.*; then tsetcd alarm disarm/);
-    expect(said({ ...alone, alarms: [], isCorrupt: true })).toEqual([
-      expect.stringMatching(/^warning damaged-row: a record is corrupt/),
-    ]);
+    expect(said({ ...alone, alarms: [], isCorrupt: true })).toEqual([mentioning('warning damaged-row:')]);
     // Too much data to read all of it.
     expect(findings(alone)[0]).toMatchObject({
       what: expect.stringMatching(/a record is corrupt on the disk, or the data differed/) as string,
@@ -671,8 +657,8 @@ describe('members', () => {
 
   it('where users were defined and nobody is asked', () => {
     expect(said({ authEnabled: false, users: 2 })).toEqual([
-      'warning auth-forgotten: 2 users are defined, but authentication is disabled',
-      'warning open-to-all: anyone who can reach the members can read and change all keys: they require neither a login nor a client certificate',
+      mentioning('warning auth-forgotten:', 2),
+      mentioning('warning open-to-all:'),
     ]);
     expect(said({ authEnabled: undefined, users: 2 })).toEqual([]);
     const ownCertificate = { fromMs: nowMs, untilMs: nowMs + 9000 * hourMs };

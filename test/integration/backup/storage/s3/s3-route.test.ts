@@ -9,6 +9,7 @@ import { loadTrustedCaCertificates, httpProxyForUrl } from '../../../../../src/b
 import { Authority, type Pair } from '../../../../support/certificates.ts';
 import { scratch } from '../../../../support/member.ts';
 import { S3Service } from '../../../../support/backup/s3-service.ts';
+import { withReason } from '../../../../support/error-reason.ts';
 
 const tmp = scratch();
 let authority: Authority;
@@ -107,7 +108,7 @@ describe('a proxy', () => {
     for (const own of ['https://localhost:9', 'https://127.0.0.2', 'https://[::1]:9'])
       expect(of(own, env), own).toBeUndefined();
     expect(() => of('https://x.example', { HTTPS_PROXY: 'socks5://s:1' })).toThrow(
-      'https_proxy is not a valid HTTP proxy URL',
+      withReason('invalidProxyUrl', 'https_proxy'),
     );
   });
 

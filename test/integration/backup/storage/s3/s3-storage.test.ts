@@ -8,6 +8,7 @@ import { resolveS3Settings } from '../../../../../src/backup/storage/s3/s3-setti
 import { RealDisk } from '../../../../../src/host/disk/real-disk.ts';
 import { nobody } from '../../../../support/nobody.ts';
 import { type Answer, type Asked, errorOf, S3Service, writtenMs } from '../../../../support/backup/s3-service.ts';
+import { withReason } from '../../../../support/error-reason.ts';
 
 const piece = 16 * 1024 * 1024;
 let service: S3Service;
@@ -97,7 +98,7 @@ describe('small files', () => {
     await b.write('etcd-1', Buffer.alloc(64 * 1024));
     expect(await b.read('etcd-1')).toHaveLength(64 * 1024);
     await b.write('etcd-1', Buffer.alloc(64 * 1024 + 1));
-    expect(await failure(b.read('etcd-1'))).toBe('etcd-1 is too large to be a backup manifest');
+    await expect(b.read('etcd-1')).rejects.toThrow(withReason('manifestTooLarge', 'etcd-1'));
   });
 });
 
@@ -284,7 +285,7 @@ describe('names', () => {
     const page = { status: 200, body: '<!DOCTYPE html><html><body>Console</body></html>' };
     for (const answer of [page, { status: 200 }, { status: 200, body: '{}' }]) {
       service.instead = () => answer;
-      expect(await failure(bucket().list())).toContain(`the storage service of ${place} is not S3-compatible`);
+      await expect(bucket().list()).rejects.toThrow(withReason('notS3Compatible', place));
     }
   });
 
