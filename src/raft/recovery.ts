@@ -1,4 +1,5 @@
 /** Computes a member's initial raft state from its persisted state. */
+import { ErrorWithReason } from '../base/error-with-reason.ts';
 import { isConfChangeEntry } from './confchange/codec.ts';
 import { configFromConfState } from './confchange/restore.ts';
 import type { MembershipConfig } from './confchange/config.ts';
@@ -10,7 +11,7 @@ import { noMemberId, type Entry, type MemberId } from './types.ts';
  * The recovered state is inconsistent: committed or applied entries are missing. The member must
  * not start.
  */
-export class RaftStateError extends Error {
+export class RaftStateError extends ErrorWithReason {
   readonly code = 'raft-state';
 }
 
@@ -35,11 +36,16 @@ export function recoverRaftState(config: RaftConfig): RecoveredRaftState {
   const lastIndex = last?.Index ?? snapshotIndex;
   const lastTerm = last?.Term ?? snapshotTerm;
   if (hardState.commit > lastIndex)
-    throw new RaftStateError(`committed up to ${hardState.commit}, but the log ends at ${lastIndex}`);
+    throw new RaftStateError(`committed up to ${hardState.commit}, but the log ends at ${lastIndex}`, {
+      reason: 'commitBeyondLog',
+    });
   if (config.initial.applied > lastIndex)
-    throw new RaftStateError(`applied up to ${config.initial.applied}, but the log ends at ${lastIndex}`);
+    throw new RaftStateError(`applied up to ${config.initial.applied}, but the log ends at ${lastIndex}`, {
+      reason: 'appliedBeyondLog',
+    });
   const restored = configFromConfState(confState);
-  if (restored.config === undefined) throw new RaftStateError(`bad configuration: ${restored.refused}`);
+  if (restored.config === undefined)
+    throw new RaftStateError(`bad configuration: ${restored.refused}`, { reason: 'invalidConfState' });
   const applied = Math.max(config.initial.applied, snapshotIndex);
   const behind = hardState.term < lastTerm;
   if (behind) config.log.warn(`term ${hardState.term} raised to ${lastTerm}, the term of the last entry`);
@@ -86,7 +92,8 @@ function dropStaleTail(entries: readonly Entry[], snapshotIndex: number, snapsho
   let term = snapshotTerm;
   for (const entry of entries) {
     index++;
-    if (entry.Index !== index) throw new RaftStateError(`entry ${entry.Index} stands where ${index} belongs`);
+    if (entry.Index !== index)
+      throw new RaftStateError(`entry ${entry.Index} stands where ${index} belongs`, { reason: 'entryOutOfSequence' });
     if (entry.Term < term) return entries.slice(0, index - snapshotIndex - 1);
     term = entry.Term;
   }

@@ -148,6 +148,7 @@ export async function startMember(options: StartMemberOptions = {}): Promise<Emb
         `the data directory ${config.dataDir} is in use by a member of this process: close() it first`,
         {
           cause: error,
+          reason: 'dataDirOpenInProcess',
         },
       );
     throw error;

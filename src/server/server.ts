@@ -411,7 +411,7 @@ function reportRemoval(log: Log, fatalError: FatalErrorLatch, forcedBy: MemberId
       log.warn(
         'another member was forced into a new cluster (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory: it may have the only copy of some writes. ' +
           'If the rest of the old cluster is still serving, start this member again once it can reach those members. To join the new cluster, start with an empty directory and --join set to the address of that cluster',
-        { 'remote-peer-id': forcedBy },
+        { event: 'removedByForcedCluster', 'remote-peer-id': forcedBy },
       );
   }
   fatalError.removed = true;

@@ -6,6 +6,7 @@
  * `openEntry`, followed by `setConsistentIndex`. A commit (every 100 ms or 10,000 rows, off the event loop) makes
  * everything up to the end of an entry durable in one record (rule D-4). Reads see uncommitted changes immediately.
  */
+import { ErrorWithReason } from '../base/error-with-reason.ts';
 import type { RangeRowCollector } from './range-row-collector.ts';
 import type { VersionList } from './version-list.ts';
 import type { DiskFile } from '../base/disk.ts';
@@ -448,7 +449,7 @@ export class StoreClosedError extends Error {
 }
 
 /** Stored bytes do not match their checksum. The member refuses to start, or stops. */
-export class StoreCorruptError extends Error {
+export class StoreCorruptError extends ErrorWithReason {
   readonly code = 'corrupt';
   readonly path: string;
   readonly offset: number;
@@ -468,12 +469,13 @@ export class StoreCorruptError extends Error {
     path: string;
     offset: number;
     what: string;
+    reason?: string;
     revision?: Revision | undefined;
     key?: Uint8Array | undefined;
     size?: number;
     lostBytes?: number | undefined;
   }) {
-    super(`${options.path}: offset ${options.offset}: ${options.what}`);
+    super(`${options.path}: offset ${options.offset}: ${options.what}`, { reason: options.reason });
     this.path = options.path;
     this.offset = options.offset;
     this.what = options.what;

@@ -155,7 +155,7 @@ it.skipIf(isWindows)(
       expect(readFileSync(join(snap, 'db')).equals(before)).toBe(true);
 
       await member.start();
-      expect(member.log).toContain("imported etcd's bbolt file");
+      expect(member.log).toContain('"event":"boltFileImported"');
       const again = connect({ endpoints: [member.endpoint] });
       const got = await again.get('k');
       expect(got.kvs.map((kv) => kv.modRevision)).toEqual([header?.revision]);
@@ -249,7 +249,7 @@ describe('a member', () => {
   it('keeps a second process off its data directory', async () => {
     const r = await refused([`--data-dir=${member.options.dataDir}`]);
     expect(r.code).toBe(1);
-    expect(lastMessage(r.stderr).error).toContain('in use by another process');
+    expect(lastMessage(r.stderr)).toMatchObject({ reason: 'dataDirInUse' });
   });
 
   it.skipIf(isWindows).each([

@@ -186,7 +186,11 @@ export class TlsFiles {
     } catch (error) {
       const { message } = error as Error;
       if (message !== this.#failure)
-        log.warn('failed to reload TLS files; continuing with the previously loaded ones', { ...paths, error });
+        log.warn('failed to reload TLS files; continuing with the previously loaded ones', {
+          event: 'tlsReloadFailed',
+          ...paths,
+          error,
+        });
       this.#failure = message;
     }
     return this.#material;
@@ -324,7 +328,7 @@ function readPem(path: string): Buffer {
 function readCaBundle(path: string): { readonly bytes: Buffer; readonly authorities: X509Certificate[] } {
   const bytes = readPem(path);
   const blocks = bytes.toString('latin1').match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
-  if (blocks.length === 0) throw new TlsFilesError(`${path}: it contains no CA certificate`);
+  if (blocks.length === 0) throw invalidPem('noCaCertificate', `${path}: it contains no CA certificate`);
   const cas = blocks.map((block) => {
     try {
       const ca = new X509Certificate(block);
@@ -340,7 +344,7 @@ function readCaBundle(path: string): { readonly bytes: Buffer; readonly authorit
 /** Checks whether OpenSSL accepts the files. The error names the file with the problem. */
 function checkContext(options: SecureContextOptions, paths: { readonly cert: string; readonly key: string }): void {
   const problem = checkCertificatePem(String(options.cert), paths.cert) ?? checkKeyPem(String(options.key), paths.key);
-  if (problem !== undefined) throw new TlsFilesError(`tls: ${problem}`);
+  if (problem !== undefined) throw problem;
   try {
     createSecureContext(options);
   } catch (error) {
@@ -356,28 +360,46 @@ function checkContext(options: SecureContextOptions, paths: { readonly cert: str
 const certificateBlock = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/;
 const keyBlock = /-----BEGIN (?:[A-Z0-9]+ )*PRIVATE KEY-----/;
 
-function checkCertificatePem(pem: string, path: string): string | undefined {
+const invalidPem = (reason: string, message: string): TlsFilesError =>
+  new TlsFilesError(message, undefined, { reason });
+
+function checkCertificatePem(pem: string, path: string): TlsFilesError | undefined {
   if (certificateBlock.test(pem)) return undefined;
   return keyBlock.test(pem)
-    ? `failed to find certificate PEM data in ${path}, but did find a private key; PEM inputs may have been switched`
-    : `failed to find any PEM data of a certificate in ${path}${describeEmptyPem(pem)}`;
+    ? invalidPem(
+        'keyInsteadOfCertificate',
+        `tls: failed to find certificate PEM data in ${path}, but did find a private key; PEM inputs may have been switched`,
+      )
+    : invalidPem(
+        'noCertificatePem',
+        `tls: failed to find any PEM data of a certificate in ${path}${describeEmptyPem(pem)}`,
+      );
 }
 
-function checkKeyPem(pem: string, path: string): string | undefined {
+function checkKeyPem(pem: string, path: string): TlsFilesError | undefined {
   if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: 4,ENCRYPTED/.test(pem)) {
     const remedy = `openssl pkey -in ${path} -out plain.key; chmod 600 plain.key`;
-    return `failed to parse private key: ${path} is encrypted, and a member cannot ask for its passphrase (${remedy})`;
+    return invalidPem(
+      'keyEncrypted',
+      `tls: failed to parse private key: ${path} is encrypted, and a member cannot ask for its passphrase (${remedy})`,
+    );
   }
   if (!keyBlock.test(pem)) {
     return certificateBlock.test(pem)
-      ? `found a certificate rather than a key in ${path}; PEM inputs may have been switched`
-      : `failed to find any PEM data of a private key in ${path}${describeEmptyPem(pem)}`;
+      ? invalidPem(
+          'certificateInsteadOfKey',
+          `tls: found a certificate rather than a key in ${path}; PEM inputs may have been switched`,
+        )
+      : invalidPem('noKeyPem', `tls: failed to find any PEM data of a private key in ${path}${describeEmptyPem(pem)}`);
   }
   try {
     createPrivateKey(pem);
     return undefined;
   } catch (error) {
-    return `failed to parse private key: ${path} is corrupt (${(error as Error).message})`;
+    return invalidPem(
+      'keyCorrupt',
+      `tls: failed to parse private key: ${path} is corrupt (${(error as Error).message})`,
+    );
   }
 }
 

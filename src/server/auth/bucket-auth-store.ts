@@ -481,7 +481,7 @@ export class BucketAuthStore implements AuthStore {
 
   #hash(name: string, password: string, done: (error: Status | undefined, hash: string) => void): void {
     if (password.length < shortPasswordLength)
-      this.#log.warn('the password is shorter than 8 characters', { 'user-name': name });
+      this.#log.warn('the password is shorter than 8 characters', { event: 'shortPassword', 'user-name': name });
     this.#hasher.hash(password, this.#cost, (failure, hash) => {
       if (failure !== undefined) done(hasherStatus(failure), '');
       else done(undefined, Buffer.from(hash, 'latin1').toString('base64'));

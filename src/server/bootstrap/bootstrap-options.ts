@@ -1,5 +1,6 @@
 /** Input and result of bootstrapping a member. */
 import { ErrorWithReason } from '../../base/error-with-reason.ts';
+import type { StartRefusal } from '../fencing/start-checks.ts';
 import type { RemoteClusterSource } from '../membership/remote-cluster.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Disk, DiskError } from '../../base/disk.ts';
@@ -79,9 +80,9 @@ export class BootstrapError extends ErrorWithReason {
   discovery: { readonly token: string; readonly endpoints: readonly string[] } | undefined;
 }
 
-/** @throws BootstrapError if `reason` is set */
-export function refuseStartIf(reason: string | undefined): void {
-  if (reason !== undefined) throw new BootstrapError(reason);
+/** @throws BootstrapError if `refusal` is set */
+export function refuseStartIf(refusal: StartRefusal | undefined): void {
+  if (refusal !== undefined) throw new BootstrapError(refusal.message, { reason: refusal.reason });
 }
 
 /** The initial state of a member with an empty log. */

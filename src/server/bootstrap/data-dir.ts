@@ -3,6 +3,7 @@
  * its content.
  */
 import { parse } from 'node:path';
+import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import { DiskError, type Disk, type DiskFile, type DiskLock } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import type { ServerConfig } from '../config/config.ts';
@@ -32,12 +33,12 @@ export interface DataDirPaths {
  * Data that this program must not touch: corrupt, from another member or program, or written by a newer version. Exit
  * code 20.
  */
-export class UnusableDataError extends Error {
+export class UnusableDataError extends ErrorWithReason {
   readonly code = 'data-refused';
 }
 
 /** Another process has locked the directory. This is an ordinary startup error: exit code 1. */
-export class DataDirLockedError extends Error {
+export class DataDirLockedError extends ErrorWithReason {
   readonly code = 'data-dir-busy';
 }
 
@@ -82,7 +83,9 @@ export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock
   makeDir(disk, paths.memberDir, log);
   const lock = disk.lock(`${paths.memberDir}/lock`);
   if (lock === undefined)
-    throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by another process`);
+    throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by another process`, {
+      reason: 'dataDirInUse',
+    });
   try {
     const incomplete = detectIncompleteDataDir(disk, paths);
     if (incomplete === 'being written')

@@ -63,6 +63,7 @@ function refuseNewClusterIfAdded(
   if (added === undefined) return;
   throw new BootstrapError(
     `a running cluster is waiting for this member, which was added to it as ${formatIdAsHex(added.id)}: start it with --initial-cluster-state=existing`,
+    { reason: 'memberAddedToRunningCluster' },
   );
 }
 
@@ -236,7 +237,9 @@ async function checkVersions(
       'remote-member-cluster-version': cluster,
     });
     const why = checkJoinableClusterVersion(cluster);
-    throw new BootstrapError(`incompatible with current running cluster${why === undefined ? '' : `: ${why}`}`);
+    throw new BootstrapError(`incompatible with current running cluster${why === undefined ? '' : `: ${why}`}`, {
+      reason: 'clusterVersionIncompatible',
+    });
   }
   if (found.length === 0) throw new BootstrapError('incompatible with current running cluster');
 }

@@ -25,6 +25,7 @@ export function checkJoinData({ config, backend, paths, log }: BootstrapOptions,
     throw new BootstrapError(
       `${paths.dataDir} holds the data of another cluster (${formatIdAsHex(own.clusterId)}) than the one that --join names, and this member would continue in that cluster. ` +
         'To join, start it with an empty data directory; to continue with this data, leave out --join',
+      { reason: 'dataOfAnotherCluster' },
     );
   if (found.clusterId !== 0n)
     log.warn(

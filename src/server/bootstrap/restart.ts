@@ -107,6 +107,7 @@ async function retryFirstStart(
   if (first.memberId !== memberId || first.clusterId !== clusterId)
     throw new UnusableDataError(
       `${options.paths.walDir} was made for member ${formatIdAsHex(memberId)} of cluster ${formatIdAsHex(clusterId)}, not for this configuration`,
+      { reason: 'walOfAnotherMember' },
     );
   return bootstrapNewCluster(options, { first, others: await findBootstrappedPeers(options, first), wal, snapshotter });
 }
@@ -128,21 +129,25 @@ function refuseMismatchedData(
     // Keep etcd's wording, since start scripts search for this message.
     throw new UnusableDataError(
       `the member has been permanently removed from the cluster (ID ${formatIdAsHex(memberId)}); its data directory must be removed`,
+      { reason: 'memberRemoved' },
     );
   if (consistentIndex < snapshotIndex)
     throw new UnusableDataError(
       `failed to find database snapshot file (snap: snapshot file doesn't exist): ${snapshotter.databasePath(snapshotIndex)}; ` +
         `the store reaches raft index ${consistentIndex}, but the newest snapshot is at index ${snapshotIndex}`,
+      { reason: 'storeBehindSnapshot' },
     );
   if (recovered.lastIndex < consistentIndex)
     throw new UnusableDataError(
       `the WAL in ${paths.walDir} ends at raft index ${recovered.lastIndex}, which is behind the store (${consistentIndex}): acknowledged writes would be lost; ` +
         'remove this member from the cluster and add it again with an empty data directory',
+      { reason: 'walBehindStore' },
     );
   const termThere = termOf(recovered.entries, snapshotIndex, snapshotTerm, consistentIndex);
   if (consistentIndex > 0 && termThere !== undefined && termThere !== consistentTerm)
     throw new UnusableDataError(
       `the store in ${paths.backendDir} and the WAL in ${paths.walDir} do not belong together: raft index ${consistentIndex} has term ${consistentTerm} in the store and ${termThere} in the WAL`,
+      { reason: 'walStoreMismatch' },
     );
 }
 

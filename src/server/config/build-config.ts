@@ -408,7 +408,7 @@ function refuseUnavailable(options: RawServerOptions): void {
     if (flag.reason === undefined || flag.kind === 'ignored') continue;
     const value = options.values.get(flag.name) as ServerFlagValue;
     if (formatServerFlagValue(value) === formatServerFlagValue(parseFlagValue(flag, flag.value))) continue;
-    throw new ConfigError('verify', `--${flag.name} is not supported by this build: ${flag.reason}`);
+    failVerification(`--${flag.name} is not supported by this build: ${flag.reason}`, 'unsupportedFlag');
   }
   if (options.values.get('discovery-fallback') === 'proxy') {
     throw new ConfigError('verify', 'v2 proxy is deprecated, and --discovery-fallback can\'t be configured as "proxy"');
@@ -519,8 +519,8 @@ function verify(flags: FlagAccessors, remarks: DeferredLogMessage[]): void {
   verifyTlsVersions(flags);
 }
 
-function failVerification(message: string): never {
-  throw new ConfigError('verify', message);
+function failVerification(message: string, reason?: string): never {
+  throw new ConfigError('verify', message, {}, { reason });
 }
 
 function verifyLogFlags({ text, bool, list }: FlagAccessors): void {
@@ -536,6 +536,7 @@ function verifyLogFlags({ text, bool, list }: FlagAccessors): void {
   if (outputs.includes('systemd/journal'))
     failVerification(
       '--log-outputs systemd/journal is not supported by this build: write to stderr, which systemd forwards to the journal',
+      'unsupportedFlag',
     );
   if (outputs.length > 1 && outputs.includes('default')) {
     failVerification(`multi logoutput for "default" is not supported yet`);
@@ -561,7 +562,10 @@ function verifyUrlFlags({ list }: FlagAccessors): void {
     for (const url of urls) checkBindable(url);
   for (const url of list('console-public-urls'))
     if (!isHttpOrigin(url))
-      failVerification(`--console-public-urls must be https://NAME or http://NAME, without a path (got ${url})`);
+      failVerification(
+        `--console-public-urls must be https://NAME or http://NAME, without a path (got ${url})`,
+        'invalidConsolePublicUrl',
+      );
   for (const url of list('initial-advertise-peer-urls'))
     if (hasNoHost(url))
       failVerification(
@@ -676,6 +680,8 @@ function checkSchemes(tls: TlsConfig, { list }: Pick<FlagAccessors, 'list'>, rem
     throw new ConfigError(
       'setup',
       'client TLS key/cert (--cert-file, --key-file) must be provided for a console url with HTTPS scheme',
+      {},
+      { reason: 'consoleCertificateMissing' },
     );
   }
 }

@@ -1,5 +1,7 @@
+import { ErrorWithReason, type ReasonOptions } from '../../base/error-with-reason.ts';
+
 /** An invalid configuration, with which the member does not start. */
-export class ConfigError extends Error {
+export class ConfigError extends ErrorWithReason {
   readonly code = 'config';
   /**
    * How the error is reported:
@@ -16,8 +18,9 @@ export class ConfigError extends Error {
     kind: 'usage' | 'panic' | 'verify' | 'setup' | 'fatal',
     message: string,
     fields: Readonly<Record<string, unknown>> = {},
+    options?: ReasonOptions,
   ) {
-    super(message);
+    super(message, options);
     this.kind = kind;
     this.fields = fields;
   }

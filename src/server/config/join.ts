@@ -24,25 +24,32 @@ const clientPort = 2379;
 
 /** Undefined when `--join` is not given. @throws ConfigError */
 export function parseJoinConfig({ values, given }: Pick<RawServerOptions, 'values' | 'given'>): JoinConfig | undefined {
-  const refuse = (why: string): never => {
-    throw new ConfigError('verify', why);
+  const refuse = (why: string, reason?: string): never => {
+    throw new ConfigError('verify', why, {}, { reason });
   };
   const text = (name: string): string => values.get(name) as string;
   const hosts = values.get('join') as readonly string[];
   const [user, passwordFile] = [text('join-user'), text('join-password-file')];
   if (hosts.length === 0) {
-    if (user !== '' || passwordFile !== '') refuse('--join-user and --join-password-file require --join');
+    if (user !== '' || passwordFile !== '')
+      refuse('--join-user and --join-password-file require --join', 'joinCredentialsWithoutJoin');
     return undefined;
   }
   if (given.has('force-new-cluster'))
-    refuse('--force-new-cluster uses the existing data: leave out --join for this start');
+    refuse('--force-new-cluster uses the existing data: leave out --join for this start', 'joinWithForceNewCluster');
   const others = ['initial-cluster', 'discovery-srv', 'discovery-endpoints'].filter((name) => given.has(name));
   if (others.length > 0)
-    refuse(`--join discovers the cluster's members: leave out ${others.map((name) => `--${name}`).join(' and ')}`);
+    refuse(
+      `--join discovers the cluster's members: leave out ${others.map((name) => `--${name}`).join(' and ')}`,
+      'joinWithMemberList',
+    );
   if (given.has('initial-cluster-state') && text('initial-cluster-state') === 'new')
-    refuse('--join always joins an existing cluster: leave out --initial-cluster-state');
+    refuse('--join always joins an existing cluster: leave out --initial-cluster-state', 'joinWithNewClusterState');
   if (user.includes(':'))
-    refuse('--join-user takes only a name: put the password in --join-password-file or TSETCD_JOIN_PASSWORD');
+    refuse(
+      '--join-user takes only a name: put the password in --join-password-file or TSETCD_JOIN_PASSWORD',
+      'joinUserWithPassword',
+    );
   return Object.freeze({
     endpoints: hosts.map((host) => normalizeJoinEndpoint(host) ?? refuse(invalidHostMessage(host))),
     user,

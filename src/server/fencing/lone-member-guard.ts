@@ -132,7 +132,7 @@ export class LoneMemberGuard {
     this.#log.warn(
       'refusing a member of the former cluster, which is running with its old data: this member was restored or forced into a new cluster. ' +
         'Stop that member, and join it with an empty data directory',
-      { 'remote-peer-id': from, 'peer-urls': urls },
+      { event: 'formerMemberRefused', 'remote-peer-id': from, 'peer-urls': urls },
     );
     this.#markers.tryWrite('sole-by-choice', this.#former.add(BigInt(`0x${from}`)));
   }

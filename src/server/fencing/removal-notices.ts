@@ -135,7 +135,7 @@ export class RemovalNoticeHandler {
       'another member says that this one was removed, but the cluster has a leader and keeps running. That member was probably forced into a new cluster (--force-new-cluster, cluster rescue) while it was cut off, or while the others were down. ' +
         'Clients of that member see different data. If that member was cut off, stop it, keep its data directory if clients have written there, and replace it: tsetcd cluster replace. ' +
         'If that member was rescued on purpose and should keep running, stop this member and the rest of this cluster instead, and keep their data directories',
-      { 'remote-peer-id': peerId },
+      { event: 'removalNoticeIgnored', 'remote-peer-id': peerId },
     );
   }
 }

@@ -50,6 +50,7 @@ export interface RestoredDataCheckOptions {
 }
 
 export interface DataMismatch {
+  readonly reason: 'memberLacksBackup' | 'othersLackBackup';
   readonly message: string;
   /**
    * Whether this member lacks data. If so, it must not vote again, since it could elect a member that lacks the same
@@ -175,5 +176,5 @@ function describeMismatch(memberId: MemberId, isLacking: boolean): DataMismatch 
       `It has served no clients. To continue, ${rejoin}. If too few members have the backup for that, stop all members, and restore each from the same file`
     : 'this member was restored from a backup, but the others are running without that data: they were started with empty data directories, or restored from another backup. ' +
       `It has served no clients. To continue with the backup, stop all members, and restore each from the same file. To continue without it, ${rejoin}`;
-  return { message, isLacking };
+  return { reason: isLacking ? 'memberLacksBackup' : 'othersLackBackup', message, isLacking };
 }

@@ -29,12 +29,18 @@ export interface StartCheckOptions {
   readonly paths: { readonly dataDir: string; readonly memberDir: string };
 }
 
+/** Why a start is refused. For `reason`, see `ErrorWithReason`. */
+export interface StartRefusal {
+  readonly reason: string;
+  readonly message: string;
+}
+
 /** Checks a start with an empty data directory against the member list of a peer. */
 export async function checkEmptyStart(
   { config, remote }: Pick<StartCheckOptions, 'config' | 'remote'>,
   { clusterId, members }: RemoteClusterView,
   memberId: MemberId,
-): Promise<string | undefined> {
+): Promise<StartRefusal | undefined> {
   if (config.skipFencing || decide('emptyStart', { memberId, theirs: members }).action === 'accept') return undefined;
   const { name = '', peerUrls = [] } = members.find(byId(memberId)) ?? {};
   const id = formatIdAsHex(memberId);
@@ -45,17 +51,21 @@ export async function checkEmptyStart(
     remote?.serves === undefined ? 'unknown' : remote.serves(clusterId, otherUrls(members, memberId), peerGraceMs),
   ]);
   if (there?.clusterId === clusterId)
-    return (
-      `member ${id} is already running at ${elsewhere.join(',')} with its data, and must not also start here with an empty data directory. Leave it running there. ` +
-      'To add a member, start it with a different --name, its own addresses, and --join'
-    );
-  return (
-    `member ${id} has already been bootstrapped, but its data directory is empty: writes that it acknowledged could be lost. ` +
-    (serving === undefined
-      ? 'The other members have no leader, so they cannot replace this member now. Start all members that still have their data. ' +
-        'If they are not a majority, run tsetcd cluster rescue on the one with the newest data, and then join this member to the rescued cluster'
-      : `Unless it is running elsewhere with its data, remove it from the cluster and add it again: etcdctl member remove ${id}; etcdctl member add ${name} --peer-urls=${peerUrls.join(',')}`)
-  );
+    return {
+      reason: 'memberRunningElsewhere',
+      message:
+        `member ${id} is already running at ${elsewhere.join(',')} with its data, and must not also start here with an empty data directory. Leave it running there. ` +
+        'To add a member, start it with a different --name, its own addresses, and --join',
+    };
+  return {
+    reason: serving === undefined ? 'dataLostWithoutLeader' : 'dataLost',
+    message:
+      `member ${id} has already been bootstrapped, but its data directory is empty: writes that it acknowledged could be lost. ` +
+      (serving === undefined
+        ? 'The other members have no leader, so they cannot replace this member now. Start all members that still have their data. ' +
+          'If they are not a majority, run tsetcd cluster rescue on the one with the newest data, and then join this member to the rescued cluster'
+        : `Unless it is running elsewhere with its data, remove it from the cluster and add it again: etcdctl member remove ${id}; etcdctl member add ${name} --peer-urls=${peerUrls.join(',')}`),
+  };
 }
 
 /**
@@ -66,7 +76,7 @@ export async function checkDataStart(
   options: StartCheckOptions,
   own: MemberIdentity,
   initialUrls: readonly string[],
-): Promise<string | undefined> {
+): Promise<StartRefusal | undefined> {
   const { config, paths, backend } = options;
   // A forced new cluster does not talk to the members of the old one.
   if (config.forceNewCluster || config.skipFencing) return undefined;
@@ -85,12 +95,17 @@ export async function checkDataStart(
   const choice =
     'To join that cluster, keep this directory and start with an empty one. To continue with this data instead, stop the members of that cluster';
   if (rule === 'replaced')
-    return `the cluster is waiting for a new member at ${successor?.peerUrls.join(',')}, but ${paths.dataDir} holds the data of member ${id}, which has left that cluster and would run as a separate cluster. ${choice}`;
+    return {
+      reason: 'memberReplaced',
+      message: `the cluster is waiting for a new member at ${successor?.peerUrls.join(',')}, but ${paths.dataDir} holds the data of member ${id}, which has left that cluster and would run as a separate cluster. ${choice}`,
+    };
   if (rule === 'copied')
-    return (
-      `member ${id} is already running at ${runningAt}, and ${paths.dataDir} is a copy of its data: two processes with one member ID could lose acknowledged writes. ` +
-      'To add a member, start with an empty data directory and --join. To replace the other process, stop it first'
-    );
+    return {
+      reason: 'dataDirCopied',
+      message:
+        `member ${id} is already running at ${runningAt}, and ${paths.dataDir} is a copy of its data: two processes with one member ID could lose acknowledged writes. ` +
+        'To add a member, start with an empty data directory and --join. To replace the other process, stop it first',
+    };
   if (hasLeft)
     options.log.warn(
       `this member runs as a single-member cluster, but another cluster with the same cluster ID is running without it, so the two serve different data. ${choice}`,
@@ -120,7 +135,7 @@ async function fetchCurrentMembers(
   log.warn(
     'the other members may have bootstrapped the cluster again with empty data directories: a peer does not list this member, but lists one that was removed earlier. ' +
       `If so, this member may have the only copy of the former data. To continue with that data, stop all members and see: tsetcd cluster rescue ${dataDir} --dry-run`,
-    { 'data-dir': dataDir },
+    { event: 'clusterPossiblyRebootstrapped', 'data-dir': dataDir },
   );
   return [];
 }
@@ -158,7 +173,10 @@ interface ForcedMember extends MemberIdentity {
  * A refusal is recorded in a marker file. Otherwise, as a supervisor keeps restarting the member, a later start could
  * pass this check during a network partition.
  */
-export async function checkForcedStart(options: StartCheckOptions, forced: ForcedMember): Promise<string | undefined> {
+export async function checkForcedStart(
+  options: StartCheckOptions,
+  forced: ForcedMember,
+): Promise<StartRefusal | undefined> {
   const { config, disk, paths, log } = options;
   const markers = new Markers(disk, paths.memberDir, log);
   if (!config.skipFencing && (config.forceNewCluster || forced.left.length > 0)) {
@@ -193,6 +211,7 @@ async function gatherForcedStart(
   const requested = remote?.serves !== undefined && ownUrls.length > 0 && urls.length > 0 ? remote : undefined;
   if (requested !== undefined)
     log.info('checking whether other members are running, since forcing a new cluster would remove them', {
+      event: 'checkingOtherMembers',
       'peer-urls': urls,
     });
   const runs = async ({ peerUrls }: ClusterMember): Promise<boolean> => {
@@ -236,13 +255,15 @@ function describeForcedStartRefusal(
   options: StartCheckOptions,
   { memberId, hasLeft, newerCopy, serving, running: [other] }: Evidence['forcedStart'],
   rule: Verdict<'forcedStart'>['rule'],
-): string {
+): StartRefusal {
   const { dataDir, walDir } = options.config;
   if (rule === 'outdated-rescue')
-    return (
-      `${dataDir} is outdated: cluster rescue prepared it for a new cluster and saved the original as ${newerCopy}, but this member has since run with that original. Started from ${dataDir}, the member would serve older data and remove the other members. ` +
-      `Start it with --data-dir ${newerCopy}${walDir === '' ? '' : ` --wal-dir ${newerCopy}.wal`}. ${outdatedDataCopyMessage(dataDir)}`
-    );
+    return {
+      reason: 'rescueOutdated',
+      message:
+        `${dataDir} is outdated: cluster rescue prepared it for a new cluster and saved the original as ${newerCopy}, but this member has since run with that original. Started from ${dataDir}, the member would serve older data and remove the other members. ` +
+        `Start it with --data-dir ${newerCopy}${walDir === '' ? '' : ` --wal-dir ${newerCopy}.wal`}. ${outdatedDataCopyMessage(dataDir)}`,
+    };
   const what = hasLeft
     ? 'this member, which was forced into a new cluster (cluster rescue) while the others were down,'
     : '--force-new-cluster';
@@ -250,18 +271,32 @@ function describeForcedStartRefusal(
   const override =
     'To force a new cluster from this data, stop the others first, and start it with --force-new-cluster';
   if (rule === 'others-ran')
-    return `the other members were running at an earlier attempt to start this one, and may still be running: ${what} would remove them. ${remedy}. ${override}; if their machines are down, add --unsafe-skip-fencing`;
+    return {
+      reason: 'othersRanEarlier',
+      message: `the other members were running at an earlier attempt to start this one, and may still be running: ${what} would remove them. ${remedy}. ${override}; if their machines are down, add --unsafe-skip-fencing`,
+    };
   if (rule === 'quorum-possible')
-    return `${other?.name || 'a member'} is running at ${other?.peerUrls.join(',')}, and with this member the cluster has a majority: ${what} would remove that member, and lose the writes that this one has missed. ${remedy}. ${override}`;
+    return {
+      reason: 'quorumPossible',
+      message: `${other?.name || 'a member'} is running at ${other?.peerUrls.join(',')}, and with this member the cluster has a majority: ${what} would remove that member, and lose the writes that this one has missed. ${remedy}. ${override}`,
+    };
   const there = serving?.theirs?.find(byId(memberId));
   if (serving?.theirs !== undefined && there === undefined)
-    return `the cluster is serving without this member, according to ${serving.url}: another member was also rescued, or this one was removed. To join the cluster, start with an empty data directory and --join, and keep ${dataDir}. ${override}`;
+    return {
+      reason: 'othersServingWithoutMember',
+      message: `the cluster is serving without this member, according to ${serving.url}: another member was also rescued, or this one was removed. To join the cluster, start with an empty data directory and --join, and keep ${dataDir}. ${override}`,
+    };
   if (hasLeft && there !== undefined && !hasServed(there))
-    return (
-      `the other members are serving, according to ${serving?.url}, but have bootstrapped the cluster again without this data: this member would remove them, and lose what was written there since. ` +
-      `To continue with their data, keep ${dataDir}, and replace this member: tsetcd cluster replace. ${override}`
-    );
-  return `the other members are serving, according to ${serving?.url}: ${what} would remove them, and lose the writes that this member has missed. ${remedy}. ${override}`;
+    return {
+      reason: 'othersServingWithoutData',
+      message:
+        `the other members are serving, according to ${serving?.url}, but have bootstrapped the cluster again without this data: this member would remove them, and lose what was written there since. ` +
+        `To continue with their data, keep ${dataDir}, and replace this member: tsetcd cluster replace. ${override}`,
+    };
+  return {
+    reason: hasLeft ? 'othersServingAfterRescue' : 'othersServing',
+    message: `the other members are serving, according to ${serving?.url}: ${what} would remove them, and lose the writes that this member has missed. ${remedy}. ${override}`,
+  };
 }
 
 /**

@@ -157,6 +157,7 @@ export class CorruptRowHandler {
           }
         } catch (error) {
           this.#options.log.warn('the search for corrupt records was aborted', {
+            event: 'corruptionSearchAborted',
             error: error instanceof Error ? error.message : String(error),
           });
         }

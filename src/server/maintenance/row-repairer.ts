@@ -83,7 +83,11 @@ export class PeerRowRepairer {
     if (known?.store === store) return !known.isLost;
     if (this.#rows.size >= rowsMax) return true;
     const fields = { path, offset, revision: revision.main };
-    this.#options.log.warn('a record is corrupt; fetching it from another member', { ...fields, error: error.message });
+    this.#options.log.warn('a record is corrupt; fetching it from another member', {
+      event: 'fetchingCorruptRecord',
+      ...fields,
+      error: error.message,
+    });
     const row = { error, revision, store, fields, isRefused: false, triesSinceRefusal: 0, isLost: false };
     this.#rows.set(location, row);
     // Defer the request, since the corrupt row may have been found while an entry is being applied.
@@ -100,7 +104,10 @@ export class PeerRowRepairer {
     }
     if (row.isRefused && ++row.triesSinceRefusal >= triesMax) {
       row.isLost = true;
-      log.error('no other member has the corrupt record; replace this member, or write or delete the key', row.fields);
+      log.error('no other member has the corrupt record; replace this member, or write or delete the key', {
+        event: 'recordLost',
+        ...row.fields,
+      });
       clock.after(lostRowRetryMs, () => this.#rows.delete(location));
       return;
     }
@@ -118,7 +125,10 @@ export class PeerRowRepairer {
       if (result === 'unfit') row.isRefused = true;
       if ((result !== 'repaired' && result !== 'gone') || !this.#rows.delete(location)) return;
       if (result === 'repaired')
-        this.#options.log.info('repaired a corrupt record with a copy from another member', row.fields);
+        this.#options.log.info('repaired a corrupt record with a copy from another member', {
+          event: 'recordRepaired',
+          ...row.fields,
+        });
     });
   }
 }

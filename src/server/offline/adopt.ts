@@ -22,7 +22,10 @@ export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths
     release = await lockWal(tool, paths);
   } catch (error) {
     if (error instanceof OfflineToolError)
-      throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by etcd`, { cause: error });
+      throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by etcd`, {
+        cause: error,
+        reason: 'dataDirInUseByEtcd',
+      });
     throw error;
   }
   try {

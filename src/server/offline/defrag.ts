@@ -58,7 +58,8 @@ async function defragBolt(tool: OfflineToolContext, path: string): Promise<Offli
   try {
     const store = new BoltStore(new BoltReader(file));
     const unknown = store.unknownBuckets;
-    if (unknown.length > 0) throw new OfflineToolError(`buckets unknown to etcd: ${unknown.join(', ')}`);
+    if (unknown.length > 0)
+      throw new OfflineToolError(`buckets unknown to etcd: ${unknown.join(', ')}`, { reason: 'unknownBuckets' });
     return { bytesBefore: file.size(), bytesAfter: await writeStoreAsBoltFile(tool, store, path, { replaced: file }) };
   } finally {
     file.close();

@@ -101,6 +101,7 @@ function refuseOldCluster(tool: OfflineToolContext, database: string): void {
   throw new OfflineToolError(
     'this member belongs to a multi-member cluster older than 3.6, and after migration it could not run with the other members: upgrade the cluster first, or stop and migrate all members ' +
       'and confirm that with --whole-cluster',
+    { reason: 'clusterTooOld' },
   );
 }
 
@@ -120,6 +121,7 @@ export function refuseNewerEtcd(tool: OfflineToolContext, database: string): voi
     const own = majorMinorVersion(etcdServerVersion);
     throw new OfflineToolError(
       `${database} was written by etcd ${majorMinorVersion(newer)}, but this program is compatible with etcd ${own}: downgrade the cluster to etcd ${own} first (etcdctl downgrade enable ${own})`,
+      { reason: 'etcdTooNew' },
     );
   } finally {
     file.close();
@@ -230,6 +232,7 @@ function migrateDataDir(
           kind === 'etcd'
             ? `${old.paths.dataDir} is already a tsetcd data directory`
             : `${old.paths.dataDir} is already an etcd data directory`,
+          { reason: 'alreadyMigrated' },
         );
       checkNewDataDir(disk, to, toWalDir);
       if (kind === 'etcd') refuseNewerEtcd(tool, old.database);
@@ -317,10 +320,12 @@ function readStorePosition(
   if (index < raft.snapshotIndex)
     throw new OfflineToolError(
       `failed to find database snapshot file (snap: snapshot file doesn't exist): ${store.path} reaches raft index ${index}, but the newest snapshot is at ${raft.snapshotIndex}`,
+      { reason: 'storeBehindSnapshot' },
     );
   if (index > raft.wal.lastIndex)
     throw new OfflineToolError(
       `the raft log ends at index ${raft.wal.lastIndex}, before what ${store.path} holds (${index})`,
+      { reason: 'walBehindStore' },
     );
   const inLog =
     index === raft.snapshotIndex ? raft.snapshotTerm : raft.wal.entries[index - raft.snapshotIndex - 1]?.Term;
@@ -328,6 +333,7 @@ function readStorePosition(
   if (term !== 0 && inLog !== undefined && inLog !== term)
     throw new OfflineToolError(
       `${store.path} and the raft log do not belong together: index ${index} has term ${term} in the database and ${inLog} in the raft log`,
+      { reason: 'walStoreMismatch' },
     );
   return { index, term: inLog ?? term };
 }

@@ -19,24 +19,45 @@ const dirMode = 0o700;
 export function checkNewDataDir(disk: Disk, dataDir: string, walDir: string): void {
   const existing = disk.stat(dataDir);
   if (existing !== undefined && (!existing.isDirectory || disk.list(dataDir).length > 0))
-    throw notEmpty(dataDir, existing.isDirectory ? recoveryHint(disk, dataDir, walDir) : 'it is a file');
+    throw notEmpty(
+      dataDir,
+      existing.isDirectory ? explainNotEmpty(disk, dataDir, walDir) : { reason: 'dataDirIsFile', hint: 'it is a file' },
+    );
   if (walDir !== '' && disk.stat(walDir) !== undefined)
     throw new OfflineToolError(`wal-dir ${JSON.stringify(walDir)} exists`);
 }
 
-const notEmpty = (dataDir: string, hint: string): OfflineToolError =>
-  new OfflineToolError(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`, { hint });
+interface Explanation {
+  readonly reason: string;
+  readonly hint: string;
+}
 
-const beingWritten = 'another restore or conversion is writing into it: wait until it has finished';
+const notEmpty = (dataDir: string, explanation: Explanation): OfflineToolError =>
+  new OfflineToolError(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`, explanation);
 
-function recoveryHint(disk: Disk, dataDir: string, walDir: string): string {
+const beingWritten: Explanation = {
+  reason: 'dataDirBeingWritten',
+  hint: 'another restore or conversion is writing into it: wait until it has finished',
+};
+
+function explainNotEmpty(disk: Disk, dataDir: string, walDir: string): Explanation {
   const { memberDir } = resolveDataDirPaths({ dataDir, walDir });
   const incomplete = detectIncompleteDataDir(disk, { memberDir });
   if (incomplete === 'being written') return beingWritten;
-  if (incomplete === 'left') return 'an earlier restore or conversion into it did not finish: remove it, and try again';
+  if (incomplete === 'left')
+    return {
+      reason: 'dataDirIncomplete',
+      hint: 'an earlier restore or conversion into it did not finish: remove it, and try again',
+    };
   return disk.stat(memberDir) === undefined
-    ? 'the directory must be empty; if it is a mount point, which contains lost+found, use a new subdirectory'
-    : 'it has the data of a member: move it elsewhere, and keep it until the restore is verified';
+    ? {
+        reason: 'dataDirNotEmpty',
+        hint: 'the directory must be empty; if it is a mount point, which contains lost+found, use a new subdirectory',
+      }
+    : {
+        reason: 'dataDirHasMember',
+        hint: 'it has the data of a member: move it elsewhere, and keep it until the restore is verified',
+      };
 }
 
 export interface IncompleteDataDir {
@@ -67,7 +88,7 @@ export function createIncompleteDataDir(disk: Disk, dataDir: string, walDir: str
   }
   if (disk.list(paths.memberDir).some((name) => name !== incompleteMarkerFile)) {
     removeMarker();
-    throw notEmpty(dataDir, recoveryHint(disk, dataDir, walDir));
+    throw notEmpty(dataDir, explainNotEmpty(disk, dataDir, walDir));
   }
   makeDirsDurably(disk, paths.snapDir, dirMode);
   disk.syncDir(paths.memberDir);

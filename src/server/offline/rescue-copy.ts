@@ -77,7 +77,7 @@ export function ensureRescueCopy(
   throw new OfflineToolError(
     `nothing was changed, since there is no space for a copy of ${paths.dataDir}${full === undefined ? '' : ` (${formatDiskError(full)})`}. ` +
       'Free some space on that disk, or copy the directory to a larger disk, run the rescue on that copy, and start the member from it',
-    { cause: full },
+    { cause: full, reason: 'noSpaceForCopy' },
   );
 }
 

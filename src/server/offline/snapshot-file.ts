@@ -33,12 +33,14 @@ export function refuseNonSnapshotBackup(file: DiskFile): void {
   if (isPlaceholderFile(file))
     throw new OfflineToolError(
       `${file.path} is the placeholder of a tsetcd member and has no data; use \`tsetcd snapshot save\`, or copy the directory member/snap/db.store of the stopped member`,
+      { reason: 'placeholderFile' },
     );
   const begin = Buffer.alloc(backupBytes);
   file.read(begin, 0);
   if (backupShape.test(begin.toString('latin1')))
     throw new OfflineToolError(
       `${file.path} is a backup that is encrypted or differential; \`tsetcd backup fetch\` writes it as a snapshot file`,
+      { reason: 'backupNotSnapshot' },
     );
 }
 

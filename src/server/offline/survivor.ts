@@ -85,6 +85,7 @@ export function readSurvivingMember(
           `nothing was done: ${paths.dataDir} was already rescued and has had no writes since that rescue, but the member has run with the copy ${used}. ` +
             `That copy has raft entries that ${paths.dataDir} lacks, so run this command on the copy instead${walDir === '' ? '' : `, with --wal-dir ${rescueCopyWalPath(used)}`}. ` +
             outdatedDataCopyMessage(paths.dataDir),
+          { reason: 'rescueOutdated' },
         );
       const raft = before?.raft ?? own;
       const { wal, snapshotIndex, snapshotTerm } = raft;
@@ -131,11 +132,13 @@ function checkLog(
     throw new OfflineToolError(
       `nothing was done: the log in ${paths.walDir} does not belong to ${paths.dataDir}. Give the --wal-dir that this member has run with. ` +
         `If that log is lost, and no other member is left, ${withoutLog}`,
+      { reason: 'walOfAnotherMember' },
     );
   if (index > lastIndex)
     throw new OfflineToolError(
       `nothing was done: the log in ${paths.walDir} ends at index ${lastIndex}, which is behind the store (${index}), so this member cannot start. ` +
         `Rescue another member whose log reaches that far, or ${withoutLog}`,
+      { reason: 'walBehindStore' },
     );
 }
 
@@ -276,7 +279,7 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
         if (!(error instanceof DiskError)) throw error;
         throw new OfflineToolError(
           `${dataDir} was forced into a new cluster, but the marker file that records this could not be written (${formatDiskError(error)}): correct this, and run the command again before you start the member`,
-          { cause: error },
+          { cause: error, reason: 'rescueMarkerNotWritten' },
         );
       }
       return copy;
@@ -304,6 +307,7 @@ async function readMembership(
     if (consistentIndex < snapshotIndex)
       throw new OfflineToolError(
         `${dataDir} contains a received snapshot that is not installed yet: start the member briefly, then stop it and try again`,
+        { reason: 'snapshotNotInstalled' },
       );
     return { consistentIndex, entries, get: (bucket, key) => entries(bucket).find(([k]) => equalBytes(k, key))?.[1] };
   } finally {

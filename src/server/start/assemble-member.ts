@@ -146,7 +146,7 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
           void findDataMismatch({ member, clock, transport, restoredRev }).then((mismatch) => {
             if (mismatch === undefined) return done();
             if (mismatch.isLacking) wal.markStoreDataMissing(mismatch.message);
-            onFatal(new UnusableDataError(mismatch.message));
+            onFatal(new UnusableDataError(mismatch.message, { reason: mismatch.reason }));
           }, onFatal)
       : undefined,
   });

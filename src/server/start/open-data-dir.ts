@@ -37,9 +37,11 @@ export async function prepareDataDir(
     throw new UnusableDataError(
       `${paths.databaseFile} is only a placeholder, and the store ${paths.backendDir} and the WAL are missing: ` +
         `copy the member's whole data directory, or restore a snapshot; to start without data, remove ${paths.memberDir}`,
+      { reason: 'storeMissing' },
     );
   const database = reconcileDatabaseFile(disk, paths.snapDir);
-  if (database === 'foreign' && options.upgradesEtcd !== true) throw new UnusableDataError(foreignDatabase(paths));
+  if (database === 'foreign' && options.upgradesEtcd !== true)
+    throw new UnusableDataError(foreignDatabase(paths), { reason: 'etcdDataDir' });
   if (database === 'foreign' || database === 'changed') await convertBoltDatabase(options, paths);
   return { paths, initialized };
 }
@@ -62,6 +64,7 @@ async function convertBoltDatabase({ config, disk, clock, log }: ServerOptions, 
     paths,
   );
   log.info("imported etcd's bbolt file", {
+    event: 'boltFileImported',
     path: paths.databaseFile,
     took: formatDuration(clock.mono() - start),
   });

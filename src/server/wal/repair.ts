@@ -28,7 +28,11 @@ export function zeroTornWalTail(
     if (!(error instanceof DiskError)) throw error;
     // The copy is only for diagnosis, and a full disk is a common cause of a torn tail.
     tryUnlink(location.disk, kept);
-    location.log.warn('failed to keep a copy of the torn WAL segment', { path: kept, error: error.message });
+    location.log.warn('failed to keep a copy of the torn WAL segment', {
+      event: 'tornSegmentNotKept',
+      path: kept,
+      error: error.message,
+    });
   }
   segment.file.truncate(to.offset);
   // Sync the file before it grows again, so that the old bytes cannot reappear after new records.

@@ -4,6 +4,7 @@
  * the format. The format has no checksums for values; in a saved snapshot, the SHA-256 at its end
  * covers them.
  */
+import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import { compareBytes } from '../../base/bytes.ts';
 import { DiskError, type DiskFile } from '../../base/disk.ts';
 import {
@@ -30,15 +31,22 @@ const readAheadBytesMax = 256 * 1024;
 const depthMax = 64;
 
 /** The file is corrupt, or not a bbolt file. */
-export class BoltFormatError extends Error {
+export class BoltFormatError extends ErrorWithReason {
   readonly code = 'bolt-file';
   readonly path: string;
   readonly page: number | undefined;
   /** The file is not a bbolt file at all, as opposed to a corrupt one. */
   readonly isOtherFormat: boolean;
 
-  constructor(options: { readonly path: string; readonly page?: number; readonly what: string }) {
-    super(`${options.path}: ${options.page === undefined ? '' : `page ${options.page}: `}${options.what}`);
+  constructor(options: {
+    readonly path: string;
+    readonly page?: number;
+    readonly what: string;
+    readonly reason?: string;
+  }) {
+    super(`${options.path}: ${options.page === undefined ? '' : `page ${options.page}: `}${options.what}`, {
+      reason: options.reason,
+    });
     this.path = options.path;
     this.page = options.page;
     this.isOtherFormat = options.page === undefined && options.what === ('not a bbolt file' satisfies BoltMetaProblem);
@@ -97,7 +105,12 @@ export class BoltReader {
     while (cursor.next()) {
       const { page, value } = cursor;
       if (value.length < boltBucketHeaderBytes)
-        throw new BoltFormatError({ path: this.path, page, what: 'a bucket without a header' });
+        throw new BoltFormatError({
+          path: this.path,
+          page,
+          what: 'a bucket without a header',
+          reason: 'bucketHeaderMissing',
+        });
       const b = Buffer.from(value.buffer, value.byteOffset, value.length);
       const root = readU64(b, 0);
       this.#buckets.set(
@@ -129,10 +142,20 @@ export class BoltReader {
   run(id: number): Buffer {
     const { pageBytes, pages } = this.meta;
     if (id < 2 || id >= pages)
-      throw new BoltFormatError({ path: this.path, page: id, what: `outside the file's ${pages} pages` });
+      throw new BoltFormatError({
+        path: this.path,
+        page: id,
+        what: `outside the file's ${pages} pages`,
+        reason: 'pageOutOfRange',
+      });
     const page = this.#read(id * pageBytes, pageBytes);
     if (readU64(page, 0) !== id)
-      throw new BoltFormatError({ path: this.path, page: id, what: `has the page ID ${readU64(page, 0)}` });
+      throw new BoltFormatError({
+        path: this.path,
+        page: id,
+        what: `has the page ID ${readU64(page, 0)}`,
+        reason: 'pageIdMismatch',
+      });
     const overflow = page.readUInt32LE(12);
     if (overflow === 0) return page;
     if (id + overflow >= pages || (overflow + 1) * pageBytes > runBytesMax)
@@ -140,6 +163,7 @@ export class BoltReader {
         path: this.path,
         page: id,
         what: `runs over ${overflow} more pages, beyond the file's ${pages}`,
+        reason: 'pageOverflowOutOfRange',
       });
     return this.#read(id * pageBytes, (overflow + 1) * pageBytes);
   }
@@ -187,7 +211,7 @@ function readMeta(file: DiskFile, bytes: number): BoltMeta {
   // corrupt, try all sizes.
   else for (let size = pageBytesMin; size <= pageBytesMax && found.length === 0; size *= 2) tryReadMeta(size);
   const meta = found.sort((a, b) => (a.txid < b.txid ? 1 : a.txid > b.txid ? -1 : 0))[0];
-  if (meta === undefined) throw new BoltFormatError({ path, what: problem });
+  if (meta === undefined) throw new BoltFormatError({ path, what: problem, reason: 'noValidMetaPage' });
   if (!Number.isSafeInteger(meta.pages) || meta.pages < 3 || meta.root < 2 || meta.root >= meta.pages)
     throw new BoltFormatError({
       path,
@@ -296,13 +320,14 @@ class TreeCursor implements BoltCursor {
       start < boltPageHeaderBytes + boltElementHeaderBytes * frame.count ||
       start + keyBytes + valueBytes > run.length
     )
-      this.#fail(id, 'an entry extends beyond its page');
-    if (flags !== (this.#ofBuckets ? boltBucketLeafFlag : 0)) this.#fail(id, `an entry of kind ${flags} out of place`);
+      this.#fail(id, 'entryBeyondPage', 'an entry extends beyond its page');
+    if (flags !== (this.#ofBuckets ? boltBucketLeafFlag : 0))
+      this.#fail(id, 'unexpectedEntryKind', `an entry of kind ${flags} out of place`);
     if (
       !this.#isBelow(run, start, keyBytes) ||
       (this.#reader.onCorruption !== undefined && this.#isOutOfOrder(frame, start, keyBytes))
     )
-      this.#fail(id, 'keys out of order');
+      this.#fail(id, 'keysOutOfOrder', 'keys out of order');
     this.bytes = run;
     this.keyAt = start;
     this.#keyBytes = keyBytes;
@@ -340,14 +365,14 @@ class TreeCursor implements BoltCursor {
     const start = at + run.readUInt32LE(at);
     const keyBytes = run.readUInt32LE(at + 4);
     if (start < boltPageHeaderBytes + boltElementHeaderBytes * frame.count || start + keyBytes > run.length)
-      this.#fail(id, 'an entry extends beyond its page');
-    if (!this.#isBelow(run, start, keyBytes)) this.#fail(id, 'keys out of order');
+      this.#fail(id, 'entryBeyondPage', 'an entry extends beyond its page');
+    if (!this.#isBelow(run, start, keyBytes)) this.#fail(id, 'keysOutOfOrder', 'keys out of order');
     const key = run.subarray(start, start + keyBytes);
     this.#visit(readU64(run, at + 8));
     const child = this.#stack[this.#stack.length - 1] as Frame;
     const first = child.count === 0 ? undefined : firstKey(child);
     if (first === undefined || compareBytes(first, key) < 0)
-      this.#fail(child.id, "keys are lower than the parent page's separator key");
+      this.#fail(child.id, 'keyBelowSeparator', "keys are lower than the parent page's separator key");
   }
 
   #visit(page: number): void {
@@ -355,27 +380,28 @@ class TreeCursor implements BoltCursor {
     const pages = run.length / this.#reader.meta.pageBytes;
     for (let i = page; i < page + pages; i++) {
       const bit = 1 << (i & 7);
-      if (((this.#seen[i >>> 3] as number) & bit) !== 0) this.#fail(i, 'is referenced twice');
+      if (((this.#seen[i >>> 3] as number) & bit) !== 0) this.#fail(i, 'pageReferencedTwice', 'is referenced twice');
       this.#seen[i >>> 3] = (this.#seen[i >>> 3] as number) | bit;
     }
     this.#push(page, run, false);
   }
 
   #push(id: number, run: Buffer, inline: boolean): void {
-    if (run.length < boltPageHeaderBytes) this.#fail(id, 'an inline bucket that is too short');
+    if (run.length < boltPageHeaderBytes) this.#fail(id, 'inlineBucketTooShort', 'an inline bucket that is too short');
     const flags = run.readUInt16LE(8);
     const count = run.readUInt16LE(10);
     const leaf = flags === BoltPageFlag.leaf;
-    if (!leaf && (flags !== BoltPageFlag.branch || inline)) this.#fail(id, `neither leaf nor branch (flags ${flags})`);
+    if (!leaf && (flags !== BoltPageFlag.branch || inline))
+      this.#fail(id, 'unexpectedPageKind', `neither leaf nor branch (flags ${flags})`);
     if (boltPageHeaderBytes + boltElementHeaderBytes * count > run.length)
-      this.#fail(id, `${count} entries, more than fit`);
-    if (!leaf && count === 0) this.#fail(id, 'a branch without children');
-    if (this.#stack.length >= depthMax) this.#fail(id, 'the tree is too deep');
+      this.#fail(id, 'tooManyEntries', `${count} entries, more than fit`);
+    if (!leaf && count === 0) this.#fail(id, 'emptyBranch', 'a branch without children');
+    if (this.#stack.length >= depthMax) this.#fail(id, 'treeTooDeep', 'the tree is too deep');
     this.#stack.push({ id, run, leaf, count, index: 0 });
   }
 
-  #fail(page: number, what: string): never {
-    throw new BoltFormatError({ path: this.#reader.path, page, what });
+  #fail(page: number, reason: string, what: string): never {
+    throw new BoltFormatError({ path: this.#reader.path, page, what, reason });
   }
 }
 

@@ -79,14 +79,14 @@ class BoltRows implements RowScan {
   #read(cursor: BoltCursor): RevisionRow | BoltFormatError {
     const { bytes, keyAt, keyBytes, value } = cursor;
     if (!isRevisionKey(bytes, keyAt, keyBytes))
-      return this.#error(`${Buffer.from(cursor.key).toString('hex')} is not a valid revision`);
+      return this.#error('invalidRevisionKey', `${Buffer.from(cursor.key).toString('hex')} is not a valid revision`);
     const main = readRevisionKeyMain(bytes, keyAt);
     const sub = readRevisionKeySub(bytes, keyAt);
     const tombstone = keyBytes === tombstoneKeyBytes;
     if (main < this.#main || main > mainMax || sub > subMax || (main === this.#main && sub <= this.#sub))
-      return this.#error(`revision ${main}.${sub} cannot follow ${this.#main}.${this.#sub}`);
+      return this.#error('revisionOutOfSequence', `revision ${main}.${sub} cannot follow ${this.#main}.${this.#sub}`);
     if (!isEncodedKeyValue(value, tombstone))
-      return this.#error(`revision ${main}.${sub} is not a valid key-value record`);
+      return this.#error('invalidKeyValue', `revision ${main}.${sub} is not a valid key-value record`);
     this.#main = main;
     this.#sub = sub;
     return { main, sub, tombstone, value };
@@ -94,8 +94,8 @@ class BoltRows implements RowScan {
 
   close(): void {}
 
-  #error(what: string): BoltFormatError {
-    return new BoltFormatError({ path: this.#path, what: `bucket key: ${what}` });
+  #error(reason: string, what: string): BoltFormatError {
+    return new BoltFormatError({ path: this.#path, what: `bucket key: ${what}`, reason });
   }
 }
 

@@ -99,5 +99,9 @@ function checkMeta(store: StoreContent, key: Uint8Array, value: Uint8Array): voi
     (name === 'consistent_index' || name === 'term') &&
     (value.length !== 8 || value[0] !== 0 || (value[1] as number) > 0x1f);
   if (wrong)
-    throw new BoltFormatError({ path: store.path, what: `bucket meta: ${name} is not a valid raft index or term` });
+    throw new BoltFormatError({
+      path: store.path,
+      what: `bucket meta: ${name} is not a valid raft index or term`,
+      reason: 'invalidRaftPosition',
+    });
 }

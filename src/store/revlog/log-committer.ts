@@ -447,7 +447,11 @@ export class LogCommitter {
     } catch (error) {
       if (!(error instanceof DiskError) || isBuild || old.end >= segmentBytesLimit) throw error;
       this.leaveError = error;
-      housekeeping.rest('continuing in the last log segment: the next one cannot be created', error);
+      housekeeping.rest(
+        'segmentNotCreated',
+        'continuing in the last log segment: the next one cannot be created',
+        error,
+      );
       return;
     }
     this.leaveError = undefined;

@@ -134,7 +134,11 @@ export class StoreComponents {
     if (loaded !== undefined) replay.fromCheckpoint(loaded.state, loaded.directory);
     else if (fresh) this.commits.startLog(this.log.tail);
     else {
-      this.options.log.warn('rebuilding the index from the revision log', { path: this.dir, reason: lost });
+      this.options.log.warn('rebuilding the index from the revision log', {
+        event: 'rebuildingIndex',
+        path: this.dir,
+        reason: lost,
+      });
       replay.everything();
       this.options.log.info('rebuilt the index', { path: this.dir, rows: this.state.liveRows });
     }

@@ -51,7 +51,7 @@ export interface Checkpoints {
 export interface Housekeeping {
   readonly thread: DiskThread;
   readonly isBackingOff: boolean;
-  rest(what: string, error: DiskError): void;
+  rest(event: string, what: string, error: DiskError): void;
 }
 
 /** See `SegmentRewriteScheduler`. */

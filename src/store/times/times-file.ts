@@ -105,10 +105,14 @@ export class RevisionTimesFile {
         return table;
       }
       if (readAll(bytes, table)) this.#idMs = bytes.readDoubleLE(24);
-      else log.warn('the times of revisions are corrupt; some are unknown', { path });
+      else log.warn('the times of revisions are corrupt; some are unknown', { event: 'revisionTimesCorrupt', path });
     } catch (error) {
       if (!(error instanceof DiskError || error instanceof ProtoDecodeError)) throw error;
-      log.warn('the times of revisions cannot be read; they are unknown', { path, error: error.message });
+      log.warn('the times of revisions cannot be read; they are unknown', {
+        event: 'revisionTimesUnreadable',
+        path,
+        error: error.message,
+      });
       return new RevisionTimesTable();
     }
     return table;
@@ -209,10 +213,7 @@ export class RevisionTimesFile {
     const { log, path, clock } = this.#options;
     log.warn(
       'the times of revisions cannot be saved; after a restart, the times of revisions written since the last save may be unknown',
-      {
-        path,
-        error: error.message,
-      },
+      { event: 'revisionTimesNotSaved', path, error: error.message },
     );
     this.#retryAtMs = clock.mono() + retryDelayMs;
     this.#hasFailed = true;

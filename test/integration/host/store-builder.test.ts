@@ -50,10 +50,10 @@ describe('the missing index of a store', () => {
 
   it('is there when the builder says so', async () => {
     const dir = await make('without-index');
-    const lines: string[] = [];
-    const log: Log = { ...silentLog, warn: (message) => void lines.push(message) };
+    const lines: unknown[] = [];
+    const log: Log = { ...silentLog, warn: (_, fields) => void lines.push(fields?.['event']) };
     await createIndexBuilder({ unsafeNoFsync: false })(dir, log);
-    expect(lines).toEqual(['rebuilding the index from the revision log']);
+    expect(lines).toEqual(['rebuildingIndex']);
     expect(hasCheckpoint(new RealDisk(), dir)).toBe(true);
     expect(await readSnapshotStatus(toolOn(new RealDisk()), dir)).toMatchObject({ revision: 6, totalKey: 3 });
   });

@@ -36,6 +36,7 @@ import { ModelBackend } from '../../unit/server/mvcc/model-backend.ts';
 import { LoneMember } from '../../unit/server/services/lone-member.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { until } from '../../support/wait.mjs';
+import { mentioning } from '../../support/error-reason.ts';
 
 const top = join(import.meta.dirname, '../../..');
 const b = (text: string): Uint8Array => Buffer.from(text, 'latin1');
@@ -206,7 +207,7 @@ describe('logins', () => {
       (_, r) => (hashed = r?.authUserAdd?.hashedPassword ?? ''),
     );
     expect(Buffer.from(hashed, 'base64').toString()).toContain('$2a$10$');
-    expect(lines.shift()).toEqual(['the password is shorter than 8 characters', { 'user-name': 'u' }]);
+    expect(lines.shift()).toEqual([mentioning(8), { event: 'shortPassword', 'user-name': 'u' }]);
     store.prepare({ authUserAdd: { name: 'u', password: 'long enough' } }, () => undefined);
     expect(lines).toEqual([]);
     for (const name of ['root', 'u'])

@@ -9,6 +9,7 @@ import { RealDisk } from '../../../src/host/disk/real-disk.ts';
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
 import { freePorts } from '../../support/free-ports.mjs';
 import { sleep, until } from '../../support/wait.mjs';
+import { withReason } from '../../support/error-reason.ts';
 
 const value = async (m: EmbeddedMember): Promise<string | undefined> => {
   const kv = (await m.client.get('k')).kvs[0];
@@ -141,13 +142,11 @@ describe('startMember', () => {
     const dataDir = mkdtempSync(join(tmpdir(), 'tsetcd-embed-'));
     try {
       const first = await start({ dataDir });
-      await expect(start({ dataDir: `${dataDir}/.` })).rejects.toThrow(
-        'in use by a member of this process: close() it first',
-      );
+      await expect(start({ dataDir: `${dataDir}/.` })).rejects.toThrow(withReason('dataDirOpenInProcess', 'close()'));
       await first.close();
       // Somebody else may have it now.
       const other = new RealDisk().lock(`${dataDir}/member/lock`);
-      await expect(start({ dataDir })).rejects.toThrow('in use by another process');
+      await expect(start({ dataDir })).rejects.toThrow(withReason('dataDirInUse'));
       other?.release();
       await start({ dataDir });
     } finally {

@@ -12,8 +12,7 @@ afterEach(() => cluster.remove());
 
 const ended = 'data-dir used by this member must be removed';
 /** The same after a forced start: the directory may have writes that are nowhere else. */
-const endedByForce =
-  'another member was forced into a new cluster (--force-new-cluster, cluster rescue), and has removed this one. Keep the data directory';
+const endedByForce = '"event":"removedByForcedCluster"';
 
 /** Starts three members, and cuts the last one off. */
 async function apart(last: Kind = 'tsetcd'): Promise<readonly [MemberProcess, MemberProcess, MemberProcess]> {
@@ -59,7 +58,7 @@ async function restart(members: readonly MemberProcess[], signal?: 'SIGKILL'): P
 
 /** Waits until the members have been told by the last one that they were removed. */
 async function toldWrong(members: readonly MemberProcess[]): Promise<void> {
-  const told = 'another member says that this one was removed';
+  const told = '"event":"removalNoticeIgnored"';
   await until(
     'the members to be told',
     () => members.every((m) => [told, ended, endedByForce].some((text) => m.log.includes(text))),
@@ -173,7 +172,7 @@ it('a rescued member does not start when they have come back before anything was
   expect(await c.exit).toMatchObject({ code: 1 });
   const again = await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members']);
   expect([again.code, again.stderr]).toEqual([1, expect.stringContaining('the cluster has a leader')]);
-  expect(c.log).toContain(`that the rescue kept: ${dataDir}.before-rescue,`);
+  expect(c.log).toContain(` ${dataDir}.before-rescue,`);
   // Its supervisor starts it again, just when it does not reach them.
   for (const name of ['m0', 'm1']) await cluster.net?.shut(name);
   c.spawn();
@@ -209,7 +208,8 @@ it('a rescued directory does not start after its member has returned to them wit
   renameSync(`${dataDir}.rescued`, dataDir);
   c.spawn();
   expect(await c.exit).toMatchObject({ code: 1 });
-  expect(c.log).toContain(`Start it with --data-dir ${copy}.`);
+  expect(c.log).toContain(`--data-dir ${copy}.`);
+  expect(c.log).toContain('"reason":"rescueOutdated"');
 }, 300_000);
 
 it('a member that was removed while it was down ends', async () => {

@@ -27,9 +27,8 @@ it('a member does not mix its data with that of a cluster founded again, and can
 
   last.spawn();
   expect(await last.exit).toEqual({ code: 20, signal: null });
-  expect(last.log).toContain(
-    `the other members have bootstrapped this cluster again, without the data in ${last.options.dataDir}`,
-  );
+  expect(last.log).toContain('"reason":"clusterRebootstrapped"');
+  expect(last.log).toContain(`tsetcd cluster rescue ${last.options.dataDir}`);
   const rescue = () =>
     run(process.execPath, [program, 'cluster', 'rescue', last.options.dataDir, '--yes', `--endpoints=${a.endpoint}`]);
   const early = await rescue();

@@ -96,7 +96,7 @@ describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (
     for (const m of cluster.members.slice(0, 2)) await m.ready();
     last.spawn();
     expect(await last.exit).toEqual({ code: 20, signal: null });
-    expect(last.log).toContain('restored from another backup');
+    expect(last.log).toContain('"reason":"othersLackBackup"');
   }, 300_000);
 
   it('two members that start after the only restored one get its data', async () => {
@@ -115,7 +115,7 @@ describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (
     await runs(last);
     for (const m of cluster.members.slice(0, 2)) m.spawn();
     expect(await last.exit).toEqual({ code: 20, signal: null });
-    expect(last.log).toContain('this one lacks data from it');
+    expect(last.log).toContain('"reason":"memberLacksBackup"');
     for (const m of cluster.members.slice(0, 2)) await m.ready();
     expect(await valueOn(a, 'old')).toBe('value');
     // Nor while they are away: with others like it, it would elect a leader.
@@ -138,6 +138,6 @@ describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (
       last.spawn({ ETCD_SNAPSHOT_COUNT: '10' });
       expect(await last.exit).toEqual({ code: 20, signal: null });
     }
-    expect(last.log).toContain('the others are running without that data');
+    expect(last.log).toContain('"reason":"othersLackBackup"');
   }, 300_000);
 });

@@ -18,6 +18,7 @@ import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/lo
 import { freePorts, oneMember, program, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { startOn } from './in-process.ts';
+import { mentioning, withReason } from '../../support/error-reason.ts';
 
 const place = scratch();
 
@@ -154,7 +155,9 @@ describe('the data directory (D-14, F-12)', () => {
     client.close();
   });
 
-  const refused = async (dataDir: string): Promise<{ status: number | null; error: string }> => {
+  const refused = async (
+    dataDir: string,
+  ): Promise<{ status: number | null; error: string; reason: string | undefined }> => {
     const [client = 0, peer = 0] = await freePorts(2);
     const urls = [
       '--listen-client-urls',
@@ -164,18 +167,20 @@ describe('the data directory (D-14, F-12)', () => {
     ];
     const args = [program, 'server', '--data-dir', dataDir, ...urls, '--listen-peer-urls', `http://127.0.0.1:${peer}`];
     const r = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 20_000 });
-    return {
-      status: r.status,
-      error: (JSON.parse(r.stderr.trim().split('\n').at(-1) ?? '') as { error: string }).error,
+    const { error, reason } = JSON.parse(r.stderr.trim().split('\n').at(-1) ?? '') as {
+      error: string;
+      reason?: string;
     };
+    return { status: r.status, error, reason };
   };
 
   it('is one process’s: a second one is refused, in this process too, and changes nothing', async () => {
     expect(await refused(member.options.dataDir)).toEqual({
       status: 1,
-      error: expect.stringContaining('in use by another process') as string,
+      error: mentioning(member.options.dataDir),
+      reason: 'dataDirInUse',
     });
-    await expect(startMember({ dataDir: member.options.dataDir })).rejects.toThrow('in use by another process');
+    await expect(startMember({ dataDir: member.options.dataDir })).rejects.toThrow(withReason('dataDirInUse'));
     const client = connect({ endpoints: [member.endpoint] });
     expect(await client.getText('k')).toBe('v');
     client.close();

@@ -121,7 +121,7 @@ it('a restored member goes on alone when one of the former cluster returns', { t
     await c.client(founder).put('written', 'since the restore');
 
     late.spawn();
-    await expect.poll(() => founder.log, { timeout: 60_000 }).toContain('refusing a member of the former cluster');
+    await expect.poll(() => founder.log, { timeout: 60_000 }).toContain('"event":"formerMemberRefused"');
     await founder.stop('SIGKILL');
     await founder.start();
     expect((await c.client(founder).get('written')).kvs).toHaveLength(1);
@@ -149,7 +149,7 @@ it('a copy of the data of a member that runs is refused', { timeout: 180_000 }, 
       });
       copy.spawn();
       expect(await copy.exit).toEqual({ code: 1, signal: null });
-      expect(copy.log).toMatch(/member [0-9a-f]+ is already running at http:/);
+      expect(copy.log).toMatch(/member [0-9a-f]+ .*http:.*"reason":"dataDirCopied"/);
     }
   } finally {
     await c.remove();

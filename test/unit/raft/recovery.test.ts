@@ -5,6 +5,7 @@ import { RaftStateError, recoverRaftState } from '../../../src/raft/recovery.ts'
 import type { Entry, HardState } from '../../../src/raft/types.ts';
 import { configOf } from './one-member.ts';
 import { confStateWith, entries, entry, voters } from './support.ts';
+import { withReason } from '../../support/error-reason.ts';
 
 const hardState = (term: number, vote: bigint, commit: number): HardState => ({ term, vote, commit });
 const change = (index: number, term = 1): Entry => entry(index, term, new Uint8Array(0), 1);
@@ -63,12 +64,16 @@ test.each<[string, Entry[], number]>([
   expect(recovered(initial)).toMatchObject({ committed });
 });
 
-test.each<[string, Partial<RaftConfig['initial']>, string]>([
-  ['was committed', { hardState: hardState(1, 0n, 3) }, 'committed up to 3, but the log ends at 2'],
-  ['was applied', { applied: 3 }, 'applied up to 3, but the log ends at 2'],
-  ['stands between others', { entries: [entry(1, 1), entry(3, 1)] }, 'entry 3 stands where 2 belongs'],
-  ['lies behind the snapshot', { snapshotIndex: 1 }, 'entry 1 stands where 2 belongs'],
-  ['says who the members are', { confState: confStateWith({ learners: [1n] }) }, 'bad configuration: no voters'],
+test.each<[string, Partial<RaftConfig['initial']>, Error]>([
+  ['was committed', { hardState: hardState(1, 0n, 3) }, withReason('commitBeyondLog', 3, 2)],
+  ['was applied', { applied: 3 }, withReason('appliedBeyondLog', 3, 2)],
+  ['stands between others', { entries: [entry(1, 1), entry(3, 1)] }, withReason('entryOutOfSequence', 'entry 3', 2)],
+  ['lies behind the snapshot', { snapshotIndex: 1 }, withReason('entryOutOfSequence', 'entry 1', 2)],
+  [
+    'says who the members are',
+    { confState: confStateWith({ learners: [1n] }) },
+    withReason('invalidConfState', 'no voters'),
+  ],
 ])('a member does not start when that is missing which %s', (_, initial, problem) => {
   const start = (): object => recovered({ hardState: hardState(1, 0n, 2), entries: entries(1, 1, 1), ...initial });
   expect(start).toThrow(RaftStateError);

@@ -141,7 +141,7 @@ export class CheckpointSchedule {
     // A failed checkpoint loses no data, since the log contains everything. But the next checkpoint is larger, and a
     // restart before then replays more.
     this.bytesSince += this.#bytesMax;
-    this.#parts.housekeeping.rest('writing index checkpoints is paused', error);
+    this.#parts.housekeeping.rest('checkpointsPaused', 'writing index checkpoints is paused', error);
     this.#abortRun(error);
     // Callers that requested a checkpoint while this one was running, such as a graceful shutdown, need another one.
     if (this.#pendingRequests.length > 0 && !this.#parts.isDisposed) this.#parts.commits.defer();
@@ -163,7 +163,7 @@ export class CheckpointSchedule {
       this.writeNow(commit, end);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      this.#parts.housekeeping.rest('writing index checkpoints is paused', error);
+      this.#parts.housekeeping.rest('checkpointsPaused', 'writing index checkpoints is paused', error);
     }
   }
 

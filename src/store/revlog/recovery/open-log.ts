@@ -171,7 +171,13 @@ function chooseSegments(dir: string, found: Segment[]): { chosen: Segment[]; lef
       chosen.push(f);
       next = f.last + 1;
     } else if (f.last < next) leftovers.push(f);
-    else throw new StoreCorruptError({ path: dir, offset: 0, what: `segment ${next} of the revision log is missing` });
+    else
+      throw new StoreCorruptError({
+        path: dir,
+        offset: 0,
+        what: `segment ${next} of the revision log is missing`,
+        reason: 'segmentMissing',
+      });
   }
   return { chosen, leftovers };
 }
@@ -310,12 +316,20 @@ function loadRows(options: OpenLogOptions, f: LogSegmentFile, next: LogSegmentFi
     // A segment that was never rewritten can be used without its trailer: count its rows.
     const expected = next.header.before;
     if (expected.segment !== f.last || expected.offset > f.file.size())
-      throw new StoreCorruptError({ path: f.path, offset: f.file.size(), what: 'segment truncated' });
+      throw new StoreCorruptError({
+        path: f.path,
+        offset: f.file.size(),
+        what: 'segment truncated',
+        reason: 'segmentTruncated',
+      });
     f.end = expected.offset;
   } else f.end = findEndWithoutTrailer(options, f);
   rebuildRowStats(f, options.toleratesCorruption);
   f.sealed = true;
-  options.log.warn('a log segment had no readable trailer; its rows were recounted', { path: f.path });
+  options.log.warn('a log segment had no readable trailer; its rows were recounted', {
+    event: 'segmentRecounted',
+    path: f.path,
+  });
 }
 
 /** Rebuilds a file's row statistics and directory from its records. */
@@ -369,6 +383,7 @@ function checkEnds(files: readonly LogSegmentFile[]): void {
         path: before.path,
         offset: before.end,
         what: `segment does not end where the next one says (${sealedAt.offset})`,
+        reason: 'segmentEndMismatch',
       });
   }
 }

@@ -326,6 +326,7 @@ class FileRun implements SortedEntryRun {
         path,
         offset,
         what: 'a temporary file of the index was not read as it was written; start again',
+        reason: 'sortFileCorrupt',
       });
     this.bytes = b;
     this.view = toDataView(b);

@@ -41,14 +41,20 @@ export class DiskHousekeeping {
     return this.#pause !== undefined;
   }
 
-  rest(what: string, error: DiskError): void {
+  rest(event: string, what: string, error: DiskError): void {
     const { clock, options, failure, isDisposed, fail } = this.#parts;
     if (failure !== undefined || isDisposed) return;
     if (error.op === 'thread') return fail(error);
     const now = clock.mono();
     if (now - (this.#loggedAtMs.get(what) ?? -Infinity) >= logIntervalMs) {
       this.#loggedAtMs.set(what, now);
-      options.log.warn(what, { path: error.path, op: error.op, code: error.code, 'retry-every': `${pauseMs / 1000}s` });
+      options.log.warn(what, {
+        event,
+        path: error.path,
+        op: error.op,
+        code: error.code,
+        'retry-every': `${pauseMs / 1000}s`,
+      });
     }
     this.#pause ??= clock.after(pauseMs, () => {
       this.#pause = undefined;
@@ -71,7 +77,7 @@ export class DiskHousekeeping {
       (error) => {
         if (error === undefined || error.code === 'ENOENT') return;
         this.#unremoved.push(path);
-        this.rest('a replaced log segment has not been removed yet', error);
+        this.rest('segmentNotRemoved', 'a replaced log segment has not been removed yet', error);
       },
     );
   }

@@ -76,7 +76,7 @@ export class SegmentRewriteScheduler {
     const { housekeeping, options, dead, dir, clock } = this.#parts;
     const report = options.log;
     if (this.#isOver || error instanceof IndexRebuildNeededError) return;
-    if (error instanceof DiskError) housekeeping.rest('rewriting log segments is paused', error);
+    if (error instanceof DiskError) housekeeping.rest('rewritesPaused', 'rewriting log segments is paused', error);
     else if (error instanceof StoreCorruptError) {
       report.error('a log segment cannot be rewritten', {
         path: error.path,

@@ -161,7 +161,12 @@ class SegmentRewrite {
     const b = bytes <= sliceBytes ? this.#in.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes);
     const n = file.read(b, this.#offset);
     if (n !== bytes)
-      throw new StoreCorruptError({ path: file.path, offset: this.#offset + n, what: 'segment truncated' });
+      throw new StoreCorruptError({
+        path: file.path,
+        offset: this.#offset + n,
+        what: 'segment truncated',
+        reason: 'segmentTruncated',
+      });
     return b;
   }
 

@@ -14,11 +14,11 @@ const a = authority.issue('a');
 const b = authority.issue('b');
 const [certFile, keyFile, crlFile] = [`${place.dir}/cert`, `${place.dir}/key`, `${place.dir}/crl`];
 
-const told: string[] = [];
+const told: unknown[] = [];
 const log: Log = {
   ...silentLog,
   info: (message) => void told.push(message),
-  warn: (message) => void told.push(message),
+  warn: (_, fields) => void told.push(fields?.['event']),
 };
 let now: number;
 beforeEach(() => {
@@ -72,7 +72,7 @@ describe('files that were still for a while', () => {
 
   it('that are broken are told of once for each reason', () => {
     const listener = filesOf().listenerTls();
-    const failed = 'failed to reload TLS files; continuing with the previously loaded ones';
+    const failed = 'tlsReloadFailed';
     change(certFile, 'junk');
     listener.refresh();
     change(certFile, 'junk');

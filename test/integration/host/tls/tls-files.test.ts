@@ -8,6 +8,7 @@ import { ensureSelfSignedCert } from '../../../../src/host/tls/self-signed.ts';
 import { findNamesInHostsFile, TlsFiles, type TlsFilesOptions } from '../../../../src/host/tls/tls-files.ts';
 import { Authority } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const place = scratch();
 const authority = new Authority(`${place.dir}/ca`);
@@ -46,19 +47,22 @@ describe('files of a listener', () => {
     [{ keyFile: '/nowhere/k' }, 'open /nowhere/k: no such file or directory'],
     [{ certFile: a.key }, /failed to find certificate PEM data in .*a.key, but did find a private key/],
     [{ keyFile: a.cert }, /found a certificate rather than a key in .*a.pem/],
-    [{ keyFile: '/dev/null' }, 'tls: failed to find any PEM data of a private key in /dev/null: the file is empty'],
-    [{ certFile: '/dev/null' }, 'tls: failed to find any PEM data of a certificate in /dev/null: the file is empty'],
-    [{ keyFile: locked }, /locked.key is encrypted, and a member cannot ask for its passphrase/],
-    [{ keyFile: torn }, /torn.key is corrupt/],
+    [{ keyFile: '/dev/null' }, withReason('noKeyPem', 'tls: failed to find any PEM data', '/dev/null', 'empty')],
+    [
+      { certFile: '/dev/null' },
+      withReason('noCertificatePem', 'tls: failed to find any PEM data', '/dev/null', 'empty'),
+    ],
+    [{ keyFile: locked }, withReason('keyEncrypted', 'locked.key')],
+    [{ keyFile: torn }, withReason('keyCorrupt', 'torn.key')],
     [{ clientCertFile: b.cert, clientKeyFile: b.cert }, /found a certificate rather than a key in .*b.pem/],
-    [{ trustedCaFile: a.key }, /it contains no CA certificate/],
+    [{ trustedCaFile: a.key }, withReason('noCaCertificate', a.key)],
     [{ clientCertFile: b.cert }, /^ClientKeyFile and ClientCertFile must both be present or both absent/],
     [{ clientCertFile: b.cert, clientKeyFile: a.key }, 'tls: private key does not match public key'],
     [
       { allowedCommonNames: ['x', 'z'], allowedHostnames: ['y'] },
       'mutually exclusive (cns=["x" "z"], hostnames=["y"])',
     ],
-  ] as [Partial<TlsFilesOptions>, string | RegExp][])('cannot be %j', (over, message) => {
+  ] as [Partial<TlsFilesOptions>, string | RegExp | Error][])('cannot be %j', (over, message) => {
     expect(() => new TlsFiles(options(over))).toThrow(message);
   });
 

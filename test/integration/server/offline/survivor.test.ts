@@ -31,6 +31,8 @@ import {
   toolOn,
   tree,
 } from '../../../unit/server/offline/harness.ts';
+import { outdatedDataCopyMessage } from '../../../../src/server/fencing/start-checks.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const url = (name: string): string => `http://10.0.0.${name.slice(1)}:2380`;
 const initialCluster = ['m1', 'm2', 'm3'].map((name) => `${name}=${url(name)}`).join(',');
@@ -127,21 +129,21 @@ describe('a look at a directory', () => {
     const other = { initialCluster, initialClusterToken: 'other', initialAdvertisePeerUrls: url('m1') };
     await restoreSnapshot(tool, { ...restoreDefaults, ...other, name: 'm1', dataDir: '/other', walDir: '/other-wal' });
     await expect(readSurvivingMember(tool, dir, '/other-wal')).rejects.toThrow(
-      'the log in /other-wal does not belong to /m1',
+      withReason('walOfAnotherMember', '/other-wal', '/m1'),
     );
   });
 
   it.each([
-    ['', { index: 6, term: 2 }, 'ends at index 5, which is behind the store (6)'],
-    ['/wal', { index: 6, term: 2 }, 'Give the --wal-dir that this member has run with'],
-    ['/wal', { index: 5, term: 3 }, 'Give the --wal-dir that this member has run with'],
-  ])('refuses a log with which the member would not start: %j, store at %j', async (walDir, position, text) => {
+    ['', { index: 6, term: 2 }, withReason('walBehindStore', 'index 5', 6)],
+    ['/wal', { index: 6, term: 2 }, withReason('walOfAnotherMember', '--wal-dir')],
+    ['/wal', { index: 5, term: 3 }, withReason('walOfAnotherMember', '--wal-dir')],
+  ])('refuses a log with which the member would not start: %j, store at %j', async (walDir, position, error) => {
     const dir = await member('m1', [1, 2], 3, walDir);
     const backend = openAt(disk, `${dir}/member/snap/db.store`);
     backend.setConsistentIndex(position.index, position.term);
     await backend.close();
     const seen = readSurvivingMember(tool, dir, walDir);
-    await expect(seen).rejects.toThrow(text);
+    await expect(seen).rejects.toThrow(error);
     await expect(seen).rejects.toThrow('tsetcd util snapshot restore /m1/member/snap/db --skip-hash-check');
   });
 
@@ -149,7 +151,7 @@ describe('a look at a directory', () => {
     const dir = await member('m1', []);
     for (const inside of ['member', 'member/snap/db', 'member/wal/'])
       await expect(readSurvivingMember(tool, `${dir}/${inside}`, '')).rejects.toMatchObject({
-        hint: 'give the data directory itself: /m1',
+        hint: expect.stringMatching(/ \/m1$/) as string,
       });
     await expect(readSurvivingMember(tool, '/none', '')).rejects.toMatchObject({
       hint: expect.stringContaining('--data-dir') as string,
@@ -256,7 +258,7 @@ describe('one that goes on alone', () => {
   it('is alone already when its disk is too full for the notes about that, and says so', async () => {
     await member('m1', [1, 2], 3);
     disk.mkdir('/m1/member/sole-by-choice.tmp', 0o700);
-    await expect(forceSingleMemberCluster(tool, options)).rejects.toThrow('run the command again');
+    await expect(forceSingleMemberCluster(tool, options)).rejects.toThrow(withReason('rescueMarkerNotWritten'));
     expect((await readSurvivingMember(tool, '/m1', '')).removed.size).toBe(2);
   });
 
@@ -333,9 +335,9 @@ describe('one that goes on alone', () => {
       disk.removeTree('/m1.before-rescue');
       disk.rename('/used', '/m1.before-rescue');
       await expect(readSurvivingMember(tool, '/m1', '')).rejects.toThrow(
-        'the member has run with the copy /m1.before-rescue.',
+        withReason('rescueOutdated', '/m1.before-rescue.'),
       );
-      await expect(readSurvivingMember(tool, '/m1', '')).rejects.toThrow('But if /m1 was restored from a backup');
+      await expect(readSurvivingMember(tool, '/m1', '')).rejects.toThrow(outdatedDataCopyMessage('/m1'));
       expect(await readSurvivingMember(tool, '/m1.before-rescue', '')).toMatchObject({ lastIndex: 3 + terms.length });
       // Each has writes of its own now.
       await serve('/m1');

@@ -106,7 +106,7 @@ describe('a torn tail', () => {
     if (opened instanceof WalError) throw opened;
     expect(opened.lastIndex).toBe(4);
     expect(m.disk.list(dir)).toEqual([firstName]);
-    expect(m.warnings).toContain('failed to keep a copy of the torn WAL segment');
+    expect(m.warnings).toContain('tornSegmentNotKept');
     await closed(m, opened.wal);
   });
 

@@ -417,7 +417,7 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
       second.spawn();
       // A directory that was etcd's from the first is refused in any case.
       expect((await second.exit)?.code).toBe(kind === 'etcd' ? 20 : 1);
-      expect(second.log).toContain(kind === 'etcd' ? 'tsetcd util migrate-from-etcd' : 'in use by another process');
+      expect(second.log).toContain(kind === 'etcd' ? 'tsetcd util migrate-from-etcd' : '"reason":"dataDirInUse"');
       await stop(running);
     }
 

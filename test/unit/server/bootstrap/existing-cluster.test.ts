@@ -14,6 +14,7 @@ import {
 import { openAt } from '../offline/harness.ts';
 import { clock, configOf } from './harness.ts';
 import type { ClusterMember } from '../../../../src/server/membership/member-json.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const a: ClusterMember = {
   id: 0xan,
@@ -102,7 +103,11 @@ describe('a member that joins', () => {
 
   it('is refused when the cluster knows it as started: it has forgotten what it promised', async () => {
     await expect(join({ members: [a, started], gone: started.peerUrls })).rejects.toThrow(
-      /member b has already been bootstrapped.*etcdctl member remove b; etcdctl member add b --peer-urls=http:\/\/10.0.0.2:2380/,
+      withReason(
+        'dataLost',
+        'member b has already been bootstrapped',
+        'etcdctl member remove b; etcdctl member add b --peer-urls=http://10.0.0.2:2380',
+      ),
     );
     // Of a cluster that was restored with its names, and never started.
     expect(await join({ members: [a, { ...b, name: 'b' }] })).toMatchObject({ memberId: 0xbn });
@@ -110,13 +115,15 @@ describe('a member that joins', () => {
 
   it('is not told to remove members from a cluster without a leader, which cannot do that', async () => {
     const refused = join({ members: [a, started], gone: started.peerUrls, serves: false });
-    await expect(refused).rejects.toThrow(/has already been bootstrapped.*no leader.*tsetcd cluster rescue/);
+    await expect(refused).rejects.toThrow(
+      withReason('dataLostWithoutLeader', 'has already been bootstrapped', 'tsetcd cluster rescue'),
+    );
     await expect(refused).rejects.not.toThrow('member remove');
   });
 
   it('is not told to remove itself while it runs with its data on another machine', async () => {
     const refused = join({ members: [a, started] });
-    await expect(refused).rejects.toThrow('member b is already running at http://10.0.0.2:2380 with its data');
+    await expect(refused).rejects.toThrow(withReason('memberRunningElsewhere', 'member b', 'http://10.0.0.2:2380'));
     await expect(refused).rejects.not.toThrow('member remove');
   });
 
@@ -129,7 +136,12 @@ describe('a member that joins', () => {
   it('stays away from a cluster whose entries it cannot read, or that cannot read its own', async () => {
     for (const cluster of ['3.4.0', '3.5.0'])
       await expect(join({ cluster })).rejects.toThrow(
-        `incompatible with current running cluster: the cluster is at version ${cluster.slice(0, 3)}, whose members cannot run in one cluster with members of 3.7`,
+        withReason(
+          'clusterVersionIncompatible',
+          'incompatible with current running cluster',
+          cluster.slice(0, 3),
+          '3.7',
+        ),
       );
     expect(await join({ cluster: '3.6.0' })).toMatchObject({ memberId: 0xbn });
   });
@@ -152,7 +164,7 @@ describe('a member of a new cluster', () => {
     const asked: string[][] = [];
     const lost = { ...known, clientUrls: started.clientUrls };
     await expect(join({ members: [a, lost], gone: lost.peerUrls, asked }, [isNew])).rejects.toThrow(
-      `member ${formatIdAsHex(own)} has already been bootstrapped, but its data directory is empty`,
+      withReason('dataLost', `member ${formatIdAsHex(own)} has already been bootstrapped`),
     );
     expect(asked).toEqual([['http://10.0.0.1:2380']]);
   });
@@ -170,7 +182,7 @@ describe('a member of a new cluster', () => {
 
   it('is refused when it was added to a running cluster, which waits for it', async () => {
     await expect(join({ members: [a, b] }, [isNew])).rejects.toThrow(
-      /added to it as b: start it with --initial-cluster-state=existing/,
+      withReason('memberAddedToRunningCluster', ' b:', '--initial-cluster-state=existing'),
     );
   });
 
@@ -215,7 +227,7 @@ describe('names in peer URLs', () => {
     await expect(join({}, [list.replaceAll(':2380', ':2381')], resolve)).rejects.toThrow('error validating peerURLs');
     await expect(
       join({}, ['--initial-cluster=a=http://two.example:2380,b=http://10.0.0.2:2380'], resolve),
-    ).rejects.toThrow('do not belong to any member');
+    ).rejects.toThrow('unmatched member while checking PeerURLs');
   });
 
   it('are not resolved where the text is the same, nor is localhost', async () => {

@@ -17,6 +17,7 @@ import { WAL } from '../../../../src/server/wal/wal.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { openAt } from '../offline/harness.ts';
 import { clock, configOf } from './harness.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const paths = resolveDataDirPaths({ dataDir: 'data', walDir: '' });
 const ids = { NodeID: 0xan, ClusterID: 0xcn };
@@ -222,31 +223,31 @@ describe('a start is refused', () => {
     backend.put('members', utf8Bytes(formatIdAsHex(0xan)), utf8Bytes(formatMemberJson(memberOf(0xan))));
     backend.setConsistentIndex(index, term);
   };
-  it.each<[string, Former, string]>([
+  it.each<[string, Former, string | Error]>([
     [
       'of a member that was removed',
       { store: (b) => (members(b), b.put('members_removed', utf8Bytes('a'), utf8Bytes('removed'))) },
-      'the member has been permanently removed from the cluster (ID a)',
+      withReason('memberRemoved', 'the member has been permanently removed from the cluster', 'ID a'),
     ],
     [
       'when the log ends before the store',
       { store: (b) => members(b, 6, 3) },
-      'the WAL in data/member/wal ends at raft index 5, which is behind the store (6)',
+      withReason('walBehindStore', 'data/member/wal', 'index 5', 6),
     ],
     [
       'when log and store tell of different terms',
       { store: (b) => members(b, 4, 1) },
-      'raft index 4 has term 1 in the store and 2 in the WAL',
+      withReason('walStoreMismatch', 'index 4', 'term 1', 2),
     ],
     [
       'when they do so behind a snapshot',
       { snapshot: { index: 2, term: 1, confState: confStateOf(0xan) }, store: (b) => members(b, 4, 1) },
-      'raft index 4 has term 1 in the store and 2 in the WAL',
+      withReason('walStoreMismatch', 'index 4', 'term 1', 2),
     ],
     [
       'when the store lags behind the snapshot',
       { entries: log, snapshot: { index: 5, term: 3, confState: confStateOf(0xan) } },
-      'the store reaches raft index 4, but the newest snapshot is at index 5',
+      withReason('storeBehindSnapshot', 'index 4', 'index 5'),
     ],
     [
       'on data of a newer cluster',
@@ -327,7 +328,11 @@ describe('a first start that was cut off before its first entry', () => {
       { NodeID: 0xan, ClusterID: clusterId },
     ])
       await expect((await left({ ids: other, ...nothing })).start()).rejects.toThrow(
-        `was made for member ${formatIdAsHex(other.NodeID)} of cluster ${formatIdAsHex(other.ClusterID)}`,
+        withReason(
+          'walOfAnotherMember',
+          `member ${formatIdAsHex(other.NodeID)}`,
+          `cluster ${formatIdAsHex(other.ClusterID)}`,
+        ),
       );
   });
 

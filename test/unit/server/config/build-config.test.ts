@@ -9,6 +9,7 @@ import {
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { parseLogRotation } from '../../../../src/server/config/log-rotation.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const built = (...argv: readonly string[]): ServerConfigResult =>
   buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
@@ -51,10 +52,10 @@ describe('a value', () => {
     ['--auto-compaction-mode=', 'undefined auto-compaction-mode'],
     ['--listen-metrics-urls=http://127.0.0.1:65536', 'listen tcp: address 65536: invalid port'],
     ['--console-listen-urls=http://some.name:1', 'expected IP in URL for binding (http://some.name:1)'],
-    ['--console-listen-urls=https://127.0.0.1:1', 'must be provided for a console url with HTTPS scheme'],
+    ['--console-listen-urls=https://127.0.0.1:1', withReason('consoleCertificateMissing', '--cert-file', '--key-file')],
     [
       '--console-public-urls=https://a.test/path',
-      '--console-public-urls must be https://NAME or http://NAME, without a path',
+      withReason('invalidConsolePublicUrl', '--console-public-urls', 'https://a.test/path'),
     ],
     ['--log-outputs=default,stdout', 'multi logoutput for "default" is not supported yet'],
     ['--log-level=loud', 'panic: unrecognized level: "loud"'],

@@ -7,6 +7,7 @@ import { readServerOptions } from '../../../../src/server/config/options.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { parseConfigYaml } from '../../../../src/server/config/config-yaml.ts';
 import { serverHelpText } from '../../../../src/server/config/usage.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 interface Given {
   readonly argv?: readonly string[];
@@ -96,18 +97,6 @@ describe('the command line', () => {
       ['--discovery-fallback', 'proxy'],
       'v2 proxy is deprecated, and --discovery-fallback can\'t be configured as "proxy"',
     ],
-    [
-      ['--memory-mlock'],
-      '--memory-mlock is not supported by this build: a JavaScript engine cannot lock its memory; turn swap off, or run the member in a control group without it',
-    ],
-    [
-      ['--socket-reuse-port'],
-      '--socket-reuse-port is not supported by this build: Node supports sharing a port between processes only since 23.1, and upgrading a member does not require it',
-    ],
-    [
-      ['--log-outputs', 'systemd/journal'],
-      '--log-outputs systemd/journal is not supported by this build: write to stderr, which systemd forwards to the journal',
-    ],
     [['--config-file', '/none'], 'open /none: no such file or directory'],
   ])('does not verify %j', (argv, message) => {
     const found = refusal({ argv });
@@ -115,13 +104,22 @@ describe('the command line', () => {
     expect(found.kind).toBe('verify');
   });
 
+  it.each([[['--memory-mlock']], [['--socket-reuse-port']], [['--log-outputs', 'systemd/journal']]])(
+    'does not support %j',
+    (argv) => {
+      const why = serverFlagTable.find(({ name }) => `--${name}` === argv[0])?.reason ?? 'stderr';
+      expect(() => config({ argv })).toThrow(withReason('unsupportedFlag', argv.join(' '), why));
+      expect(refusal({ argv }).kind).toBe('verify');
+    },
+  );
+
   it('refuses what cannot be had only when it is asked for', () => {
     expect(() => config({ argv: ['--memory-mlock=false', '--cert-file='] })).not.toThrow();
     for (const flag of serverFlagTable) {
       if (flag.reason === undefined || flag.kind !== 'bool') continue;
       const other = flag.value === 'true' ? 'false' : 'true';
-      expect(refusal({ argv: [`--${flag.name}=${other}`] }).message).toContain(
-        `--${flag.name} is not supported by this build`,
+      expect(() => config({ argv: [`--${flag.name}=${other}`] })).toThrow(
+        withReason('unsupportedFlag', `--${flag.name}`),
       );
     }
   });

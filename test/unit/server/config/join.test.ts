@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { buildServerConfig } from '../../../../src/server/config/build-config.ts';
 import { parseJoinAddress } from '../../../../src/server/config/join.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const built = (...argv: readonly string[]) =>
   buildServerConfig(
@@ -33,10 +34,18 @@ it('advertises where it listens, by the address of this machine for all interfac
 });
 
 it('refuses what contradicts it', () => {
-  expect(() => built('--join', 'm1', '--initial-cluster', 'a=http://m1:1')).toThrow('leave out --initial-cluster');
-  expect(() => built('--join', 'm1', '--force-new-cluster')).toThrow('leave out --join for this start');
-  expect(() => built('--join', 'm1', '--initial-cluster-state', 'new')).toThrow('leave out --initial-cluster-state');
-  expect(() => built('--join', 'm1', '--join-user', 'root:secret')).toThrow('--join-user takes only a name');
-  expect(() => built('--join-user', 'root')).toThrow('require --join');
+  expect(() => built('--join', 'm1', '--initial-cluster', 'a=http://m1:1')).toThrow(
+    withReason('joinWithMemberList', '--initial-cluster'),
+  );
+  expect(() => built('--join', 'm1', '--force-new-cluster')).toThrow(
+    withReason('joinWithForceNewCluster', '--force-new-cluster'),
+  );
+  expect(() => built('--join', 'm1', '--initial-cluster-state', 'new')).toThrow(
+    withReason('joinWithNewClusterState', '--initial-cluster-state'),
+  );
+  expect(() => built('--join', 'm1', '--join-user', 'root:secret')).toThrow(
+    withReason('joinUserWithPassword', '--join-user'),
+  );
+  expect(() => built('--join-user', 'root')).toThrow(withReason('joinCredentialsWithoutJoin'));
   expect(built('--join', 'm1', '--initial-cluster-state', 'existing').join?.user).toBe('');
 });

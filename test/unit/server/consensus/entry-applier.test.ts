@@ -15,6 +15,7 @@ import { EntryApplier, type EntryApplierOptions } from '../../../../src/server/c
 import { ProposalTracker, raftRequestFieldNumber } from '../../../../src/server/consensus/proposals.ts';
 import type { RaftTraceSpans } from '../../../../src/server/consensus/raft-spans.ts';
 import { RequestIdGenerator } from '../../../../src/server/consensus/request-id.ts';
+import { mentioning } from '../../../support/error-reason.ts';
 
 let now: number;
 let log: Uint8Array[];
@@ -349,7 +350,7 @@ describe('a request of the former API', () => {
     ['PUT', '/0/versions'],
   ])('that changed what is gone ends the member, with the reason: %s %s', (method, path) => {
     expect(() => applier.apply(former(method, path), Infinity)).toThrow(
-      `a request of the v2 API (${method} "${path}")`,
+      expect.objectContaining({ code: 'former-request', message: mentioning(`${method} "${path}"`) }),
     );
     expect(effects).toEqual([]);
   });

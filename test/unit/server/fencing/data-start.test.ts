@@ -9,6 +9,8 @@ import { computeClusterId, formatIdAsHex } from '../../../../src/server/membersh
 import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import { configOf } from '../bootstrap/harness.ts';
+import { type LogFields } from '../../../../src/base/log.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const memberOf = (id: bigint, url: string): ClusterMember => ({
   id,
@@ -32,7 +34,7 @@ interface Case {
   readonly asked?: string[];
   /** Ids that this member's store knows as removed. */
   readonly removed?: readonly bigint[];
-  readonly warned?: string[];
+  readonly warned?: unknown[];
 }
 
 async function start(
@@ -53,7 +55,7 @@ async function start(
     get: (_bucket: string, key: Uint8Array) =>
       removed.some((id) => formatIdAsHex(id) === utf8Text(key)) ? key : undefined,
   };
-  const log = { warn: (message: string) => warned.push(message) };
+  const log = { warn: (_: string, fields?: LogFields) => warned.push(fields?.['event']) };
   const options = {
     config: { ...config, join },
     remote,
@@ -68,11 +70,11 @@ async function start(
 describe('a copy of the data of a member', () => {
   it('is refused while that member runs, at its old address or a new one', async () => {
     await expect(start({ running: { 'http://10.0.0.1:2380': 1n } })).rejects.toThrow(
-      /^member 1 is already running at http:\/\/10\.0\.0\.1:2380, and copy is a copy of its data: .*stop it first$/,
+      withReason('dataDirCopied', 'member 1', 'http://10.0.0.1:2380', 'copy'),
     );
     const moved = memberOf(1n, 'http://10.0.0.9:2380');
     await expect(start({ now: [moved, two], running: { 'http://10.0.0.9:2380': 1n } })).rejects.toThrow(
-      'is already running',
+      withReason('dataDirCopied'),
     );
   });
 
@@ -86,7 +88,9 @@ describe('a copy of the data of a member', () => {
     await start({ running, args: ['--force-new-cluster'] });
     await start({ running, args: ['--unsafe-skip-fencing'] });
     await start({ running, members: [one] });
-    await expect(start({ running, members: [one], args: ['--join=10.0.0.1'] })).rejects.toThrow('is already running');
+    await expect(start({ running, members: [one], args: ['--join=10.0.0.1'] })).rejects.toThrow(
+      withReason('dataDirCopied'),
+    );
   });
 
   it('is not looked for where this process listens itself', async () => {
@@ -101,7 +105,7 @@ describe('with --join', () => {
 
   it('data is refused when its member has answered at an endpoint', async () => {
     await expect(start({ members: [one], found: alone }, alone)).rejects.toThrow(
-      'is already running at one of the endpoints of --join',
+      withReason('dataDirCopied', 'endpoints of --join'),
     );
   });
 
@@ -112,7 +116,7 @@ describe('with --join', () => {
       { memberId: 0n, clusterId: 0n },
     ])
       await expect(start({ members: [one], found }, alone)).rejects.toThrow(
-        /^copy holds the data of another cluster \(.*\) than the one that --join names.*empty data directory.*leave out --join$/,
+        withReason('dataOfAnotherCluster', 'copy', '--join'),
       );
   });
 
@@ -142,22 +146,20 @@ describe('a member that went on alone, and is started to join its former cluster
 
   it('is refused when that waits for a new member at its address', async () => {
     await expect(start({ members: [one], now: [two, memberOf(3n, 'http://10.0.0.1:2380')], args })).rejects.toThrow(
-      /^the cluster is waiting for a new member at http:\/\/10\.0\.0\.1:2380, but copy holds the data of member 1, .*start with an empty one/,
+      withReason('memberReplaced', 'http://10.0.0.1:2380', 'copy', 'member 1'),
     );
   });
 
   it('is refused with the flags of a founder, too', async () => {
     const now = [two, memberOf(3n, 'http://10.0.0.1:2380')];
-    await expect(start({ members: [one], now, args: args.slice(0, -1) })).rejects.toThrow(
-      'the cluster is waiting for a new member',
-    );
+    await expect(start({ members: [one], now, args: args.slice(0, -1) })).rejects.toThrow(withReason('memberReplaced'));
   });
 
   it('starts when the others wait for a member that this one has replaced: they have lost their data', async () => {
     for (const members of [[one], [one, two]]) {
-      const warned: string[] = [];
+      const warned: unknown[] = [];
       await start({ members, now: [two, memberOf(3n, 'http://10.0.0.1:2380')], removed: [3n], args, warned });
-      expect(warned).toEqual([expect.stringContaining('have bootstrapped the cluster again')]);
+      expect(warned).toEqual(['clusterPossiblyRebootstrapped']);
     }
   });
 

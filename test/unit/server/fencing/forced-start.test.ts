@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import { silentLog } from '../../../../src/base/log.ts';
+import { type LogFields, silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { type BootstrapOptions, refuseStartIf } from '../../../../src/server/bootstrap/bootstrap-options.ts';
@@ -12,6 +12,7 @@ import { formatIdAsHex } from '../../../../src/server/membership/ids.ts';
 import { formatMemberJson, type ClusterMember } from '../../../../src/server/membership/member-json.ts';
 import type { RemoteClusterSource } from '../../../../src/server/membership/remote-cluster.ts';
 import { configOf } from '../bootstrap/harness.ts';
+import { mentioning, withReason } from '../../../support/error-reason.ts';
 
 const url = (id: bigint): string => `http://127.0.0.1:${id}`;
 const member = (id: bigint): ClusterMember => ({
@@ -45,7 +46,7 @@ interface Case {
   /** Where the member has its directory `member`. */
   readonly disk?: MemoryDisk;
   /** Gets the lines of the log. */
-  readonly said?: string[];
+  readonly said?: unknown[];
 }
 
 function newDisk(): MemoryDisk {
@@ -67,7 +68,7 @@ function start(how: Case): Promise<void> {
   const entries = known.map((m) => [utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m))]);
   const backend = { entries: (bucket: string) => (bucket === 'members' ? entries : []) };
   const config = { ...configOf(flags), initialAdvertisePeerUrls: [at], dataDir: how.dataDir ?? '/data' };
-  const log = { ...silentLog, info: (text: string) => void how.said?.push(text) };
+  const log = { ...silentLog, info: (_: string, fields?: LogFields) => void how.said?.push(fields?.['event']) };
   const own = { memberId: 1n, clusterId: 7n, left: how.left ?? [] };
   const { disk = newDisk() } = how;
   return checkForcedStart(
@@ -77,9 +78,7 @@ function start(how: Case): Promise<void> {
 }
 
 it('is refused: it would remove them', async () => {
-  await expect(start({})).rejects.toThrow(
-    `the other members are serving, according to ${url(2n)}: --force-new-cluster would remove them`,
-  );
+  await expect(start({})).rejects.toThrow(withReason('othersServing', url(2n), '--force-new-cluster'));
 });
 
 const nobody = { serving: 'nobody', running: [] };
@@ -87,26 +86,24 @@ const rescued: Case = { flags: [], left: all.slice(1) };
 
 it('is refused after a rescue, too, and names the directory that joins them again', async () => {
   await expect(start(rescued)).rejects.toThrow(
-    /^the other members are serving, according to \S+: this member, which was forced into a new cluster .* would remove them.* the copy of its data directory that the rescue kept: \/data\.before-rescue,/,
+    withReason('othersServingAfterRescue', url(2n), ' /data.before-rescue,'),
   );
-  await expect(start({ ...rescued, serving: 'nobody', running: [3n] })).rejects.toThrow(
-    'with this member the cluster has a majority',
-  );
-  await expect(start({ ...rescued, now: all.slice(1) })).rejects.toThrow('the cluster is serving without this member');
+  await expect(start({ ...rescued, serving: 'nobody', running: [3n] })).rejects.toThrow(withReason('quorumPossible'));
+  await expect(start({ ...rescued, now: all.slice(1) })).rejects.toThrow(withReason('othersServingWithoutMember'));
 });
 
 it('is refused when the store does not know them any more, or nobody tells their members', async () => {
-  await expect(start({ ...rescued, known: all.slice(0, 1) })).rejects.toThrow('the other members are serving');
+  await expect(start({ ...rescued, known: all.slice(0, 1) })).rejects.toThrow(withReason('othersServingAfterRescue'));
   await expect(start({ ...rescued, known: all.slice(0, 1), serving: 'nobody', running: [3n] })).rejects.toThrow(
-    'has a majority',
+    withReason('quorumPossible'),
   );
-  await expect(start({ ...rescued, running: [] })).rejects.toThrow('the other members are serving');
+  await expect(start({ ...rescued, running: [] })).rejects.toThrow(withReason('othersServingAfterRescue'));
 });
 
 it('is refused after a rescue when the others have founded the cluster again, without its data', async () => {
   const now = all.map((m) => ({ ...m, clientUrls: [] }));
   await expect(start({ ...rescued, now })).rejects.toThrow(
-    /have bootstrapped the cluster again without this data: .* stop the others first/,
+    withReason('othersServingWithoutData', '--force-new-cluster'),
   );
 });
 
@@ -115,12 +112,13 @@ it.each([{}, rescued])(
   async (how) => {
     const disk = newDisk();
     await expect(start({ ...how, disk })).rejects.toThrow(
-      'stop the others first, and start it with --force-new-cluster',
+      expect.objectContaining({
+        reason: expect.stringMatching(/^(othersServing|quorumPossible)/),
+        message: mentioning('--force-new-cluster'),
+      }),
     );
     const later = { ...how, ...nobody, disk };
-    await expect(start(later)).rejects.toThrow(
-      /^the other members were running at an earlier attempt.* add --unsafe-skip-fencing$/,
-    );
+    await expect(start(later)).rejects.toThrow(withReason('othersRanEarlier', '--unsafe-skip-fencing'));
     await start({ ...later, flags: ['--force-new-cluster', '--unsafe-skip-fencing'] });
     await expect(start(later)).resolves.toBeUndefined();
     // A start beside the others removes it.
@@ -132,15 +130,15 @@ it.each([{}, rescued])(
 
 it('succeeds with the flag when those that ran are stopped, although another machine is down', async () => {
   const disk = newDisk();
-  await expect(start({ disk, serving: 'nobody', running: [2n] })).rejects.toThrow('has a majority');
+  await expect(start({ disk, serving: 'nobody', running: [2n] })).rejects.toThrow(withReason('quorumPossible'));
   const stopped = (id: bigint): Case => ({
     ...nobody,
     disk,
     remote: { isStoppedAt: (urls) => Promise.resolve(urls.every((u) => u === url(id))) },
   });
-  await expect(start(stopped(3n))).rejects.toThrow('were running at an earlier attempt');
+  await expect(start(stopped(3n))).rejects.toThrow(withReason('othersRanEarlier'));
   // Without the flag, nobody has asked for this start: they may only be restarting.
-  await expect(start({ ...rescued, ...stopped(2n) })).rejects.toThrow('were running at an earlier attempt');
+  await expect(start({ ...rescued, ...stopped(2n) })).rejects.toThrow(withReason('othersRanEarlier'));
   await start(stopped(2n));
   expect(disk.list('member')).toEqual([]);
 });
@@ -150,15 +148,13 @@ it('is refused by a note that was stored by the first version with notes', async
   const note = disk.open('member/others-ran', { write: true, create: true });
   note.write(readFileSync(join(import.meta.dirname, '../../../data/stores/others-ran-1.txt')), 0);
   note.close();
-  await expect(start({ ...rescued, ...nobody, disk })).rejects.toThrow(
-    /^the other members were running at an earlier attempt/,
-  );
+  await expect(start({ ...rescued, ...nobody, disk })).rejects.toThrow(withReason('othersRanEarlier'));
 });
 
 it('names the copy of the log, too, when that lies elsewhere', async () => {
   for (const dataDir of ['/data', '/data/', '/data.before-rescue', '/data.before-rescue.2/'])
     await expect(start({ ...rescued, flags: ['--wal-dir=/wal'], dataDir })).rejects.toThrow(
-      /kept: \/data\.before-rescue, .*--wal-dir set to the copy of its WAL \(\/data\.before-rescue\.wal\)/,
+      withReason('othersServingAfterRescue', ' /data.before-rescue,', '--wal-dir', '/data.before-rescue.wal'),
     );
 });
 
@@ -166,20 +162,20 @@ it('names the copy of a copy that was rescued in its turn', async () => {
   const disk = newDisk();
   disk.mkdir('/data.before-rescue.before-rescue', 0o700);
   await expect(start({ ...rescued, disk, dataDir: '/data.before-rescue' })).rejects.toThrow(
-    'kept: /data.before-rescue.before-rescue,',
+    withReason('othersServingAfterRescue', ' /data.before-rescue.before-rescue,'),
   );
 });
 
 it('is refused at the former address, whatever the flags advertise', async () => {
   await expect(start({ at: 'http://localhost:2380', reached: url(1n) })).rejects.toThrow(
-    '--force-new-cluster would remove them',
+    withReason('othersServing', '--force-new-cluster'),
   );
 });
 
 it('says why it waits, since members that are gone may take long to give no answer', async () => {
-  const said: string[] = [];
+  const said: unknown[] = [];
   await start({ serving: 'nobody', running: [], said });
-  expect(said).toEqual([expect.stringContaining('checking whether other members are running')]);
+  expect(said).toEqual(['checkingOtherMembers']);
 });
 
 it('asks everything at once, since each question to a machine that is gone takes seconds', async () => {
@@ -210,7 +206,7 @@ it.each<[string, Case]>([
   ['the second of two runs', { ...nobody, running: [2n], known: [own, second] }],
   ['a learner runs', { ...nobody, running: [2n], known: [own, { ...second, isLearner: true }] }],
 ])('is refused when %s, which needs only this one to serve', async (_, how) => {
-  await expect(start(how)).rejects.toThrow('with this member the cluster has a majority');
+  await expect(start(how)).rejects.toThrow(withReason('quorumPossible'));
 });
 
 it.each<[string, Case]>([

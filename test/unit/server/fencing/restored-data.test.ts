@@ -3,6 +3,8 @@ import { describe, expect, it } from 'vitest';
 import type { Status } from '../../../../src/api/status.ts';
 import { errors } from '../../../../src/api/status.ts';
 import { findDataMismatch } from '../../../../src/server/fencing/restored-data.ts';
+import { ErrorWithReason } from '../../../../src/base/error-with-reason.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 interface There {
   /** This member's revision: at first, and after each linearizable read. */
@@ -95,11 +97,11 @@ async function compare({
     },
     restoredRev,
   });
-  if (mismatch !== undefined) throw new Error(mismatch.message);
+  if (mismatch !== undefined) throw new ErrorWithReason(mismatch.message, { reason: mismatch.reason });
   return round;
 }
 
-const lacks = 'this one lacks data from it';
+const lacks = withReason('memberLacksBackup');
 
 describe('a member that has served nobody yet', () => {
   it('serves at once when the leader has no more than it, and after a while when that gives no answer', async () => {
@@ -182,7 +184,7 @@ describe('a member that has served nobody yet', () => {
 
   it('is refused beside a leader with another backup that ends at the same revision', async () => {
     const restored: There = { own: [8], rounds: [[[2n, 8]]], restoredRev: 8 };
-    await expect(compare({ ...restored, hashes: [1, 2] })).rejects.toThrow('the others are running without that data');
+    await expect(compare({ ...restored, hashes: [1, 2] })).rejects.toThrow(withReason('othersLackBackup'));
     // Such an accident is not to be expected of large ones, which take long to read.
     for (const more of [{ hashes: [1, undefined] }, { leader: 1n }, { bytes: 1e9 }, { restoredRev: 0 }] as const)
       expect(await compare({ ...restored, hashes: [1, 2], ...more })).toBe(1);
@@ -190,7 +192,7 @@ describe('a member that has served nobody yet', () => {
 
   it('is refused beside a leader without its backup to which clients have written more than that', async () => {
     await expect(compare({ own: [8, 28], rounds: [[[2n, 25]]], restoredRev: 8, hashes: [1, 2] })).rejects.toThrow(
-      'the others are running without that data',
+      withReason('othersLackBackup'),
     );
   });
 
@@ -205,14 +207,12 @@ describe('a member that has served nobody yet', () => {
       rounds: Array.from({ length: 999 }, (_, i) => [[2n, 18 + i]]),
     };
     expect(await compare({ ...busy, restoredRev: 8 })).toBeGreaterThan(3);
-    await expect(compare({ ...busy, restoredRev: 8, hashes: [1, 2] })).rejects.toThrow(
-      'the others are running without that data',
-    );
+    await expect(compare({ ...busy, restoredRev: 8, hashes: [1, 2] })).rejects.toThrow(withReason('othersLackBackup'));
   });
 
   it('is refused beside a leader without its backup, unless that leader goes soon', async () => {
     await expect(compare({ own: [8], rounds: [[[2n, 1]]], restoredRev: 8 })).rejects.toThrow(
-      'the others are running without that data',
+      withReason('othersLackBackup'),
     );
     expect(await compare({ own: [8], rounds: [[[2n, 1]], [[2n, 8]]], restoredRev: 8 })).toBe(2);
   });
@@ -228,9 +228,7 @@ describe('a member that has served nobody yet', () => {
     expect(await compare({ ...restored, rounds: [...Array.from({ length: 500 }, () => round(1)), round(8)] })).toBe(
       501,
     );
-    await expect(compare({ ...restored, replicating: [2n] })).rejects.toThrow(
-      'the others are running without that data',
-    );
+    await expect(compare({ ...restored, replicating: [2n] })).rejects.toThrow(withReason('othersLackBackup'));
     // The one that lacked it has stopped. This one may go on when others come.
     expect(await compare({ ...restored, rounds: [round(1), round()] })).toBeGreaterThan(2);
   });

@@ -144,10 +144,7 @@ describe('a member alone', () => {
     found = [new Error('disk gone'), 'sound'];
     rows.met(damaged(5));
     run();
-    expect(lines.at(-1)).toEqual({
-      message: 'the search for corrupt records was aborted',
-      fields: { error: 'disk gone' },
-    });
+    expect(lines.at(-1)?.fields).toEqual({ event: 'corruptionSearchAborted', error: 'disk gone' });
     expect([closed, found.length]).toEqual([1, 1]);
   });
 

@@ -1,13 +1,13 @@
 // Damaged rows that other members send: who is asked, how often, and what becomes of an answer.
 import { beforeEach, expect, it } from 'vitest';
-import { silentLog } from '../../../../src/base/log.ts';
+import { type LogFields, silentLog } from '../../../../src/base/log.ts';
 import { PeerRowRepairer, type RepairableStore } from '../../../../src/server/maintenance/row-repairer.ts';
 import { StoreCorruptError, type Revision } from '../../../../src/store/backend.ts';
 import type { RowRepairResult } from '../../../../src/store/revlog/repair/row-repair.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 let clock: FakeClock;
-let lines: string[];
+let lines: unknown[];
 let asked: { readonly revision: Revision; readonly each: (copy: Uint8Array | undefined) => void }[];
 /** How the store takes the next copies. */
 let results: RowRepairResult[];
@@ -27,7 +27,7 @@ const newStore = (): RepairableStore => ({
 beforeEach(() => {
   clock = new FakeClock();
   [lines, asked, results, store] = [[], [], [], newStore()];
-  const note = (message: string): void => void lines.push(message);
+  const note = (_: string, fields?: LogFields): void => void lines.push(fields?.['event']);
   rows = new PeerRowRepairer({ clock, log: { ...silentLog, info: note, warn: note, error: note }, store: () => store });
   rows.bind({ row: (revision, each) => void asked.push({ revision, each }) });
 });
@@ -39,10 +39,7 @@ it('asks once, however often the row is met, until a copy fits', () => {
   clock.step(0);
   expect(asked.map((a) => a.revision)).toEqual([{ main: 7, sub: 0 }]);
   for (const answer of [undefined, copy, copy, copy, copy]) asked[0]?.each(answer);
-  expect(lines).toEqual([
-    'a record is corrupt; fetching it from another member',
-    'repaired a corrupt record with a copy from another member',
-  ]);
+  expect(lines).toEqual(['fetchingCorruptRecord', 'recordRepaired']);
   while (clock.step());
   expect(asked).toHaveLength(1);
 });
@@ -59,7 +56,7 @@ it('waits as long as nobody answers, and gives up when nobody has the row; a min
   expect([asked.length, rows.fetch(damage(5))]).toEqual([119, false]);
   // Too late: the member may be stopping for it.
   asked[1]?.each(copy);
-  expect(lines.at(-1)).toContain('no other member has the corrupt record');
+  expect(lines.at(-1)).toBe('recordLost');
   clock.step();
   expect(rows.fetch(damage(5))).toBe(true);
 });

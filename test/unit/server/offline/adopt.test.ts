@@ -14,6 +14,7 @@ import type { OfflineToolContext } from '../../../../src/server/offline/tool-con
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { etcdAt } from './etcd-dir.ts';
 import { load, openAt, put, store, toolOn } from './harness.ts';
+import { mentioning, withReason } from '../../../support/error-reason.ts';
 
 const paths: DataDirPaths = resolveDataDirPaths({ dataDir: '/e', walDir: '' });
 const db = paths.databaseFile;
@@ -70,15 +71,18 @@ describe('a file that cannot be read', () => {
 
 it('a file that does not fit the log is refused, with what can be done where there is a store', async () => {
   await etcdAt(disk, '/e', { index: 9 }, logged);
-  const refused = `${db} is a bbolt file that cannot be imported: the raft log ends at index 4, before what ${db} holds (9)`;
+  const refused = { code: 'data-refused', reason: 'walBehindStore' };
   await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
-    code: 'data-refused',
-    message: refused,
+    ...refused,
+    message: mentioning(db, 'index 4', 9),
+  });
+  await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
+    message: expect.not.stringContaining(`${db}.store`) as string,
   });
   leaveStore();
   await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
-    code: 'data-refused',
-    message: `${refused}; to continue with ${db}.store, remove the file`,
+    ...refused,
+    message: mentioning(`${db}.store`, 'index 4', 9),
   });
 });
 
@@ -88,7 +92,7 @@ it.each([
 ])('a file with the %s version of etcd 3.8 is refused and stays unchanged', async (_, versions) => {
   await etcdAt(disk, '/e', { index: 3, ...versions }, { ...logged, snapshots: [] });
   const before = load(disk, db);
-  const refusal = /written by etcd 3\.8.*downgrade enable 3\.7/;
+  const refusal = withReason('etcdTooNew', 'etcd 3.8', 'downgrade enable 3.7');
   await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toThrow(refusal);
   await expect(migrateFromEtcd(tool, { dataDir: '/e', walDir: '', to: '/n', toWalDir: '' })).rejects.toThrow(refusal);
   expect([load(disk, db), disk.stat('/n')]).toEqual([before, undefined]);

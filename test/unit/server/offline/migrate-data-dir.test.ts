@@ -32,6 +32,7 @@ import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { fileOf } from '../../store/bbolt/harness.ts';
 import { database, etcdAt, type Logged, member, type Stored } from './etcd-dir.ts';
 import { contentOfBackend, load, newDisk, openAt, put, store, toolOn, tree } from './harness.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const clock = new RealClock();
 const [a, b, c, d] = [10n, 11n, 12n, 13n] as const;
@@ -60,14 +61,14 @@ describe('the place in the log', () => {
   });
 
   it.each([
-    [5, 1, 'do not belong together: index 5 has term 1 in the database and 3'],
-    [5, 4, 'do not belong together: index 5 has term 4 in the database and 3'],
-    [1, 1, 'reaches raft index 1, but the newest snapshot is at 2'],
-    [9, 4, 'the raft log ends at index 8, before what /e/member/snap/db holds (9)'],
-  ])('index %i with term %i is refused', async (index, term, message) => {
+    [5, 1, withReason('walStoreMismatch', 'index 5', 'term 1', 3)],
+    [5, 4, withReason('walStoreMismatch', 'index 5', 'term 4', 3)],
+    [1, 1, withReason('storeBehindSnapshot', 'index 1', 2)],
+    [9, 4, withReason('walBehindStore', 'index 8', '/e/member/snap/db', 9)],
+  ])('index %i with term %i is refused', async (index, term, error) => {
     const disk = newDisk();
     await etcdAt(disk, '/e', { index, term }, { terms, snapshots });
-    await expect(migrateFromEtcd(toolOn(disk), fromEtcd)).rejects.toThrow(message);
+    await expect(migrateFromEtcd(toolOn(disk), fromEtcd)).rejects.toThrow(error);
   });
 
   it('an empty store is at revision 1', async () => {
@@ -193,7 +194,7 @@ describe('who votes', () => {
       { terms },
     );
     const move = migrateFromEtcd(toolOn(disk), fromEtcd);
-    if (refused) await expect(move).rejects.toThrow('member belongs to a multi-member cluster older than 3.6');
+    if (refused) await expect(move).rejects.toThrow(withReason('clusterTooOld', '3.6', '--whole-cluster'));
     else expect(await move).toMatchObject({ memberId: a });
   });
 });
@@ -258,7 +259,7 @@ describe('a stopped member’s directory', () => {
   it('goes on to etcd from the file that an orderly stop left beside the store', async () => {
     const disk = newDisk();
     await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
-    await expect(migrateToEtcd(toolOn(disk), fromEtcd)).rejects.toThrow('/e is already an etcd data directory');
+    await expect(migrateToEtcd(toolOn(disk), fromEtcd)).rejects.toThrow(withReason('alreadyMigrated', '/e ', ' etcd '));
     disk.mkdir('/e/member/snap/db.store', 0o700);
     expect(await migrateToEtcd(toolOn(disk), fromEtcd)).toMatchObject({ rows: 2, revision: 3, consistentIndex: 5 });
     expect(await computeOfflineHashKv(toolOn(disk), '/n', 0)).toEqual(

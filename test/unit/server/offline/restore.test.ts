@@ -35,6 +35,7 @@ import {
   store,
   toolOn,
 } from './harness.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 async function prepared(
   content = sample,
@@ -244,7 +245,7 @@ describe('restore', () => {
     await restoreSnapshot(tool, restoreDefaults);
     store(disk, '/copy.db', load(disk, '/out/member/snap/db'));
     const again = { ...restoreDefaults, path: '/copy.db', skipHashCheck: true, dataDir: '/again' };
-    const explanation = /^\/copy.db is the placeholder.*snapshot save.*member\/snap\/db\.store/;
+    const explanation = withReason('placeholderFile', '/copy.db', 'snapshot save', 'member/snap/db.store');
     await expect(restoreSnapshot(tool, again)).rejects.toThrow(explanation);
     await expect(readSnapshotStatus(tool, '/copy.db')).rejects.toThrow(explanation);
     expect(disk.stat('/again')).toBeUndefined();
@@ -278,9 +279,9 @@ describe('restore', () => {
     expect(disk.stat('/out/member/snap/db')).toBeDefined();
     const message = 'data-dir "/out" not empty or could not be read';
     const hint = async (): Promise<unknown> => restoreSnapshot(tool, restoreDefaults).catch((e: unknown) => e);
-    expect(await hint()).toMatchObject({ message, hint: expect.stringContaining('did not finish') as string });
+    expect(await hint()).toMatchObject({ message, reason: 'dataDirIncomplete' });
     disk.unlink('/out/member/incomplete');
-    expect(await hint()).toMatchObject({ message, hint: expect.stringContaining('the data of a member') as string });
+    expect(await hint()).toMatchObject({ message, reason: 'dataDirHasMember' });
     disk.rename('/out/member', '/out/lost+found');
     expect(await hint()).toMatchObject({ message, hint: expect.stringContaining('lost+found') as string });
     disk.rename('/out/lost+found', '/out/member');
@@ -302,8 +303,7 @@ it('a directory into which a restore is running is neither served nor called a r
   const open = (): unknown => openDataDir(disk, resolveDataDirPaths({ dataDir: '/out', walDir: '' }), silentLog);
   expect(open).toThrow(DataDirLockedError);
   expect(() => createIncompleteDataDir(disk, '/out', '')).toThrow(OfflineToolError);
-  const hint = expect.stringContaining('wait until it has finished') as string;
-  await expect(restoreSnapshot(tool, restoreDefaults)).rejects.toMatchObject({ hint });
+  await expect(restoreSnapshot(tool, restoreDefaults)).rejects.toThrow(withReason('dataDirBeingWritten'));
   release();
   expect(open).toThrow(UnusableDataError);
   complete();

@@ -22,6 +22,7 @@ import {
   store,
   toolOn,
 } from './harness.ts';
+import { mentioning, withReason } from '../../../support/error-reason.ts';
 
 const rows: readonly RevisionRow[] = Array.from({ length: 400 }, (_, i) =>
   put(i + 2, 0, `key${i}`, `value ${i} `.repeat(20)),
@@ -307,9 +308,9 @@ describe('a damaged bbolt file', () => {
     const page = Math.floor(file.indexOf('value 200 ') / 4096);
     file.writeUInt32LE(1, page * 4096);
     store(disk, path, file);
-    await expect(readSnapshotStatus(tool, path)).rejects.toThrow(`page ${page}: has the page ID 1`);
+    await expect(readSnapshotStatus(tool, path)).rejects.toThrow(withReason('pageIdMismatch', `page ${page}:`));
     await restoreSnapshot(salvaging(), { ...restoreDefaults, path, skipHashCheck: true, dataDir: '/new' });
-    expect(lines).toEqual([`${path}: page ${page}: has the page ID 1`]);
+    expect(lines).toEqual([mentioning(`${path}: page ${page}:`, 'ID 1')]);
     const found = keysIn(disk, '/new/member/snap/db.store');
     expect(found.length).toBeGreaterThan(350);
     expect(found).not.toContain(202);

@@ -19,6 +19,7 @@ import type { OfflineToolContext } from '../../../../src/server/offline/tool-con
 import { parentDirPath } from '../../../../src/store/files.ts';
 import { BoltFormatError } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 it('paths', () => {
   expect(['a', '/a', '/a/b', 'a/b/c'].map(parentDirPath)).toEqual(['.', '/', '/a', 'a/b']);
@@ -54,7 +55,7 @@ describe('a saved snapshot', () => {
   it.each(['tsetcdDI', 'tsetcdBK'])('beginning with %s: a backup that is no snapshot', async (begin) => {
     const bytes = Buffer.alloc(4096 + 32);
     bytes.write(begin);
-    const why = '/f is a backup that is encrypted or differential; `tsetcd backup fetch` writes it as a snapshot file';
+    const why = withReason('backupNotSnapshot', '/f', 'tsetcd backup fetch');
     expect(() => readSnapshotFileLayout(fileOf(bytes))).toThrow(why);
     await expect(readSnapshotStatus(toolOn(disk), '/f')).rejects.toThrow(why);
   });

@@ -11,6 +11,7 @@ import { SimDisk } from '../../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { etcdAt, member } from './etcd-dir.ts';
 import { load, restoreDefaults, sample, snapshotOf, store, toolOn, tree } from './harness.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const clock = new RealClock();
 const options = { dataDir: '/e', walDir: '', copy: '/copy', peerUrls: [] };
@@ -55,7 +56,7 @@ describe('a directory of etcd', () => {
     const before = tree(disk, '/');
     disk.fault = (op, path) => (op === 'write' && path.startsWith('/copy') ? 'ENOSPC' : undefined);
     await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow(
-      /^nothing was changed, since there is no space for a copy of \/e \(write \/copy.*: no space left on device\)\. Free some space/,
+      withReason('noSpaceForCopy', ' /e ', 'write /copy', 'no space left on device'),
     );
     disk.fault = () => undefined;
     expect(tree(disk, '/')).toEqual(before);
@@ -81,7 +82,7 @@ it('a store that a received snapshot has not reached is refused', async () => {
   const disk = new FaultyDisk(clock);
   await etcdAt(disk, '/e', { ...two, index: 1 }, logged);
   await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow(
-    '/e contains a received snapshot that is not installed yet',
+    withReason('snapshotNotInstalled', '/e '),
   );
   expect((await readSurvivingMember(toolOn(disk), '/e', '')).lastIndex).toBe(6);
 });

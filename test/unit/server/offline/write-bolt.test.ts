@@ -11,6 +11,7 @@ import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { ArrayView, fileOf } from '../../store/bbolt/harness.ts';
 import { database, etcdAt } from './etcd-dir.ts';
 import { load, newDisk, put, store, toolOn } from './harness.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const clock = new RealClock();
 const rows = Array.from({ length: 60 }, (_, i) => put(i + 2, 0, `k${i}`, 'x'.repeat(4000)));
@@ -66,7 +67,7 @@ it('buckets that no etcd has are not thrown away', async () => {
   file.write('alarn', file.lastIndexOf('alarm'));
   store(disk, db, file);
   await expect(defragDataDir(toolOn(disk), '/e')).rejects.toThrow(
-    'Failed to defragment etcd data[/e] (buckets unknown to etcd: alarn)',
+    withReason('unknownBuckets', 'Failed to defragment etcd data[/e]', 'alarn'),
   );
   expect(load(disk, db).equals(file)).toBe(true);
 });

@@ -8,6 +8,7 @@ import { prepareDataDir } from '../../../../src/server/start/open-data-dir.ts';
 import type { CleanupStack } from '../../../../src/server/start/cleanup-stack.ts';
 import { clock, configOf, startOn } from '../bootstrap/harness.ts';
 import type { ServerOptions } from '../../../../src/server/server-types.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const urls = new PeerUrlComparer(clock, () => Promise.resolve(undefined));
 const runtime = { name: 'node', os: 'linux', arch: 'amd64', cpus: 1, argv: [] };
@@ -30,10 +31,10 @@ describe('a bbolt file in the store’s place', () => {
     const disk = await leftWith(/^db$/);
     const undo: CleanupStack = [];
     await expect(prepareDataDir(optionsOn(disk), urls, undo)).rejects.toThrow(
-      /is a bbolt file of etcd.* --data-dir data --to NEW/,
+      withReason('etcdDataDir', '--data-dir data --to NEW'),
     );
     // The lock was taken before, and can be given back.
-    await expect(startOn(disk, { upgradesEtcd: true })).rejects.toThrow('in use');
+    await expect(startOn(disk, { upgradesEtcd: true })).rejects.toThrow(withReason('dataDirInUse'));
     for (const step of undo) await step();
     expect(isPlaceholderPath(disk, 'data/member/snap/db')).toBe(false);
     const member = await startOn(disk, { upgradesEtcd: true, databaseFile: false });
@@ -54,7 +55,7 @@ it('a placeholder that was copied without its store does not start an empty clus
   const member = await startOn(disk, { databaseFile: false });
   await member.stop();
   for (const dir of ['data/member/wal', 'data/member/snap/db.store']) disk.removeTree(dir);
-  await expect(startOn(disk)).rejects.toThrow(/snap\/db is only a placeholder.*whole data directory/);
+  await expect(startOn(disk)).rejects.toThrow(withReason('storeMissing', 'snap/db '));
 });
 
 it('the initial cluster matters to a new member alone', async () => {

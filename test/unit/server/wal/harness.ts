@@ -17,6 +17,7 @@ export interface Machine {
   readonly clock: FakeClock;
   readonly disk: SimDisk;
   readonly fatal: DiskError[];
+  /** The `event` of each warning, or its text if it has none. */
   readonly warnings: string[];
   readonly options: WalOptions;
 }
@@ -32,7 +33,11 @@ export function machine(setup: { seed?: number; segmentBytes?: number; faults?: 
   disk.settle();
   const fatal: DiskError[] = [];
   const warnings: string[] = [];
-  const log: Log = { ...silentLog, warn: (m) => void warnings.push(m), named: () => log };
+  const log: Log = {
+    ...silentLog,
+    warn: (m, fields) => void warnings.push((fields?.['event'] as string | undefined) ?? m),
+    named: () => log,
+  };
   const options: WalOptions = {
     disk,
     clock,

@@ -6,6 +6,7 @@ import { BoltStore } from '../../../../src/store/bbolt/bolt-store.ts';
 import { encodeBoltMetaPage, writeBoltPageHeader } from '../../../../src/store/bbolt/format.ts';
 import { encodeRevisionKey } from '../../../../src/store/bbolt/revision-key.ts';
 import { diskFile } from './harness.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 interface Entry {
   readonly key: string | Buffer;
@@ -70,100 +71,105 @@ const twoLeaves = (...children: (readonly [string, number])[]): Buffer[] => [
   leaf(5, [{ key: 'm' }, { key: 'n' }]),
 ];
 
+/** Matches the error for a corrupt page. @param values  the other numbers in its message */
+const atPage = (page: number, reason: string, ...values: number[]): Error =>
+  expect.objectContaining({
+    page,
+    reason,
+    message: expect.stringMatching(
+      new RegExp(`^/some.db: page ${page}: ${values.map((n) => `.*\\b${n}\\b`).join('')}`),
+    ) as string,
+  });
+
 describe('a damaged page', () => {
-  it.each<[string, Buffer[], string, string[]]>([
-    ['has another number', [patched(leaf(3, abc), (b) => (b[0] = 4))], 'page 3: has the page ID 4', []],
+  it.each<[string, Buffer[], Error, string[]]>([
+    ['has another number', [patched(leaf(3, abc), (b) => (b[0] = 4))], atPage(3, 'pageIdMismatch', 4), []],
     [
       'runs beyond the file',
       [patched(leaf(3, abc), (b) => (b[12] = 1))],
-      'page 3: runs over 1 more pages, beyond the file’s 4',
+      atPage(3, 'pageOverflowOutOfRange', 1, 4),
       [],
     ],
     [
       'is of no kind that a tree has',
       [patched(leaf(3, abc), (b) => (b[8] = 4))],
-      'page 3: neither leaf nor branch (flags 4)',
+      atPage(3, 'unexpectedPageKind', 4),
       [],
     ],
     [
       'has more entries than fit',
       [patched(leaf(3, abc), (b) => b.writeUInt16LE(256, 10))],
-      'page 3: 256 entries, more than fit',
+      atPage(3, 'tooManyEntries', 256),
       [],
     ],
-    ['is a branch without children', [branch(3, [])], 'page 3: a branch without children', []],
+    ['is a branch without children', [branch(3, [])], atPage(3, 'emptyBranch'), []],
     [
       'has a key beyond its end',
       [patched(leaf(3, abc), (b) => b.writeUInt32LE(4096, 16 + 24))],
-      'page 3: an entry extends beyond its page',
+      atPage(3, 'entryBeyondPage'),
       ['a', 'c'],
     ],
     [
       'has a value beyond its end',
       [patched(leaf(3, abc), (b) => b.writeUInt32LE(4096, 16 + 28))],
-      'page 3: an entry extends beyond its page',
+      atPage(3, 'entryBeyondPage'),
       ['a', 'c'],
     ],
     [
       'has a key among its entries',
       [patched(leaf(3, abc), (b) => b.writeUInt32LE(47, 16 + 4))],
-      'page 3: an entry extends beyond its page',
+      atPage(3, 'entryBeyondPage'),
       ['b', 'c'],
     ],
     [
       'has a bucket among its entries',
       [leaf(3, [{ key: 'a' }, { key: 'b', flags: 1 }, { key: 'c' }])],
-      'page 3: an entry of kind 1 out of place',
+      atPage(3, 'unexpectedEntryKind', 1),
       ['a', 'c'],
     ],
-    ['has a key twice', [leaf(3, [{ key: 'a' }, { key: 'a' }, { key: 'c' }])], 'page 3: keys out of order', ['a', 'c']],
+    ['has a key twice', [leaf(3, [{ key: 'a' }, { key: 'a' }, { key: 'c' }])], atPage(3, 'keysOutOfOrder'), ['a', 'c']],
     [
       'has a key that is shorter than the one before',
       [leaf(3, [{ key: 'ab' }, { key: 'a' }, { key: 'b' }])],
-      'page 3: keys out of order',
+      atPage(3, 'keysOutOfOrder'),
       ['a', 'b'],
     ],
     [
       'has a key that is too low',
       [leaf(3, [{ key: 'b' }, { key: 'c' }, { key: 'a' }, { key: 'd' }])],
-      'page 3: keys out of order',
+      atPage(3, 'keysOutOfOrder'),
       ['b', 'c', 'd'],
     ],
     [
       'has a key that is too high',
       [leaf(3, [{ key: 'a' }, { key: 'x' }, { key: 'c' }, { key: 'd' }])],
-      'page 3: keys out of order',
+      atPage(3, 'keysOutOfOrder'),
       ['a', 'c', 'd'],
     ],
     [
       'begins before the key that its parent says',
       twoLeaves(['b', 4], ['m', 5]),
-      "page 4: keys are lower than the parent page's separator key",
+      atPage(4, 'keyBelowSeparator'),
       ['m', 'n'],
     ],
-    ['has children out of order', twoLeaves(['m', 5], ['a', 4]), 'page 3: keys out of order', ['m', 'n']],
+    ['has children out of order', twoLeaves(['m', 5], ['a', 4]), atPage(3, 'keysOutOfOrder'), ['m', 'n']],
     [
       'has a child twice',
       twoLeaves(['a', 4], ['d', 4], ['m', 5]),
-      'page 4: is referenced twice',
+      atPage(4, 'pageReferencedTwice'),
       ['a', 'b', 'c', 'm', 'n'],
     ],
-    [
-      'has a child before the first page',
-      twoLeaves(['a', 1], ['m', 5]),
-      'page 1: outside the file’s 6 pages',
-      ['m', 'n'],
-    ],
+    ['has a child before the first page', twoLeaves(['a', 1], ['m', 5]), atPage(1, 'pageOutOfRange', 6), ['m', 'n']],
     [
       'has a child behind the last page',
       twoLeaves(['a', 4], ['m', 6]),
-      'page 6: outside the file’s 6 pages',
+      atPage(6, 'pageOutOfRange', 6),
       ['a', 'b', 'c'],
     ],
     [
       'has a child without a place',
       [patched(twoLeaves(['a', 4], ['m', 5])[0] as Buffer, (b) => b.writeUInt32LE(5000, 16)), ...twoLeaves().slice(1)],
-      'page 3: an entry extends beyond its page',
+      atPage(3, 'entryBeyondPage'),
       ['m', 'n'],
     ],
     [
@@ -176,16 +182,14 @@ describe('a damaged page', () => {
         patched(leaf(4, abc), (b) => b.writeUInt32LE(5000, 24)),
         leaf(5, [{ key: 'm' }]),
       ],
-      "page 4: keys are lower than the parent page's separator key",
+      atPage(4, 'keyBelowSeparator'),
       ['m'],
     ],
-  ])('%s', (_name, pages, what, rest) => {
-    const message = `/some.db: ${what.replace('’', "'")}`;
-    expect(() => keysOf(fileOf(pages))).toThrow(message);
+  ])('%s', (_name, pages, expected, rest) => {
+    expect(() => keysOf(fileOf(pages))).toThrow(expected);
     const told: BoltFormatError[] = [];
     expect(keysOf(fileOf(pages), (error) => told.push(error))).toEqual(rest);
-    expect(told.map((e) => e.message)).toEqual([message]);
-    expect(what.startsWith(`page ${told[0]?.page}:`)).toBe(true);
+    expect(told).toEqual([expected]);
   });
 
   it('is none that is merely full, or has keys that begin later than its parent says', () => {
@@ -209,7 +213,7 @@ describe('a damaged page', () => {
       leaf(2 + levels, abc),
     ];
     expect(keysOf(fileOf(chain(64)))).toEqual(['a', 'b', 'c']);
-    expect(() => keysOf(fileOf(chain(65)))).toThrow('page 67: the tree is too deep');
+    expect(() => keysOf(fileOf(chain(65)))).toThrow(atPage(67, 'treeTooDeep'));
   });
 });
 
@@ -228,13 +232,13 @@ describe('buckets', () => {
   });
 
   it.each([
-    ['without a header', { key: 'auth', value: Buffer.alloc(15), flags: 1 }, 'page 2: a bucket without a header'],
-    ['that is none', { key: 'auth', value: Buffer.alloc(16) }, 'page 2: an entry of kind 0 out of place'],
-    ['that is too short', inline(Buffer.alloc(15)), 'page 0: an inline bucket that is too short'],
+    ['without a header', { key: 'auth', value: Buffer.alloc(15), flags: 1 }, atPage(2, 'bucketHeaderMissing')],
+    ['that is none', { key: 'auth', value: Buffer.alloc(16) }, atPage(2, 'unexpectedEntryKind', 0)],
+    ['that is too short', inline(Buffer.alloc(15)), atPage(0, 'inlineBucketTooShort')],
     [
       'that has children',
       inline(patched(branch(0, [['a', 2]]), () => undefined).subarray(0, 64)),
-      'page 0: neither leaf nor branch (flags 1)',
+      atPage(0, 'unexpectedPageKind', 1),
     ],
   ])('%s', (_name, entry, what) => {
     expect(() => keysOf(fileOf([], leaf(2, [entry])))).toThrow(what);
@@ -281,7 +285,7 @@ describe('meta pages', () => {
     expect(problems).toEqual(['/db: wrong checksum', '/db: unknown version', '/db: not a bbolt file']);
     for (const size of [512, 131_072, 4097])
       expect(() => new BoltReader(diskFile(fileWith(size, [metaOf(size, 1n), metaOf(size, 1n)])))).toThrow(
-        `a page size of ${size}`,
+        withReason('noValidMetaPage', size),
       );
   });
 });
@@ -296,30 +300,35 @@ describe('rows', () => {
   ];
 
   const sound = { key: encodeRevisionKey(2 ** 47, 2 ** 32 - 2), value: kv('b') };
-  it.each<[string, Entry, string, Entry[]]>([
-    ['is not a valid revision', { key: Buffer.alloc(17, 1), value: kv('a') }, 'is not a valid revision', []],
+  it.each<[string, Entry, Error, Entry[]]>([
+    [
+      'is not a valid revision',
+      { key: Buffer.alloc(17, 1), value: kv('a') },
+      withReason('invalidRevisionKey', '01'.repeat(17)),
+      [],
+    ],
     [
       'has a revision of 49 bits',
       { key: encodeRevisionKey(2 ** 48, 0), value: kv('a') },
-      `revision ${2 ** 48}.0 cannot follow 3.1`,
+      withReason('revisionOutOfSequence', `${2 ** 48}.0`, '3.1'),
       [],
     ],
     [
       'has no place in a transaction',
       { key: encodeRevisionKey(4, 2 ** 32 - 1), value: kv('a') },
-      `revision 4.${2 ** 32 - 1} cannot follow 3.1`,
+      withReason('revisionOutOfSequence', `4.${2 ** 32 - 1}`, '3.1'),
       [sound],
     ],
     [
       'is not a valid key-value record',
       { key: encodeRevisionKey(4, 0), value: 'x' },
-      'revision 4.0 is not a valid key-value record',
+      withReason('invalidKeyValue', '4.0'),
       [sound],
     ],
     [
       'is a tombstone with a value',
       { key: mark(encodeRevisionKey(4, 0)), value: kv('a') },
-      'revision 4.0 is not a valid key-value record',
+      withReason('invalidKeyValue', '4.0'),
       [sound],
     ],
   ])('one that %s is told and left out', (_name, entry, what, behind) => {
@@ -332,13 +341,13 @@ describe('rows', () => {
       return seen;
     };
     expect(() => read()).toThrow(what);
-    const told: string[] = [];
-    expect(read((error) => told.push(error.message))).toEqual([
+    const told: BoltFormatError[] = [];
+    expect(read((error) => told.push(error))).toEqual([
       '2.0',
       '3.1t',
       ...behind.map(() => `${2 ** 47}.${2 ** 32 - 2}`),
     ]);
-    expect(told).toEqual([expect.stringContaining(what)]);
+    expect(told).toEqual([what]);
   });
 
   it('of the first revision that a store has', () => {

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { BackendBuilder, BucketName, RevisionRow } from '../../../../src/store/backend.ts';
 import type { StoreContent } from '../../../../src/store/bbolt/bolt-store.ts';
 import { ImportCancelledError, importBolt, type BoltImportOptions } from '../../../../src/store/bbolt/import-bolt.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const rowOf = (main: number, bytes: number): RevisionRow => ({
   main,
@@ -112,9 +113,7 @@ describe('an import', () => {
     for (const key of ['consistent_index', 'term']) {
       await meta(key, number('001fffffffffffff'));
       for (const bad of ['0020000000000000', '0100000000000000', '00000000000001', '000000000000000001'])
-        await expect(meta(key, number(bad))).rejects.toThrow(
-          `/db: bucket meta: ${key} is not a valid raft index or term`,
-        );
+        await expect(meta(key, number(bad))).rejects.toThrow(withReason('invalidRaftPosition', '/db', key));
     }
     await meta('other', number('01'));
   });

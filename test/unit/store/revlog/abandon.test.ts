@@ -138,7 +138,9 @@ it.each([false, true])(
       () => view.entries('auth'),
     ];
     for (const use of uses) expect(use, use.toString()).toThrow(StoreClosedError);
-    expect(() => rows.next()).toThrow('was replaced by a snapshot from the leader');
+    expect(() => rows.next()).toThrow(
+      expect.objectContaining({ code: 'snapshot-expired', message: new StoreClosedError().message }),
+    );
     old.commit(() => expect.unreachable('nothing is committed any more'));
     await turns(clock, 100);
     expect(disk.list(dir)).toEqual(files);

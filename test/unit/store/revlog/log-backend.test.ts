@@ -345,8 +345,8 @@ describe('readers', () => {
     const pages = disk.list('/data/snap/db').find((n) => n.endsWith('.pages')) as string;
     const size = disk.stat(`/data/snap/db/${pages}`)?.bytes ?? 0;
     for (let at = 50; at < size; at += 4096) disk.flipBit(`/data/snap/db/${pages}`, at, 1);
-    const warnings: string[] = [];
-    const log: Log = { ...silentLog, warn: (m) => void warnings.push(m), named: () => log };
+    const warnings: unknown[] = [];
+    const log: Log = { ...silentLog, warn: (_, fields) => void warnings.push(fields?.['event']), named: () => log };
     backend = open(disk, clock, { verify: false, log });
     // Changes that are not committed yet are in the rebuilt index as well.
     const view = backend.view();
@@ -355,7 +355,7 @@ describe('readers', () => {
       model.apply(op);
       drive(backend, op, model.index);
     }
-    expect(warnings.filter((w) => w.includes('rebuilding the index'))).toHaveLength(1);
+    expect(warnings.filter((w) => w === 'rebuildingIndex')).toHaveLength(1);
     compare(backend, model, random);
     view.release();
     await settle(clock, backend.close());

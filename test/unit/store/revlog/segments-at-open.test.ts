@@ -12,12 +12,13 @@ import {
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { kvBytes, open, settle } from './harness.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const dir = '/data/snap/db';
 let clock: FakeClock;
 let disk: MemoryDisk;
-let warnings: string[];
-const log: Log = { ...silentLog, warn: (message) => void warnings.push(message) };
+let warnings: unknown[];
+const log: Log = { ...silentLog, warn: (_, fields) => void warnings.push(fields?.['event']) };
 
 const segments = (): string[] => disk.list(dir).filter((name) => name.endsWith('.seg'));
 function contentOf(backend: LogBackend): unknown {
@@ -78,12 +79,12 @@ describe('a segment whose last record is damaged', () => {
     expect([segments().length > 2, warnings]).toEqual([true, []]);
     patch(segments()[1] as string, (b) => void (b[b.length - 5] = 0x77));
     expect(reopened()).toEqual(expected);
-    expect(warnings).toEqual(['a log segment had no readable trailer; its rows were recounted']);
+    expect(warnings).toEqual(['segmentRecounted']);
   });
 
   it('is refused when rows are missing as well', () => {
     patch(segments()[1] as string, (b) => b.subarray(0, 5000));
-    expect(() => open(disk, clock)).toThrow('segment truncated');
+    expect(() => open(disk, clock)).toThrow(withReason('segmentTruncated'));
   });
 
   it('and whose successor says that it ends elsewhere, is refused', () => {
@@ -93,7 +94,7 @@ describe('a segment whose last record is damaged', () => {
       const { segment, offset } = header.before;
       encodeSegmentHeader({ ...header, before: { segment, offset: offset - 8 } }).copy(b);
     });
-    expect(() => open(disk, clock)).toThrow('segment does not end where the next one says');
+    expect(() => open(disk, clock)).toThrow(withReason('segmentEndMismatch'));
   });
 });
 
@@ -138,6 +139,6 @@ describe('of files that hold the same segments', () => {
   it('one between others may not be missing', () => {
     const [, second] = segments();
     disk.unlink(`${dir}/${second}`);
-    expect(() => open(disk, clock)).toThrow('segment 2 of the revision log is missing');
+    expect(() => open(disk, clock)).toThrow(withReason('segmentMissing', 'segment 2'));
   });
 });

@@ -14,9 +14,9 @@ const path = 'm/revision-times';
 class Place {
   readonly clock = new FakeClock({ startMs: 1000 });
   readonly disk = new FaultyDisk(this.clock);
-  readonly warnings: string[] = [];
+  readonly warnings: unknown[] = [];
   readonly #thread = this.disk.thread();
-  readonly #log: Log = { ...silentLog, warn: (text) => void this.warnings.push(text) };
+  readonly #log: Log = { ...silentLog, warn: (_, fields) => void this.warnings.push(fields?.['event']) };
 
   constructor() {
     this.disk.mkdir('m', 0o700);
@@ -94,7 +94,7 @@ it('of a damaged file the times before the damage are known, and none is wrong',
     // A later version is another test.
     if (at !== 12) check(flipped);
   }
-  expect(new Set(place.warnings)).toEqual(new Set(['the times of revisions are corrupt; some are unknown']));
+  expect(new Set(place.warnings)).toEqual(new Set(['revisionTimesCorrupt']));
 });
 
 it('reads the file that a member left in format 1', () => {
@@ -133,10 +133,7 @@ it('a file that cannot be read, or makes no sense, costs the times and not the s
   place.bytes = bytes;
   place.disk.fault = (op) => (op === 'read' ? 'EIO' : undefined);
   expect(place.open().read().last).toBe(0);
-  expect(place.warnings).toEqual([
-    expect.stringContaining('cannot be read'),
-    expect.stringContaining('cannot be read'),
-  ]);
+  expect(place.warnings).toEqual(['revisionTimesUnreadable', 'revisionTimesUnreadable']);
 });
 
 it('a full disk costs the times of that period only', () => {
@@ -150,7 +147,7 @@ it('a full disk costs the times of that period only', () => {
   place.save(file, table);
   table.add(9, 300, 'a');
   place.save(file, table);
-  expect(place.warnings).toEqual([expect.stringContaining('cannot be saved')]);
+  expect(place.warnings).toEqual(['revisionTimesNotSaved']);
   expect(place.open().read().last).toBe(5);
   place.disk.fault = () => undefined;
   place.save(file, table);

@@ -7,6 +7,7 @@ import { IndexPageStore } from '../../../../../src/store/index/page-store.ts';
 import { IndexBulkLoader } from '../../../../../src/store/revlog/checkpoint/index-bulk-loader.ts';
 import type { KeyIndexEntry } from '../../../../../src/store/revlog/row-batch.ts';
 import { FaultyDisk } from '../../../../support/faulty-disk.ts';
+import { withReason } from '../../../../support/error-reason.ts';
 
 const clock = { defer: (fn: () => void): void => fn() };
 
@@ -141,7 +142,7 @@ describe('index load', () => {
     const file = disk.open(`/${disk.list('/')[0] as string}`, { write: true });
     file.write(Buffer.from([99]), 60);
     file.close();
-    expect(() => load.finish()).toThrow(/was not read as it was written/);
+    expect(() => load.finish()).toThrow(withReason('sortFileCorrupt'));
     expect(disk.list('/')).toEqual([]);
   });
 });

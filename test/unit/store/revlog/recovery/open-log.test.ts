@@ -19,6 +19,7 @@ import { SimDisk } from '../../../../simulation/sim-disk.ts';
 import { FaultyDisk } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 import { kvBytes, open, settle, turns } from '../harness.ts';
+import { mentioning } from '../../../../support/error-reason.ts';
 
 const dir = '/data/snap/db';
 type Files = Map<string, Buffer>;
@@ -112,9 +113,7 @@ describe('a store of a later format', () => {
       }
       expect(refused).toBeInstanceOf(NewerFormatError);
       expect(refused).toBeInstanceOf(BackendFormatError);
-      expect((refused as Error).message).toMatch(
-        /written by a newer tsetcd, in format 2 of the store .*start the version that wrote it/,
-      );
+      expect(refused).toMatchObject({ version: 2, message: mentioning('format 2') });
       expect(contentOf(disk)).toEqual(before);
     }
   });

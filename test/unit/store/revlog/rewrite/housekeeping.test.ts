@@ -6,11 +6,12 @@ import { SeededRandom } from '../../../../../src/base/random.ts';
 import { FaultyDisk, type FaultyOp } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 import { Model, type Op, compare, drawOp, drive, kvBytes, open, settle, turns } from '../harness.ts';
+import { type LogFields } from '../../../../../src/base/log.ts';
 
 const dir = '/data/snap/db';
 
 interface Run {
-  readonly warnings: string[];
+  readonly warnings: unknown[];
   readonly struck: number;
 }
 
@@ -24,11 +25,11 @@ async function run(
   const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
-  const warnings: string[] = [];
+  const warnings: unknown[] = [];
   const log = {
     debug() {},
     info() {},
-    warn: (text: string) => warnings.push(text),
+    warn: (_: string, fields?: LogFields) => warnings.push(fields?.['event']),
     error() {},
     fatal() {},
     debugEnabled: false,
@@ -79,55 +80,45 @@ async function run(
 
 describe('the member goes on', () => {
   const cases: [string, string, string, (op: FaultyOp, path: string, isNew: () => boolean) => boolean][] = [
-    [
-      'no room for rewrites',
-      'ENOSPC',
-      'rewriting log segments is paused',
-      (op, path) => op === 'write' && path.endsWith('.seg.tmp'),
-    ],
+    ['no room for rewrites', 'ENOSPC', 'rewritesPaused', (op, path) => op === 'write' && path.endsWith('.seg.tmp')],
     [
       'no descriptor for rewrites',
       'EMFILE',
-      'rewriting log segments is paused',
+      'rewritesPaused',
       (op, path) => op === 'open' && path.endsWith('.seg.tmp'),
     ],
     [
       'rewritten files that cannot be synced',
       'EIO',
-      'rewriting log segments is paused',
+      'rewritesPaused',
       (op, path) => op === 'sync' && path.endsWith('.seg.tmp'),
     ],
     [
       'rewritten files that get no name',
       'ENOSPC',
-      'rewriting log segments is paused',
+      'rewritesPaused',
       (op, path) => op === 'rename' && path.endsWith('.seg.tmp'),
     ],
-    [
-      'no room for the index',
-      'ENOSPC',
-      'writing index checkpoints is paused',
-      (op, path) => op === 'write' && path.includes('/index'),
-    ],
+    ['no room for the index', 'ENOSPC', 'checkpointsPaused', (op, path) => op === 'write' && path.includes('/index')],
     [
       'an index that cannot be synced',
       'EIO',
-      'writing index checkpoints is paused',
+      'checkpointsPaused',
       (op, path) => op === 'sync' && path.includes('/index'),
     ],
     [
       'no descriptor for a checkpoint',
       'EMFILE',
-      'writing index checkpoints is paused',
+      'checkpointsPaused',
       (op, path) => op === 'open' && path.endsWith('index.ckpt.tmp'),
     ],
     [
       'no new segment',
       'ENOSPC',
-      'continuing in the last log segment: the next one cannot be created',
+      'segmentNotCreated',
       (op, path, isNew) => op === 'open' && path.endsWith('-0000.seg') && isNew(),
     ],
-    ['nothing is removed', 'EIO', 'a replaced log segment has not been removed yet', (op) => op === 'unlink'],
+    ['nothing is removed', 'EIO', 'segmentNotRemoved', (op) => op === 'unlink'],
   ];
   for (const [what, code, warning, hits] of cases)
     it(what, async () => {
