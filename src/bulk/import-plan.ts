@@ -48,7 +48,10 @@ export async function* readImportBatches(
 /** @throws OperationError if the key does not have the exported prefix */
 export function replaceKeyPrefix(key: Uint8Array, { from, to }: Record<'from' | 'to', Uint8Array>): Uint8Array {
   if (!hasPrefix(key, from))
-    throw invalidInputError(`key ${quoteIfUnprintable(key)} does not begin with the exported prefix`);
+    throw invalidInputError(
+      `key ${quoteIfUnprintable(key)} does not begin with the exported prefix`,
+      'keyOutsidePrefix',
+    );
   return Buffer.concat([to, key.subarray(from.length)]);
 }
 
@@ -64,6 +67,7 @@ export async function refuseDuplicateKeys(file: KeyValueFile): Promise<void> {
     if (before !== undefined)
       throw invalidInputError(
         `${file.name}:${line}: key ${quoteIfUnprintable(entry.key)} is already defined in line ${before}`,
+        'duplicateKey',
       );
     if (seen.size === rememberedKeys)
       throw invalidInputError(`${file.name}: more than ${rememberedKeys} keys that are not in order: sort the file`);

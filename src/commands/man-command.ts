@@ -31,7 +31,8 @@ export const manCommand: CommandSpec = {
       return;
     }
     const text = all.get(`${['tsetcd', ...inv.args].join('-')}.1`);
-    if (text === undefined) throw new CommandError(ExitCode.BadArgs, `no manual page of "${inv.args.join(' ')}"`);
+    if (text === undefined)
+      throw new CommandError(ExitCode.BadArgs, `no manual page of "${inv.args.join(' ')}"`, { reason: 'noManualPage' });
     const { spawnSync } = process.getBuiltinModule('node:child_process');
     const shown =
       isatty(1) && spawnSync('man', ['-l', '-'], { input: text, stdio: ['pipe', 'inherit', 'inherit'] }).status === 0;

@@ -156,7 +156,10 @@ class Parser extends ExpressionScanner {
     if (['true', 'false', 'nil'].includes(word))
       return { of: { literal: word === 'nil' ? null : word === 'true' }, fields: [] };
     if (!Object.hasOwn(templateFunctions, word))
-      this.fail(`there is no function ${word}: give one of ${Object.keys(templateFunctions).join(', ')}`);
+      this.fail(
+        `there is no function ${word}: give one of ${Object.keys(templateFunctions).join(', ')}`,
+        'unknownTemplateFunction',
+      );
     return { of: { call: word }, fields: [] };
   }
 

@@ -12,8 +12,8 @@ export class ExpressionScanner {
   }
 
   /** @throws OperationError that names the current position */
-  protected fail(what: string): never {
-    throw new OperationError('usage', `--${this.#flag}: ${what} at character ${this.at + 1}`);
+  protected fail(what: string, reason?: string): never {
+    throw new OperationError('usage', `--${this.#flag}: ${what} at character ${this.at + 1}`, { reason });
   }
 
   /**

@@ -117,9 +117,11 @@ function decodeCell(cell: string, { isOwn }: CsvLayout, where: string): Uint8Arr
   if (!isOwn)
     throw invalidInputError(
       `${where}: is ${quoteExcerpt(cell)} text, or bytes? If it is text, put an apostrophe before it`,
+      'ambiguousCell',
     );
   const bytes = tryDecodeBase64(cell.slice('base64:'.length));
-  if (bytes === undefined) throw invalidInputError(`${where}: ${quoteExcerpt(cell)} is not valid base64`);
+  if (bytes === undefined)
+    throw invalidInputError(`${where}: ${quoteExcerpt(cell)} is not valid base64`, 'invalidBase64');
   return bytes;
 }
 
@@ -172,19 +174,21 @@ async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: C
     if (cells.some((cell) => cell !== '')) yield { ...first, at: line.at, cells };
     first = undefined;
   }
-  if (first !== undefined) throw invalidInputError(`${name}:${first.number}: a quoted cell is not closed`);
+  if (first !== undefined)
+    throw invalidInputError(`${name}:${first.number}: a quoted cell is not closed`, 'unclosedCell');
 }
 
 /** @throws OperationError */
 function parseRow(cells: readonly string[], shape: CsvLayout, where: string): FileKeyValue {
   const [key, value] = [cells[shape.key], cells[shape.value]];
   if (key === undefined || value === undefined)
-    throw invalidInputError(`${where}: ${cells.length} cells where a key and a value are expected`);
+    throw invalidInputError(`${where}: ${cells.length} cells where a key and a value are expected`, 'tooFewCells');
   if (cells.slice(shape.cells).some((cell) => cell !== ''))
     throw invalidInputError(
       `${where}: ${cells.length} cells where ${shape.cells} are expected: if a value contains ${JSON.stringify(shape.separator)}, put it in double quotes`,
+      'tooManyCells',
     );
-  if (key === '') throw invalidInputError(`${where}: no key`);
+  if (key === '') throw invalidInputError(`${where}: no key`, 'missingKey');
   const lease = shape.lease === undefined ? '' : (cells[shape.lease] ?? '');
   return {
     key: decodeCell(key, shape, where),

@@ -46,9 +46,10 @@ function quotedValue(text: string, end: number, where: string): string {
     if (c === undefined)
       throw invalidInputError(
         `${where}: .env parsers do not agree on what ${quoteExcerpt(whole).slice(1, -1)} is in double quotes: write out the variable's value, or write \\$ for a literal dollar sign`,
+        'variableInQuotes',
       );
     const meant = escapes[c];
-    if (meant === undefined) throw invalidInputError(`${where}: unknown escape ${whole}`);
+    if (meant === undefined) throw invalidInputError(`${where}: unknown escape ${whole}`, 'unknownEscape');
     return meant;
   });
 }
@@ -60,7 +61,7 @@ function plainValue(text: string, where: string): string {
   const value = text.slice(0, end);
   if (!/["'#\\$`]|^[ \t]|[ \t]\/\/[ \t]/.test(value)) return value;
   const how = value.includes("'") ? 'double quotes, as in NAME="it\'s"' : "single quotes, as in NAME='value'";
-  throw invalidInputError(`${where}: this value is ambiguous between .env parsers: put it in ${how}`);
+  throw invalidInputError(`${where}: this value is ambiguous between .env parsers: put it in ${how}`, 'ambiguousValue');
 }
 
 /**
@@ -97,7 +98,7 @@ export async function* readDotenvKeyValues(
       throw invalidInputError(`${where}: INI sections are not supported: write the full name of each key`);
     const [, variable, value] = assignment.exec(text) ?? [];
     if (variable === undefined || value === undefined)
-      throw invalidInputError(`${where}: neither NAME=value nor a comment`);
+      throw invalidInputError(`${where}: neither NAME=value nor a comment`, 'invalidEnvLine');
     if (!/^["']/.test(value))
       yield { entry: keyValueFromStrings(variable, plainValue(value, where)), at, line: number };
     else {
@@ -106,5 +107,6 @@ export async function* readDotenvKeyValues(
       else open = { variable, quote: value.charAt(0), line: number, texts: [value.replace(/\r$/, '')] };
     }
   }
-  if (open !== undefined) throw invalidInputError(`${name}:${open.line}: the quote of this value is not closed`);
+  if (open !== undefined)
+    throw invalidInputError(`${name}:${open.line}: the quote of this value is not closed`, 'unclosedQuote');
 }

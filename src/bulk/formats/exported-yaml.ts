@@ -57,7 +57,8 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
       let ended = false;
       const take = function* (at: number): Generator<PositionedKeyValue, void> {
         for (const o of part.length === 0 ? [] : pairs(part.join('\n'), begin)) {
-          if (!(o instanceof DocumentMap)) throw invalidInputError(`${name}:${begin}: not a key-value pair`);
+          if (!(o instanceof DocumentMap))
+            throw invalidInputError(`${name}:${begin}: not a key-value pair`, 'notKeyValuePair');
           yield { entry: parseKeyValueRecord(o, `${name}:${o.line}`), at, line: o.line };
         }
         part = [];
@@ -81,7 +82,8 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
             );
         }
       }
-      if (!ended) throw invalidInputError(`${name}: the end marker is missing: the file is truncated`);
+      if (!ended)
+        throw invalidInputError(`${name}: the end marker is missing: the file is truncated`, 'truncatedExport');
     },
   };
 }

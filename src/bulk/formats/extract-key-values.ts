@@ -29,16 +29,21 @@ const withLine = (line: number, entry: FileKeyValue): KeyValueWithLine => ({ lin
  */
 function parseMapKeyValue({ name, value, line }: DocumentField, file: string): KeyValueWithLine {
   const where = `${file}:${line}`;
-  if (name === '') throw invalidInputError(`${where}: no key`);
+  if (name === '') throw invalidInputError(`${where}: no key`, 'missingKey');
   if (value === null)
-    throw invalidInputError(`${where}: the value of ${quoteExcerpt(name)} is null: write "" for an empty one`);
+    throw invalidInputError(
+      `${where}: the value of ${quoteExcerpt(name)} is null: write "" for an empty one`,
+      'nullValue',
+    );
   if (typeof value !== 'string' && !(value instanceof Uint8Array))
     throw invalidInputError(
       `${where}: the value of ${quoteExcerpt(name)} is not a string: in a map, write each key with its full name and a single value`,
+      'valueNotString',
     );
   if (hasLoneSurrogate(name) || (typeof value === 'string' && hasLoneSurrogate(value)))
     throw invalidInputError(
       `${where}: a \\u escape is an unpaired surrogate: write such bytes as key_base64 or value_base64 of a pair`,
+      'unpairedSurrogate',
     );
   return withLine(line, keyValueFromStrings(name, value));
 }
@@ -70,6 +75,7 @@ function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean
   if (own.length === 1 || others.length > 1) return false;
   throw invalidInputError(
     `${file}:${line}: is this one pair with the unknown field ${quoteExcerpt(other)}, or ${names.length} keys? If it is one pair, remove that field. If these are keys, write them as a list such as [{"key": ${quoteExcerpt(other)}, "value": "…"}, …]`,
+    'ambiguousRecord',
   );
 }
 
@@ -88,15 +94,20 @@ function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | 
   if (o.get('more') === 'true')
     throw invalidInputError(
       `${file}:${o.line}: this dump has only the first keys: print it without --limit, or remove "more":true to import only these keys`,
+      'partialDump',
     );
   const found = (kvs ?? []).filter((kv) => kv instanceof DocumentMap);
   if (found.length < (kvs ?? []).length)
-    throw invalidInputError(`${file}:${o.line}: an item of kvs is not a key-value pair`);
+    throw invalidInputError(`${file}:${o.line}: an item of kvs is not a key-value pair`, 'notKeyValuePair');
   if (found.length > 0 && !found.some((kv) => kv.has('value')))
-    throw invalidInputError(`${file}:${o.line}: there are no values: this is what \`get --keys-only\` prints`);
+    throw invalidInputError(
+      `${file}:${o.line}: there are no values: this is what \`get --keys-only\` prints`,
+      'keysOnlyDump',
+    );
   const refused = (line: number): OperationError =>
     invalidInputError(
       `${file}:${line}: expected keys and values in base64, as \`get -w json\` prints them without --utf8; create the file with \`export\` instead`,
+      'dumpNotBase64',
     );
   const pairs = found.map((kv) => {
     const key = paddedBytes(kv.get('key'));
@@ -106,7 +117,7 @@ function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | 
     const lease = kv.get('lease') ?? '0';
     if (typeof lease !== 'string' || !/^(-?\d{1,20}|0x[0-9a-f]{1,16})$/i.test(lease))
       throw invalidInputError(`${file}:${kv.line}: lease is not an integer; some JSON tools round large numbers`);
-    if (key.length === 0) throw invalidInputError(`${file}:${kv.line}: no key`);
+    if (key.length === 0) throw invalidInputError(`${file}:${kv.line}: no key`, 'missingKey');
     return withLine(kv.line, { key, value, lease: BigInt(lease), ttlSeconds: undefined });
   });
   // Detect files whose keys are not really base64: text like `app/port` or `8080` is valid base64 too, but does not
@@ -167,8 +178,12 @@ function parseKubernetesObjects(o: DocumentMap, file: string): KeyValueWithLine[
 function objectData(o: DocumentMap, kind: string, file: string): KeyValueWithLine[] {
   const where = `${file}:${o.line}`;
   if (kind !== 'ConfigMap' && kind !== 'Secret')
-    throw invalidInputError(`${where}: a ${kind} has no key-value pairs; use a ConfigMap or a Secret`);
-  if (o.has('sops')) throw invalidInputError(`${where}: the values are encrypted by sops: decrypt the file first`);
+    throw invalidInputError(
+      `${where}: a ${kind} has no key-value pairs; use a ConfigMap or a Secret`,
+      'unsupportedKind',
+    );
+  if (o.has('sops'))
+    throw invalidInputError(`${where}: the values are encrypted by sops: decrypt the file first`, 'encryptedBySops');
   const collectFields = (name: string): DocumentField[] => {
     const fields = o.get(name) ?? null;
     if (fields === null) return [];
@@ -178,14 +193,16 @@ function objectData(o: DocumentMap, kind: string, file: string): KeyValueWithLin
   const isSecret = kind === 'Secret';
   const coded = collectFields(isSecret ? 'data' : 'binaryData').map(({ name, value, line }) => {
     const bytes = tryDecodeBase64(value ?? '');
-    if (bytes === undefined) throw invalidInputError(`${file}:${line}: ${quoteExcerpt(name)} is not valid base64`);
+    if (bytes === undefined)
+      throw invalidInputError(`${file}:${line}: ${quoteExcerpt(name)} is not valid base64`, 'invalidBase64');
     return withLine(line, keyValueFromStrings(name, bytes));
   });
   return [...coded, ...collectFields(isSecret ? 'stringData' : 'data').map((field) => parseMapKeyValue(field, file))];
 }
 
 function parseKeyValue(tree: DocumentTree, file: string, line: number): KeyValueWithLine {
-  if (!(tree instanceof DocumentMap)) throw invalidInputError(`${file}:${line}: not a key-value pair`);
+  if (!(tree instanceof DocumentMap))
+    throw invalidInputError(`${file}:${line}: not a key-value pair`, 'notKeyValuePair');
   return parseConsulKeyValue(tree, file) ?? withLine(tree.line, parseKeyValueRecord(tree, `${file}:${tree.line}`));
 }
 
@@ -208,6 +225,7 @@ export function extractKeyValuesFromTree(
   if (!(tree instanceof DocumentMap))
     throw invalidInputError(
       `${file}:${line}: expected a list of key-value pairs, a map, NAME=value lines or CSV with the titles key,value`,
+      'unknownFileFormat',
     );
   const keys = tree.get('keys');
   if (isDocumentList(keys)) return keys.map((item) => parseKeyValue(item, file, line));

@@ -6,7 +6,8 @@ import { openAnonymousTempFile } from '../../host/disk/anonymous-file.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
-export const invalidInputError = (text: string): OperationError => new OperationError('invalidInput', text);
+export const invalidInputError = (text: string, reason?: string): OperationError =>
+  new OperationError('invalidInput', text, { reason });
 
 /**
  * Longest text that is parsed in one piece, in bytes: a line, a quoted value, or a JSON file with
@@ -119,6 +120,7 @@ export function openInputAsUtf8(name: string, content?: Uint8Array): number {
     if (error instanceof TypeError && wide !== undefined)
       throw invalidInputError(
         `${name}: the file looks like ${wide.toUpperCase()}, but is not valid in that encoding: save it as UTF-8`,
+        'invalidUtf16',
       );
     throw error;
   } finally {
@@ -162,7 +164,10 @@ export async function* readInputLines(fd: number, name: string, wanted?: 'blank 
 }
 
 const invalidUtf8Error = (where: string): OperationError =>
-  invalidInputError(`${where}: invalid UTF-8: save the file as UTF-8, and write binary data as base64 (value_base64)`);
+  invalidInputError(
+    `${where}: invalid UTF-8: save the file as UTF-8, and write binary data as base64 (value_base64)`,
+    'invalidUtf8',
+  );
 
 /**
  * Reads a whole file as text, without a byte order mark.

@@ -27,7 +27,8 @@ export function parseJsonTrees(text: string, file: string, line = 1): JsonTreeWi
     object: (at) => new DocumentMap(at),
     addField: (to, field) => to.add(field, file),
     excerpt: quoteExcerpt,
-    syntaxError: (cause, at) => new JsonSyntaxError('invalidInput', `${file}:${at}: invalid JSON: ${cause}`),
+    syntaxError: (cause, at) =>
+      new JsonSyntaxError('invalidInput', `${file}:${at}: invalid JSON: ${cause}`, { reason: 'invalidJson' }),
     limitError: (cause, at) => invalidInputError(`${file}:${at}: ${cause}`),
   };
   return new JsonReader(text, builder, line).all();

@@ -37,7 +37,7 @@ export interface KeyValueFile extends KeyValueFileContent {
 }
 
 const truncatedFileError = (name: string): OperationError =>
-  invalidInputError(`${name}: the end marker is missing: the file is truncated`);
+  invalidInputError(`${name}: the end marker is missing: the file is truncated`, 'truncatedExport');
 
 type PositionedJsonValue = JsonTreeWithLine & { readonly at: number };
 
@@ -62,7 +62,8 @@ function readJsonSequence(
     async *read() {
       let ended = true;
       for await (const { tree, line, at } of values()) {
-        if (!(tree instanceof DocumentMap)) throw invalidInputError(`${name}:${line}: expected a JSON object`);
+        if (!(tree instanceof DocumentMap))
+          throw invalidInputError(`${name}:${line}: expected a JSON object`, 'notJsonObject');
         if (isHeader(tree)) {
           if (!ended) throw truncatedFileError(name);
           ended = false;
@@ -151,7 +152,8 @@ async function yaml(fd: number, name: string, lines: readonly InputLine[]): Prom
   return readDocuments(name, parseYamlTrees(text, name), { bytes: fstatSync(fd).size, line: lines[0]?.number ?? 1 });
 }
 
-const noKeysError = (name: string): OperationError => invalidInputError(`${name}: no keys: the file is empty`);
+const noKeysError = (name: string): OperationError =>
+  invalidInputError(`${name}: no keys: the file is empty`, 'emptyFile');
 
 /** The first lines that are neither empty nor comments. */
 async function firstLines(fd: number, name: string): Promise<InputLine[]> {

@@ -45,7 +45,7 @@ export const hasLoneSurrogate = (text: string): boolean => /[\ud800-\udfff]/u.te
  */
 export function parseHexLeaseId(text: DocumentTree, where: string): bigint {
   if (typeof text !== 'string' || !/^[0-9a-fA-F]{1,16}$/.test(text))
-    throw invalidInputError(`${where}: lease is not a hexadecimal ID`);
+    throw invalidInputError(`${where}: lease is not a hexadecimal ID`, 'invalidLeaseId');
   return BigInt(`0x${text}`);
 }
 
@@ -56,21 +56,26 @@ export function parseHexLeaseId(text: DocumentTree, where: string): bigint {
 function parseBytesField(o: DocumentMap, name: string, where: string): Uint8Array | undefined {
   const text = o.get(name);
   const coded = o.get(`${name}_base64`);
-  if (text !== undefined && coded !== undefined) throw invalidInputError(`${where}: both ${name} and ${name}_base64`);
+  if (text !== undefined && coded !== undefined)
+    throw invalidInputError(`${where}: both ${name} and ${name}_base64`, 'conflictingFields');
   if (text instanceof Uint8Array) return text;
   if (typeof text === 'string') {
     if (hasLoneSurrogate(text))
-      throw invalidInputError(`${where}: ${name} has an unpaired surrogate: write its bytes as ${name}_base64`);
+      throw invalidInputError(
+        `${where}: ${name} has an unpaired surrogate: write its bytes as ${name}_base64`,
+        'unpairedSurrogate',
+      );
     return Buffer.from(text, 'utf8');
   }
   if (text === null)
     throw invalidInputError(
       `${where}: ${name} is null: write "" for an empty one, or "null" in quotes for the text null`,
+      'nullValue',
     );
-  if (text !== undefined) throw invalidInputError(`${where}: ${name} is not a string`);
+  if (text !== undefined) throw invalidInputError(`${where}: ${name} is not a string`, 'valueNotString');
   if (coded === undefined) return undefined;
   const decoded = tryDecodeBase64(coded);
-  if (decoded === undefined) throw invalidInputError(`${where}: ${name}_base64 is not valid base64`);
+  if (decoded === undefined) throw invalidInputError(`${where}: ${name}_base64 is not valid base64`, 'invalidBase64');
   return decoded;
 }
 
@@ -87,11 +92,13 @@ function checkFields({ names }: DocumentMap, where: string): void {
   if (names[0] === 'key' && names[1] === 'create_revision')
     throw invalidInputError(
       `${where}: this is what \`get -w jsonl\` prints, with keys and values in base64: use \`export\``,
+      'jsonlDump',
     );
   const other = names.find((name) => !keyValueFieldNames.has(name));
   if (other !== undefined)
     throw invalidInputError(
       `${where}: unknown field ${quoteExcerpt(other)}: a key-value pair has the fields key and value, or key_base64 and value_base64`,
+      'unknownField',
     );
 }
 
@@ -102,17 +109,19 @@ function checkFields({ names }: DocumentMap, where: string): void {
 export function parseKeyValueRecord(o: DocumentMap, where: string): FileKeyValue {
   checkFields(o, where);
   const key = parseBytesField(o, 'key', where);
-  if (key === undefined || key.length === 0) throw invalidInputError(`${where}: no key`);
+  if (key === undefined || key.length === 0) throw invalidInputError(`${where}: no key`, 'missingKey');
   const named = o.get('lease');
   const lease = named === undefined ? undefined : parseHexLeaseId(named, where);
   const ttl = Number(o.get('ttl') ?? 0);
-  if (!Number.isSafeInteger(ttl) || ttl < 0) throw invalidInputError(`${where}: ttl is not a number of seconds`);
+  if (!Number.isSafeInteger(ttl) || ttl < 0)
+    throw invalidInputError(`${where}: ttl is not a number of seconds`, 'invalidTtl');
   if (ttl > 0 && lease === undefined)
     throw invalidInputError(
       `${where}: a ttl needs a lease: add a "lease" such as "1"; keys with the same lease expire together`,
+      'ttlWithoutLease',
     );
   const value = parseBytesField(o, 'value', where);
-  if (value === undefined) throw invalidInputError(`${where}: no value: write "" for an empty one`);
+  if (value === undefined) throw invalidInputError(`${where}: no value: write "" for an empty one`, 'missingValue');
   return { key, value, lease: lease ?? 0n, ttlSeconds: ttl };
 }
 
@@ -125,7 +134,10 @@ export const isExportHeader = (o: DocumentMap): boolean => /^\d+$/.test(String(o
  */
 export function parseExportPrefix(head: DocumentMap, where: string): Uint8Array {
   if (head.get('export') !== String(exportFormatVersion))
-    throw invalidInputError(`${where}: unsupported export format version ${String(head.get('export'))}`);
+    throw invalidInputError(
+      `${where}: unsupported export format version ${String(head.get('export'))}`,
+      'unsupportedExportVersion',
+    );
   return parseBytesField(head, 'prefix', where) ?? new Uint8Array(0);
 }
 

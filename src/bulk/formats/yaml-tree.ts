@@ -47,6 +47,7 @@ class YamlReader {
     const short = tag.replace('tag:yaml.org,2002:', '!!');
     throw invalidInputError(
       `${this.#file}:${this.#lineOf(node)}: the tag ${short} is not supported: write the value itself`,
+      'unsupportedTag',
     );
   }
 
@@ -108,11 +109,15 @@ class YamlReader {
   #resolved(alias: Alias): DocumentTree {
     const where = (): string => `${this.#file}:${this.#lineOf(alias)}`;
     const anchor = this.#anchors.get(alias.source);
-    if (anchor === undefined) throw invalidInputError(`${where()}: undefined anchor &${alias.source}`);
+    if (anchor === undefined)
+      throw invalidInputError(`${where()}: undefined anchor &${alias.source}`, 'undefinedAnchor');
     this.#bytes += anchor.bytes;
     this.#aliasBytes += anchor.bytes;
     if (this.#aliasBytes > inputTextBytesMax)
-      throw invalidInputError(`${where()}: too many aliases: they expand to more than ${inputTextBytesMax} bytes`);
+      throw invalidInputError(
+        `${where()}: too many aliases: they expand to more than ${inputTextBytesMax} bytes`,
+        'tooManyAliases',
+      );
     return anchor.tree;
   }
 }
@@ -138,7 +143,7 @@ export function parseYamlTrees(text: string, file: string, line = 1): DocumentTr
       const at = line - 1 + lines.linePos(wrong.pos[0]).line;
       const [what = ''] =
         wrong.code === 'RESOURCE_EXHAUSTION' ? ['it is nested too deeply'] : wrong.message.split('\n');
-      throw invalidInputError(`${file}:${at}: invalid YAML: ${what.slice(0, 200)}`);
+      throw invalidInputError(`${file}:${at}: invalid YAML: ${what.slice(0, 200)}`, 'invalidYaml');
     }
     return reader.document(doc.contents);
   });

@@ -23,7 +23,7 @@ function parseContextName(inv: CommandInvocation): string {
 function requireContext(contexts: CliContextsConfig, name: string): CliContext {
   const context = contexts.all.get(name);
   if (context === undefined)
-    throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``);
+    throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``, 'unknownContext');
   return context;
 }
 
@@ -41,6 +41,7 @@ function givenFlags(inv: CommandInvocation): Map<string, string> {
   if (flags.given('password') || flags.string('user').includes(':'))
     throw badArgsError(
       'a context does not store a password: use --password-file or --password-command, or enter it at the prompt',
+      'passwordInContext',
     );
   const kept = new Map<string, string>();
   for (const name of contextFlags)
@@ -71,10 +72,13 @@ const add: CommandSpec = {
   async run(inv) {
     const name = parseContextName(inv);
     if (!contextNamePattern.test(name))
-      throw badArgsError('a context name consists of up to 64 letters, digits and the characters _ . @ -');
+      throw badArgsError(
+        'a context name consists of up to 64 letters, digits and the characters _ . @ -',
+        'invalidContextName',
+      );
     const kept = givenFlags(inv);
     if (!kept.has('endpoints') && !kept.has('discovery-srv'))
-      throw badArgsError('specify the cluster with --endpoints or --discovery-srv');
+      throw badArgsError('specify the cluster with --endpoints or --discovery-srv', 'missingEndpoints');
     const { env } = inv.program;
     const added = { name, protected: inv.flags.bool('protected'), flags: kept };
     const before = await updateContextsFile(env, ({ current, all }) => ({
@@ -116,7 +120,7 @@ const list: CommandSpec = {
     { command: "context list | grep '^\\*'", about: 'the current context' },
   ],
   run(inv) {
-    if (inv.args.length > 0) throw badArgsError('context list command accepts no arguments');
+    if (inv.args.length > 0) throw badArgsError('context list command accepts no arguments', 'unexpectedArguments');
     const { current, all } = readContexts(inv.program.env);
     for (const { name, flags, protected: guarded } of all.values()) {
       const where = flags.get('endpoints') ?? flags.get('discovery-srv') ?? '';

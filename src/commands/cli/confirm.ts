@@ -91,6 +91,7 @@ export async function requiredConfirmationPrompt(
     throw new CommandError(
       ExitCode.Error,
       `nothing was done: cluster ${cluster} is protected, and there is no terminal to ask for confirmation; pass --yes to confirm`,
+      { reason: 'confirmationRequired' },
     );
   if (cluster !== undefined) return `Continue on ${cluster}?`;
   return somebody && (weight === 'large' || flags.bool('confirm') || program.env['TSETCD_CONFIRM'] === '1')

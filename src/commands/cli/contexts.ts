@@ -82,13 +82,15 @@ function isRecord(value: unknown): value is Record<string, unknown> {
 export function readContexts(env: NodeJS.ProcessEnv): CliContextsConfig {
   const file = contextsFilePath(env);
   if (file === undefined) return none;
-  const wrong = (why: string): CommandError => new CommandError(ExitCode.IO, `contexts: ${file}: ${why}`);
+  const wrong = (why: string, reason: string): CommandError =>
+    new CommandError(ExitCode.IO, `contexts: ${file}: ${why}`, { reason });
   let bytes: Uint8Array;
   try {
     const stat = statSync(file, { throwIfNoEntry: false });
     if (stat === undefined) return none;
-    if (!stat.isFile() || stat.size > fileBytesMax) throw wrong('not a valid contexts file');
-    if ((permissionBits(stat) & 0o022) !== 0) throw wrong('the file is writable by others: fix that with chmod 600');
+    if (!stat.isFile() || stat.size > fileBytesMax) throw wrong('not a valid contexts file', 'invalidContextsFile');
+    if ((permissionBits(stat) & 0o022) !== 0)
+      throw wrong('the file is writable by others: fix that with chmod 600', 'writableByOthers');
     bytes = readFileSync(file);
   } catch (error) {
     if (error instanceof OperationError) throw error;
@@ -101,20 +103,21 @@ export function readContexts(env: NodeJS.ProcessEnv): CliContextsConfig {
     whole = JSON.parse(text);
   } catch (error) {
     const inLine = (_: string, at: string): string => `in line ${text.slice(0, Number(at)).split('\n').length}`;
-    throw wrong((error as Error).message.replace(/at position (\d+).*/, inLine));
+    throw wrong((error as Error).message.replace(/at position (\d+).*/, inLine), 'invalidJson');
   }
-  if (!isRecord(whole) || !isRecord(whole['contexts'])) throw wrong('not a valid contexts file');
+  if (!isRecord(whole) || !isRecord(whole['contexts'])) throw wrong('not a valid contexts file', 'invalidContextsFile');
   const all = new Map<string, CliContext>();
   for (const [name, value] of Object.entries(whole['contexts'])) {
-    if (!isRecord(value)) throw wrong(`context ${JSON.stringify(name)} is not an object`);
+    if (!isRecord(value)) throw wrong(`context ${JSON.stringify(name)} is not an object`, 'contextNotObject');
     const { protected: guarded = false, ...rest } = value;
-    if (typeof guarded !== 'boolean') throw wrong(`context ${JSON.stringify(name)}: "protected" must be true or false`);
+    if (typeof guarded !== 'boolean')
+      throw wrong(`context ${JSON.stringify(name)}: "protected" must be true or false`, 'settingNotBoolean');
     for (const [flag, set] of Object.entries(rest)) {
       // Reject an unknown setting instead of ignoring it, since it may be meant to protect the cluster.
       if (!contextFlags.some((known) => known === flag))
-        throw wrong(`context ${JSON.stringify(name)}: unknown setting ${JSON.stringify(flag)}`);
+        throw wrong(`context ${JSON.stringify(name)}: unknown setting ${JSON.stringify(flag)}`, 'unknownSetting');
       if (typeof set !== 'string')
-        throw wrong(`context ${JSON.stringify(name)}: ${JSON.stringify(flag)} is not a string`);
+        throw wrong(`context ${JSON.stringify(name)}: ${JSON.stringify(flag)} is not a string`, 'settingNotString');
     }
     all.set(name, { name, protected: guarded, flags: new Map(Object.entries(rest) as [string, string][]) });
   }
@@ -269,7 +272,7 @@ export function applyContextToFlags(
   if (name === undefined) return;
   const context = all.get(name);
   if (context === undefined)
-    throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``);
+    throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``, 'unknownContext');
   const settings = parseContextFlags(context, globals);
   const replaced = [...context.flags.keys()].filter(
     (flag) => flags.given(flag) && flags.typed(flag) !== settings.typed(flag),

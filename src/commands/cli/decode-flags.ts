@@ -52,7 +52,7 @@ export async function valueDecoderFromFlags(flags: ParsedFlags): Promise<ValueDe
     const schema = new TextDecoder(detectUtf16Bom(bytes) ?? 'utf-8').decode(bytes);
     return createValueDecoder(form, { schema, type: flags.string('proto-type') || undefined });
   } catch (error) {
-    if (error instanceof ProtoSchemaError) throw badArgsError(`${file}: ${error.message}`);
+    if (error instanceof ProtoSchemaError) throw badArgsError(`${file}: ${error.message}`, 'unusableProtoSchema');
     throw new CommandError(ExitCode.IO, formatIoError(error));
   }
 }

@@ -170,7 +170,7 @@ export class CommandInvocation {
    */
   onlyArg(usage: string): string {
     const [arg] = this.args;
-    if (this.args.length !== 1 || arg === undefined) throw badArgsError(usage);
+    if (this.args.length !== 1 || arg === undefined) throw badArgsError(usage, 'oneArgumentRequired');
     return arg;
   }
 

@@ -21,7 +21,8 @@ const textBytesMax = 64 * 1024;
 
 function firstLine(text: string, from: string): string {
   const line = text.replace(/^\ufeff/, '').split(/\r?\n/, 1)[0] ?? '';
-  if (line === '') throw badArgsError(`${from}: its first line is empty, but must contain the password`);
+  if (line === '')
+    throw badArgsError(`${from}: its first line is empty, but must contain the password`, 'emptyPassword');
   return line;
 }
 
@@ -50,7 +51,7 @@ export function runPasswordCommand(line: string): string {
   } catch (error) {
     const { status, signal, message } = error as Error & { status?: number | null; signal?: string | null };
     const how = typeof status === 'number' ? `exit code ${status}` : (signal ?? message);
-    throw badArgsError(`the password command failed: ${how}`);
+    throw badArgsError(`the password command failed: ${how}`, 'passwordCommandFailed');
   }
   return firstLine(text, 'the password command');
 }

@@ -17,6 +17,7 @@ export function parsePastTime(text: string): PointInTime {
   if (time.epochMs > nowMs + clockSkewToleranceMs)
     throw badArgsError(
       `${JSON.stringify(text)} is in the future: this machine's clock shows ${new Date(nowMs).toISOString()}`,
+      'timeInFuture',
     );
   return time;
 }

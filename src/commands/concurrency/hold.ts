@@ -26,5 +26,6 @@ export async function holdLockUntilStopped(
   throw new CommandError(
     ExitCode.Error,
     `${what}${expired ? 'session expired' : 'the key was deleted, and another client may hold it now'}`,
+    { reason: expired ? 'sessionExpired' : 'lockKeyDeleted' },
   );
 }

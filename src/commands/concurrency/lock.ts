@@ -18,7 +18,7 @@ async function acquireLock({ flags }: CommandInvocation, mutex: Mutex, stop: Abo
   const limitMs = own('timeout') ? flags.duration('timeout') : Infinity;
   if ((own('try') && flags.bool('try')) || limitMs <= 0) {
     if (await mutex.tryLock({ signal: stop })) return;
-    throw new CommandError(ExitCode.Error, 'the lock is held by another client');
+    throw new CommandError(ExitCode.Error, 'the lock is held by another client', { reason: 'lockHeld' });
   }
   if (limitMs === Infinity) return mutex.lock({ signal: stop });
   const late = AbortSignal.timeout(Math.min(limitMs, timerMsMax));
@@ -26,7 +26,9 @@ async function acquireLock({ flags }: CommandInvocation, mutex: Mutex, stop: Abo
     await mutex.lock({ signal: AbortSignal.any([stop, late]) });
   } catch (error) {
     if (!late.aborted || stop.aborted) throw error;
-    throw new CommandError(ExitCode.Error, `the lock was held by another client for ${limitMs / 1000} s`);
+    throw new CommandError(ExitCode.Error, `the lock was held by another client for ${limitMs / 1000} s`, {
+      reason: 'lockTimedOut',
+    });
   }
 }
 

@@ -58,7 +58,9 @@ export class ConflictingKeys {
       this.count === 1
         ? `${name} already exists ${other}: --overwrite changes it`
         : `${this.count} keys already exist ${others}: --overwrite changes them`;
-    throw new CommandError(ExitCode.Error, `${they}. Nothing more was written`);
+    throw new CommandError(ExitCode.Error, `${they}. Nothing more was written`, {
+      reason: this.#leased === 0 ? 'conflictingValues' : 'conflictingLeases',
+    });
   }
 }
 

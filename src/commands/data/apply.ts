@@ -38,7 +38,8 @@ interface DesiredKeyValue {
 /** The input files for a path: the file itself, or the files in a directory, sorted by name. */
 function listInputFiles(name: string, wanted = fileExtensions, depth = 0): string[] {
   if (name === '-') return [name];
-  if (depth > depthMax) throw new CommandError(ExitCode.IO, `${name}: more than ${depthMax} folders deep`);
+  if (depth > depthMax)
+    throw new CommandError(ExitCode.IO, `${name}: more than ${depthMax} folders deep`, { reason: 'directoryTooDeep' });
   try {
     if (!statSync(name).isDirectory()) return [name];
     const entries = readdirSync(name, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -94,6 +95,7 @@ async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKe
       throw new CommandError(
         ExitCode.InvalidInput,
         `${location}: ${quoteIfUnprintable(key)} stands in ${before.location} already`,
+        { reason: 'duplicateKey' },
       );
   }
   return all;
@@ -117,6 +119,7 @@ async function refusePruningSkippedFiles(
     if (lost !== undefined)
       throw badArgsError(
         `${lost.location}: --prune would delete ${quoteIfUnprintable(lost.key)}, because files of this type are skipped when a directory is read; name this file explicitly with -f`,
+        'pruneOfSkippedFile',
       );
   }
 }
@@ -219,13 +222,16 @@ export const applyCommand: CommandSpec = {
     const given = flags.strings('filename');
     const names = given.flatMap((name) => listInputFiles(name));
     if (names.length === 0)
-      throw new CommandError(ExitCode.InvalidInput, 'there are no .yaml, .json, .jsonl or .env files');
+      throw new CommandError(ExitCode.InvalidInput, 'there are no .yaml, .json, .jsonl or .env files', {
+        reason: 'noInputFiles',
+      });
     const wanted = await readDesiredKeyValues(names);
     const prefix = flags.given('prune') ? argumentToBytes(flags.string('prune')) : undefined;
     // Given the wrong directory, --prune would delete everything under the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))
       throw badArgsError(
         `no key of the files begins with ${quoteIfUnprintable(prefix)}, so --prune would delete every key with that prefix; if you intend that, use \`del --prefix\``,
+        'pruneOfAllKeys',
       );
     if (prefix !== undefined) await refusePruningSkippedFiles(given, names, wanted, prefix);
     await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix), prefix === undefined ? 'usual' : 'large');

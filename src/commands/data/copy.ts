@@ -14,7 +14,7 @@ async function run(inv: CommandInvocation, name: string, move: boolean): Promise
   const one = inv.flags.bool('one');
   if (one && from === to) throw badArgsError('both keys are the same');
   if (!one && (to.startsWith(from) || from.startsWith(to)))
-    throw badArgsError('neither prefix may begin with the other');
+    throw badArgsError('neither prefix may begin with the other', 'overlappingPrefixes');
   const client = await inv.client();
   const side = (text: string): DiffSide => ({ client, prefix: argumentToBytes(text), revision: 0, one });
   const options = { move, overwrite: inv.flags.bool('overwrite') };

@@ -115,12 +115,13 @@ async function parseDiffSides(inv: CommandInvocation): Promise<readonly [DiffSid
   if (args.length < 2 && !flags.given('rev') && !flags.given('other-rev') && endpoints.length === 0)
     throw badArgsError(
       'nothing to compare with: give another prefix, a revision (--rev, --other-rev), or --other-endpoints',
+      'nothingToCompare',
     );
   const client = await inv.client();
   const other = endpoints.length === 0 ? client : new Client({ ...(await clientOptionsFromFlags(flags)), endpoints });
   const revision = (name: string): number => {
     const value = flags.int(name);
-    if (value < 0) throw badArgsError(`--${name} must be a revision, or 0 for the newest`);
+    if (value < 0) throw badArgsError(`--${name} must be a revision, or 0 for the newest`, 'invalidRevision');
     return value;
   };
   return [

@@ -110,7 +110,7 @@ export const duCommand: CommandSpec = {
   async run(inv) {
     if (inv.args.length > 1) throw badArgsError('du command accepts at most one prefix');
     const depth = inv.flags.int('depth');
-    if (depth < 1) throw badArgsError('--depth must be at least 1');
+    if (depth < 1) throw badArgsError('--depth must be at least 1', 'invalidDepth');
     if (inv.flags.bool('now') && inv.flags.bool('history'))
       throw badArgsError('--now and --history cannot be used together');
     const { format } = await inv.printer();

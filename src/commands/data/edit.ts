@@ -49,7 +49,9 @@ async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Arr
       child.on('close', (code, signal) => resolve(signal === null ? `exit code ${code}` : signal));
     });
     if (ended !== 'exit code 0')
-      throw new CommandError(ExitCode.Error, `nothing was written: the editor exited with ${ended}`);
+      throw new CommandError(ExitCode.Error, `nothing was written: the editor exited with ${ended}`, {
+        reason: 'editorFailed',
+      });
   } finally {
     process.off('SIGINT', ignored);
   }
@@ -65,7 +67,8 @@ const stripAddedBom = (saved: Uint8Array, before: Uint8Array): Uint8Array =>
 /** Converts the edited text to the new value. @throws CommandError */
 function parseEditedValue(changed: Uint8Array, before: Uint8Array, form: EditableValue | undefined): Uint8Array {
   if (form === undefined) return stripAddedFinalNewline(before, changed);
-  const refused = (why: string): CommandError => new CommandError(ExitCode.Error, `nothing was written: ${why}`);
+  const refused = (why: string): CommandError =>
+    new CommandError(ExitCode.Error, `nothing was written: ${why}`, { reason: 'editRejected' });
   if (form.readOnly !== undefined) throw refused(form.readOnly);
   if (!isUtf8(changed)) throw refused('your text is not valid UTF-8');
   try {

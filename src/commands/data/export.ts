@@ -82,7 +82,9 @@ interface ExportTarget {
 function fileTarget(given: string): ExportTarget {
   const failed = (error: unknown): OperationError => {
     if (error instanceof ConcurrentFileWriteError)
-      return new CommandError(ExitCode.IO, `${given} was not written: another process is writing it too`);
+      return new CommandError(ExitCode.IO, `${given} was not written: another process is writing it too`, {
+        reason: 'concurrentFileWrite',
+      });
     return error instanceof OperationError ? error : new CommandError(ExitCode.IO, formatIoError(error));
   };
   const tried = <T>(act: () => T): T => {
@@ -176,7 +178,9 @@ export const exportCommand: CommandSpec = {
     if (inv.args.length > 1) throw badArgsError('export command accepts at most one prefix');
     const format = inv.flags.string('format');
     if (format !== 'jsonl' && format !== 'yaml')
-      throw new CommandError(ExitCode.BadFeature, `unknown export format ${format}: jsonl or yaml`);
+      throw new CommandError(ExitCode.BadFeature, `unknown export format ${format}: jsonl or yaml`, {
+        reason: 'unknownExportFormat',
+      });
     await inv.client();
     if (inv.flags.given('write-out') && inv.flags.string('write-out') !== 'simple' && !inv.flags.given('format'))
       writeStderr('hint: export ignores -w; use --format to choose jsonl or yaml\n');

@@ -34,13 +34,15 @@ export class RevisionGuardedWriter extends Writes {
     const { foreign, lost } = this;
     const left = `${pluralizeCount(foreign.length, 'key')} skipped, because their lease is shared with keys that you may not write`;
     printSampleKeys(foreign);
-    if (lost.length === 0 && foreign.length > 0) throw new CommandError(ExitCode.Error, left);
+    if (lost.length === 0 && foreign.length > 0)
+      throw new CommandError(ExitCode.Error, left, { reason: 'leaseShared' });
     if (foreign.length > 0) writeStderr(`${left}\n`);
     if (lost.length === 0) return;
     printSampleKeys(lost);
     throw new CommandError(
       ExitCode.Error,
       `${pluralizeCount(lost.length, 'key')} changed ${since} and therefore skipped: run the ${again} again`,
+      { reason: 'changedKeysSkipped' },
     );
   }
 }

@@ -253,6 +253,7 @@ export const importCommand: CommandSpec = {
           throw new CommandError(
             ExitCode.Error,
             `${pluralizeCount(blocked, 'key')} with a conflicting value, so nothing was written: --overwrite changes them, --skip-existing leaves them`,
+            { reason: 'conflictingValues' },
           );
         }
         const question = await requiredConfirmationPrompt(inv);

@@ -89,10 +89,13 @@ export const undeleteCommand: CommandSpec = {
     const key = argumentToBytes(name);
     const last = await readKeyHistory(await inv.client(), key, { limit: 2, timeoutMs: inv.commandTimeoutMs });
     const newest = last.changes.at(-1);
-    if (newest !== undefined && !newest.deleted) throw new CommandError(ExitCode.Error, 'the key exists');
+    if (newest !== undefined && !newest.deleted)
+      throw new CommandError(ExitCode.Error, 'the key exists', { reason: 'keyExists' });
     const before = last.changes.findLast((c) => !c.deleted);
     if (before === undefined)
-      throw new CommandError(ExitCode.Error, 'the history no longer contains a value for this key');
+      throw new CommandError(ExitCode.Error, 'the history no longer contains a value for this key', {
+        reason: 'noValueInHistory',
+      });
     if (isLockKey(before.kv))
       throw new CommandError(
         ExitCode.Error,

@@ -112,7 +112,7 @@ export const delCommand: CommandSpec = {
       inv.print('del', answer);
       if (answer.deleted === 0) await explainNoMatch(inv);
     } else {
-      if (!one) throw badArgsError('--if-rev applies to a single key');
+      if (!one) throw badArgsError('--if-rev applies to a single key', 'singleKeyRequired');
       const { responses } = await writeIfUnchanged(inv, request.key ?? new Uint8Array(0), inv.flags.int('if-rev'), {
         requestDeleteRange: request,
       });

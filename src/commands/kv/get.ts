@@ -137,7 +137,7 @@ async function printRawValue(inv: CommandInvocation, request: MessageInit<RangeR
   if ((request.rangeEnd?.length ?? 0) > 0)
     throw badArgsError('--raw prints the value of one key, and cannot be used with a range or prefix');
   const [kv] = (await inv.call(KV.range, request)).kvs;
-  if (kv === undefined) throw new CommandError(ExitCode.Error, 'there is no such key');
+  if (kv === undefined) throw new CommandError(ExitCode.Error, 'there is no such key', { reason: 'noSuchKey' });
   writeStdout(kv.value);
 }
 

@@ -94,13 +94,11 @@ export async function writeIfUnchanged(
  * @param revision  the expected mod revision; 0 if the key was expected not to exist
  */
 export function revisionMismatchError(now: KeyValue | undefined, revision: number): CommandError {
-  const text =
-    now === undefined
-      ? 'there is no such key'
-      : revision === 0
-        ? 'the key exists'
-        : `the key was changed at revision ${now.modRevision}`;
-  return new CommandError(ExitCode.Error, `nothing was written: ${text}`);
+  const refused = (why: string, reason: string): CommandError =>
+    new CommandError(ExitCode.Error, `nothing was written: ${why}`, { reason });
+  if (now === undefined) return refused('there is no such key', 'noSuchKey');
+  if (revision === 0) return refused('the key exists', 'keyExists');
+  return refused(`the key was changed at revision ${now.modRevision}`, 'keyChanged');
 }
 
 /** Writes with a condition, or with a new lease for this key. */

@@ -146,11 +146,13 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
     throw new CommandError(
       ExitCode.Error,
       'no reachable member has a leader, so the revision at that time cannot be determined: add the other members to --endpoints, try again when there is a leader, or give a revision',
+      { reason: 'noLeader' },
     );
   if (answers.some((a) => a.isApart))
     throw new CommandError(
       ExitCode.Error,
       "the revision at that time cannot be determined, because the members' clocks differ: correct the clocks, add the other members to --endpoints, or give a revision instead",
+      { reason: 'memberClocksDiffer' },
     );
   if (answers.some((a) => a.inDoubt))
     throw new CommandError(
@@ -162,6 +164,7 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
     throw new CommandError(
       ExitCode.Error,
       `no member reported the revision at that time; no answer from ${silent.join(', ')}: ${(all.find((a) => a instanceof Error) as Error).message}`,
+      { reason: 'revisionTimeUnanswered' },
     );
   const [first] = answers.map((a) => a.since).sort();
   throw new CommandError(
@@ -169,6 +172,7 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
     first === undefined
       ? 'no endpoint reports revision times; only tsetcd members do. The times are not available through a gRPC proxy, a Unix socket or a port without HTTP (see --listen-client-http-urls). Give a revision instead, or pass the client URLs of the members with --endpoints'
       : `the time given is ${when.replace('at ', '')}, but the members have recorded times only since ${first}: give a revision instead`,
+    { reason: first === undefined ? 'noRevisionTimes' : 'timeNotRecorded' },
   );
 }
 
@@ -176,6 +180,7 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
 export async function resolveRevisionOrTime(inv: CommandInvocation, text: string): Promise<number> {
   if (!/^\d+$/.test(text)) return findRevisionAtTime(inv, text, true);
   const revision = Number(text);
-  if (revision < 1 || !Number.isSafeInteger(revision)) throw badArgsError('a revision must be 1 or greater');
+  if (revision < 1 || !Number.isSafeInteger(revision))
+    throw badArgsError('a revision must be 1 or greater', 'invalidRevision');
   return revision;
 }

@@ -80,6 +80,7 @@ export const waitCommand: CommandSpec = {
     throw new CommandError(
       ExitCode.Error,
       `${quote(name)} did not reach the expected state within ${limitMs / 1000} s`,
+      { reason: 'waitTimedOut' },
     );
   },
 };

@@ -255,7 +255,9 @@ class StandardInput {
     this.#begun = true;
     if (!this.isText) return;
     if (detectUtf16Bom(this.#left) !== undefined)
-      throw new CommandError(ExitCode.InvalidInput, 'standard input is UTF-16: save the file as UTF-8');
+      throw new CommandError(ExitCode.InvalidInput, 'standard input is UTF-16: save the file as UTF-8', {
+        reason: 'utf16Input',
+      });
     if (this.#left.subarray(0, utf8Bom.length).equals(utf8Bom)) this.#left = this.#left.subarray(utf8Bom.length);
   }
 

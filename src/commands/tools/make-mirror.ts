@@ -203,6 +203,7 @@ export const makeMirrorCommand: CommandSpec = {
     if (inv.isTsetcd && hasPrefix(newPrefix, prefix) && (await sameCluster(inv, source, target)))
       throw badArgsError(
         'the destination is the same cluster, so the mirrored keys would be mirrored again: give a --dest-prefix outside of --prefix',
+        'mirrorLoop',
       );
     const mirror = new Mirror(source, target, prefix, newPrefix);
     const report = setInterval(() => writeStdout(`${mirror.copied}\n`), reportMs);

@@ -59,7 +59,7 @@ function isLoopback(host: string): boolean {
  */
 export async function serveConsole(
   options: ServeConsoleOptions,
-): Promise<ConsoleServerHandle | { readonly refused: string }> {
+): Promise<ConsoleServerHandle | { readonly refused: string; readonly reason: string }> {
   const { address, cert, key } = options;
   const local = isLoopback(address.host);
   const { publicUrl } = options;
@@ -67,10 +67,12 @@ export async function serveConsole(
   // they may be on other machines even though the console listens on loopback.
   const invites = local && !options.login && publicUrl === '';
   const secure = cert !== '' || key !== '';
-  if (secure && (cert === '' || key === '')) return { refused: 'TLS needs both --listen-cert and --listen-key' };
+  if (secure && (cert === '' || key === ''))
+    return { refused: 'TLS needs both --listen-cert and --listen-key', reason: 'incompleteKeyPair' };
   if (!local && !secure)
     return {
       refused: `${address.host === '' ? 'every address' : address.host} can be reached from other machines, so the console requires TLS: give --listen-cert and --listen-key, or listen on 127.0.0.1 and use a tunnel (ssh -L)`,
+      reason: 'tlsRequired',
     };
   const toText = (fields: LogFields = {}): string =>
     JSON.stringify(fields, (_name, value: unknown) => (value instanceof Error ? value.message : value));
@@ -83,7 +85,10 @@ export async function serveConsole(
   try {
     if (secure) tls = loadTlsFiles(cert, key, log);
   } catch (error) {
-    return { refused: `the console's certificate cannot be used: ${(error as Error).message}` };
+    return {
+      refused: `the console's certificate cannot be used: ${(error as Error).message}`,
+      reason: 'unusableCertificate',
+    };
   }
   const cluster: ClientOptions = { ...options.client, connect: connectHttp2 };
   const own = new NetworkClusterAccess(cluster);
@@ -123,7 +128,10 @@ export async function serveConsole(
   } catch (error) {
     own.close();
     stranger.close();
-    return { refused: `cannot listen on ${address.host}:${address.port}: ${(error as Error).message}` };
+    return {
+      refused: `cannot listen on ${address.host}:${address.port}: ${(error as Error).message}`,
+      reason: 'listenFailed',
+    };
   }
   const host = address.host === '' || address.host === '0.0.0.0' || address.host === '::' ? 'localhost' : address.host;
   const listening = `${secure ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${listener.port}/`;

@@ -54,16 +54,22 @@ export const uiCommand: CommandSpec = {
     { name: 'read-only', type: 'bool', usage: 'make the console read-only' },
   ],
   async run(inv) {
-    if (inv.args.length > 0) throw badArgsError('ui command accepts no arguments');
+    if (inv.args.length > 0) throw badArgsError('ui command accepts no arguments', 'unexpectedArguments');
     inv.readEnvironment();
     const { flags } = inv;
     const listen = flags.string('listen');
     const address = parseTcpAddress(listen);
     if (address === undefined)
-      throw badArgsError(`bad address to listen on: ${JSON.stringify(listen)}; write HOST:PORT`);
+      throw badArgsError(
+        `bad address to listen on: ${JSON.stringify(listen)}; write HOST:PORT`,
+        'invalidListenAddress',
+      );
     const publicUrl = flags.string('public-url');
     if (publicUrl !== '' && !isHttpOrigin(publicUrl))
-      throw badArgsError(`bad --public-url: ${JSON.stringify(publicUrl)}; write https://NAME, without a path`);
+      throw badArgsError(
+        `bad --public-url: ${JSON.stringify(publicUrl)}; write https://NAME, without a path`,
+        'invalidPublicUrl',
+      );
     const client = await clientOptionsFromFlags(flags);
     const { serveConsole } = await import('./serve.ts');
     const served = await serveConsole({
@@ -79,7 +85,7 @@ export const uiCommand: CommandSpec = {
       context: findContext(inv),
       warn: (text) => writeStderr(`${text}\n`),
     });
-    if ('refused' in served) throw new CommandError(ExitCode.BadArgs, served.refused);
+    if ('refused' in served) throw new CommandError(ExitCode.BadArgs, served.refused, { reason: served.reason });
     writeStdout(`${served.url}\n`);
     if (process.stderr.isTTY === true) writeStderr('Open this address in a browser. Ctrl-C stops it.\n');
     const stop = createStopSignal();

@@ -9,6 +9,7 @@ import { clientRootCommand } from '../../../src/commands/client-commands.ts';
 import { Desk } from '../../support/command-line.ts';
 import { freePorts } from '../../support/member.ts';
 import { onlyOwnSockets, type OwnSockets } from '../../support/own-sockets.ts';
+import { exitsWith } from '../../support/error-reason.ts';
 
 /** Calls that need a yes. */
 const guarded =
@@ -133,8 +134,8 @@ describe('commands that change the cluster', () => {
     ['member add b --peer-urls=http://b:1', 'MemberAdd'],
   ])('%s is refused, only told, and done with --yes', async (line, call, dryRun = /^would /) => {
     const words = wordsOf(line);
-    const refused = await desk.fails(words, { env: { HOME: home }, stdin: 'word\n' });
-    expect(refused).toEqual({ code: 1, error: expect.stringContaining('--yes to confirm') as string });
+    const refused = await desk.failure(words, { env: { HOME: home }, stdin: 'word\n' });
+    expect(refused).toEqual(exitsWith(1, 'confirmationRequired', '--yes'));
     const { stdout, stderr } = await desk.run([...words, '--dry-run'], { env: { HOME: home } });
     expect(stdout + stderr).toMatch(dryRun);
     expect(await callsOf(line, '--yes')).toEqual([call]);

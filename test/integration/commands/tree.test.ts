@@ -14,6 +14,7 @@ import { etcdServerVersion } from '../../../src/base/version.ts';
 import { commandLine } from '../../support/command-line.ts';
 import { top } from '../../support/member.ts';
 import { written } from '../../unit/commands/written.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
 
 /** Each command that does something, with its flags; `-w` is short for one, and a star marks those that stand alone. */
 function linesOf(spec: CommandSpec, name = '', above: readonly FlagSpec[] = []): string[] {
@@ -140,10 +141,9 @@ describe('manual pages', () => {
       stdout: made.get('tsetcd-lease-grant.1'),
     });
     expect((await commandLine(['man'])).stdout).toBe(made.get('tsetcd.1'));
-    expect(await commandLine(['man', 'no', 'such'])).toMatchObject({
-      code: 128,
-      stderr: 'Error: no manual page of "no such"\n',
-    });
+    expect(failureOf(await commandLine([jsonErrors, 'man', 'no', 'such']))).toEqual(
+      exitsWith(128, 'noManualPage', '"no such"'),
+    );
     const dir = mkdtempSync(join(tmpdir(), 'tsetcd-man-'));
     try {
       expect(await commandLine(['man', '--to', dir])).toMatchObject({

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';
 import { oneMember, program, type Ran, run, scratch } from '../../support/member.ts';
 import { Terminal } from '../../support/terminal.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
 
 describe('contexts', { timeout: 120_000 }, () => {
   let one: Awaited<ReturnType<typeof oneMember>>;
@@ -110,7 +111,7 @@ describe('contexts', { timeout: 120_000 }, () => {
     expect((await tsetcd(['__complete', 'get', '--context=o'])).stdout).toContain('--context=other');
     const file = join(place.dir, 'config/tsetcd/contexts.json');
     chmodSync(file, 0o666);
-    expect((await tsetcd(['get', 'where'])).stderr).toContain('the file is writable by others');
+    expect(failureOf(await tsetcd([jsonErrors, 'get', 'where']))).toEqual(exitsWith(6, 'writableByOthers'));
     chmodSync(file, 0o600);
     writeFileSync(file, '{"contexts": {"a": {"endpoints": 1}}}');
     expect((await tsetcd(['get', 'where'])).stderr).toContain('"endpoints" is not a string');

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';
 import { type MemberProcess, oneMember, program, type Ran, reference, run, scratch } from '../../support/member.ts';
 import { sleep } from '../../support/wait.mjs';
+import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 
@@ -30,23 +31,17 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
 
   it('writes only when nobody did before', async () => {
     expect(await tsetcd(['put', 'k', '1', '--if-absent'])).toMatchObject({ code: 0, stdout: 'OK\n' });
-    expect(await tsetcd(['put', 'k', '2', '--if-absent'])).toMatchObject({
-      code: 1,
-      stderr: 'Error: nothing was written: the key exists\n',
-    });
+    expect(failureOf(await tsetcd([jsonErrors, 'put', 'k', '2', '--if-absent']))).toEqual(exitsWith(1, 'keyExists'));
     const revision = (await client.getOne('k'))?.modRevision ?? 0;
     expect(await tsetcd(['put', 'k', '2', `--if-rev=${revision}`])).toMatchObject({ code: 0 });
-    const late = await tsetcd(['del', 'k', `--if-rev=${revision}`]);
-    expect([late.code, late.stderr]).toEqual([
-      1,
-      `Error: nothing was written: the key was changed at revision ${revision + 1}\n`,
-    ]);
+    expect(failureOf(await tsetcd([jsonErrors, 'del', 'k', `--if-rev=${revision}`]))).toEqual(
+      exitsWith(1, 'keyChanged', revision + 1),
+    );
     expect(await client.getText('k')).toBe('2');
     expect(await tsetcd(['del', 'k', `--if-rev=${revision + 1}`])).toMatchObject({ code: 0, stdout: '1\n' });
-    expect(await tsetcd(['put', 'k', '3', `--if-rev=${revision}`])).toMatchObject({
-      code: 1,
-      stderr: 'Error: nothing was written: there is no such key\n',
-    });
+    expect(failureOf(await tsetcd([jsonErrors, 'put', 'k', '3', `--if-rev=${revision}`]))).toEqual(
+      exitsWith(1, 'noSuchKey'),
+    );
   });
 
   it('gives a key its time, and leaves no lease of a write that did not happen', async () => {
@@ -65,11 +60,8 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     const line = `"${process.execPath}" "${program}" get bytes --raw > out`;
     expect(await run('sh', ['-c', line], { cwd: place.dir, env: env() })).toMatchObject({ code: 0 });
     expect(readFileSync(join(place.dir, 'out')).equals(bytes)).toBe(true);
-    expect(await tsetcd(['get', 'nothing', '--raw'])).toMatchObject({
-      code: 1,
-      stdout: '',
-      stderr: 'Error: there is no such key\n',
-    });
+    const missing = await tsetcd([jsonErrors, 'get', 'nothing', '--raw']);
+    expect([failureOf(missing), missing.stdout]).toEqual([exitsWith(1, 'noSuchKey'), '']);
   });
 
   it('edits a value, unless somebody else did meanwhile', async () => {
@@ -104,8 +96,9 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
 
   it('waits for a key', async () => {
     expect(await tsetcd(['wait', 'later', '--deleted'])).toMatchObject({ code: 0 });
-    const early = await tsetcd(['wait', 'later', '--for=200ms']);
-    expect([early.code, early.stderr]).toEqual([1, 'Error: "later" did not reach the expected state within 0.2 s\n']);
+    expect(failureOf(await tsetcd([jsonErrors, 'wait', 'later', '--for=200ms']))).toEqual(
+      exitsWith(1, 'waitTimedOut', '"later"', '0.2 s'),
+    );
     const waiting = tsetcd(['wait', 'later', '--value=ready', '--for=60s']);
     await client.put('later', 'not yet');
     await client.put('later', 'ready');
@@ -180,7 +173,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     await client.delete('back/a');
     expect(await tsetcd(['undelete', 'back/a'])).toMatchObject({ code: 0, stdout: 'OK\n' });
     expect(await client.getText('back/a')).toBe('1');
-    expect(await tsetcd(['undelete', 'back/a'])).toMatchObject({ code: 1, stderr: 'Error: the key exists\n' });
+    expect(failureOf(await tsetcd([jsonErrors, 'undelete', 'back/a']))).toEqual(exitsWith(1, 'keyExists'));
     expect((await tsetcd(['undelete', 'never'])).code).toBe(1);
   });
 
@@ -230,12 +223,13 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     await client.put('past', 'now');
     const seen = await tsetcd(['get', 'past', `--at=${between}`, '--raw']);
     expect([seen.code, seen.stdout]).toEqual(kind === 'etcd' ? [1, ''] : [0, 'then']);
-    const back = await tsetcd(['rollback', 'past', `--to=${between}`]);
-    if (kind === 'etcd')
-      return expect([back.code, back.stderr]).toEqual([1, expect.stringContaining('only tsetcd members do')]);
+    const back = await tsetcd([jsonErrors, 'rollback', 'past', `--to=${between}`]);
+    if (kind === 'etcd') return expect(failureOf(back)).toEqual(exitsWith(1, 'noRevisionTimes'));
     expect(back).toMatchObject({ code: 0, stdout: 'changed 1\n' });
     expect(await client.getText('past')).toBe('then');
-    expect((await tsetcd(['rollback', 'past', '--to=10h'])).stderr).toMatch(/have recorded times only since 20/);
+    expect(failureOf(await tsetcd([jsonErrors, 'rollback', 'past', '--to=10h']))).toEqual(
+      exitsWith(1, 'timeNotRecorded', '10h', ' 20'),
+    );
     expect((await tsetcd(['rollback', 'past', '--to=yesterday'])).code).toBe(128);
   });
 
@@ -280,16 +274,12 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     });
     expect((await client.getOne('apply/port'))?.modRevision).toBe(modRevision);
     writeFileSync(join(folder, 'more/c.yaml'), 'apply/port: 1\n');
-    const twice = await tsetcd(['apply', '-f', folder]);
-    expect([twice.code, twice.stderr]).toEqual([
-      3,
-      expect.stringMatching(/more\/c.yaml:1: apply\/port stands in .*a.yaml:1 already/),
-    ]);
-    const wrong = await tsetcd(['apply', '-f', join(folder, 'more/b.env'), '--prune=apply/']);
-    expect([wrong.code, wrong.stderr]).toEqual([
-      128,
-      expect.stringContaining('no key of the files begins with apply/'),
-    ]);
+    expect(failureOf(await tsetcd([jsonErrors, 'apply', '-f', folder]))).toEqual(
+      exitsWith(3, 'duplicateKey', 'more/c.yaml:1: apply/port', 'a.yaml:1'),
+    );
+    expect(failureOf(await tsetcd([jsonErrors, 'apply', '-f', join(folder, 'more/b.env'), '--prune=apply/']))).toEqual(
+      exitsWith(128, 'pruneOfAllKeys', 'apply/'),
+    );
   });
 });
 

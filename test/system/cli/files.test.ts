@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Client } from '../../../src/client/index.ts';
 import { oneMember, program, run, scratch, type Ran } from '../../support/member.ts';
+import { exitsWith, failureOf, jsonErrors, type Failure } from '../../support/error-reason.ts';
 
 type Member = Awaited<ReturnType<typeof oneMember>>;
 
@@ -96,25 +97,22 @@ describe('import', { timeout: 120_000 }, () => {
   it('refuses what would lose something, with the line, and writes nothing', async () => {
     await client.put('r/a', 'kept');
     const good = '{"key":"r/b","value":"1"}\n';
-    const wrong: readonly (readonly [string | Uint8Array, string])[] = [
-      [`${good}{"key":"r/a","Value":"new"}\n`, 'given:2: unknown field "Value"'],
-      [`${good}{"key":"r/a","valeu":"new"}\n`, 'given:2: unknown field "valeu"'],
-      ['{"Key":"r/a","Value":"new"}\n', 'given:1: unknown field "Key"'],
-      [`${good}{"key":"r/a"}\n`, 'given:2: no value'],
-      [`${good}{"key":"r/a","value":null}\n`, 'given:2: value is null'],
-      ['keys:\n- key: r/b\n  value: 1\n- key: r/a\n  value:\n', 'given:4: value is null'],
-      [`${good}{"key":"r/a","value":"2"}\n${good}`, 'given:3: key r/b is already defined in line 1'],
-      [Buffer.from('{"key":"r/a","value":"Zo\xeb"}\n', 'latin1'), 'given:1: invalid UTF-8'],
-      [Buffer.from('keys:\n- key: r/a\n  value: Zo\xeb\n', 'latin1'), 'given:3: invalid UTF-8'],
-      ['{"key":"r/a","value_base64":"abcde"}\n', 'not valid base64'],
-      ['r/a:\n  b: 1\n', 'is not a string'],
-      ['', 'given: no keys: the file is empty'],
-      ['A=1\nB=a b # c\n', 'given:2: this value is ambiguous'],
+    const wrong: readonly (readonly [string | Uint8Array, Failure])[] = [
+      [`${good}{"key":"r/a","Value":"new"}\n`, exitsWith(3, 'unknownField', 'given:2:', '"Value"')],
+      [`${good}{"key":"r/a","valeu":"new"}\n`, exitsWith(3, 'unknownField', 'given:2:', '"valeu"')],
+      ['{"Key":"r/a","Value":"new"}\n', exitsWith(3, 'unknownField', 'given:1:', '"Key"')],
+      [`${good}{"key":"r/a"}\n`, exitsWith(3, 'missingValue', 'given:2:')],
+      [`${good}{"key":"r/a","value":null}\n`, exitsWith(3, 'nullValue', 'given:2:')],
+      ['keys:\n- key: r/b\n  value: 1\n- key: r/a\n  value:\n', exitsWith(3, 'nullValue', 'given:4:')],
+      [`${good}{"key":"r/a","value":"2"}\n${good}`, exitsWith(3, 'duplicateKey', 'given:3:', 'r/b', 'line 1')],
+      [Buffer.from('{"key":"r/a","value":"Zo\xeb"}\n', 'latin1'), exitsWith(3, 'invalidUtf8', 'given:1:')],
+      [Buffer.from('keys:\n- key: r/a\n  value: Zo\xeb\n', 'latin1'), exitsWith(3, 'invalidUtf8', 'given:3:')],
+      ['{"key":"r/a","value_base64":"abcde"}\n', exitsWith(3, 'invalidBase64')],
+      ['r/a:\n  b: 1\n', exitsWith(3, 'valueNotString')],
+      ['', exitsWith(3, 'emptyFile', 'given:')],
+      ['A=1\nB=a b # c\n', exitsWith(3, 'ambiguousValue', 'given:2:')],
     ];
-    for (const [content, why] of wrong) {
-      const { code, stderr } = await take(content);
-      expect({ code, says: stderr.includes(why), stderr }).toEqual({ code: 3, says: true, stderr });
-    }
+    for (const [content, failure] of wrong) expect(failureOf(await take(content, [jsonErrors]))).toEqual(failure);
     const listed = await run(process.execPath, [program, 'get', 'r/', '--prefix', '-w', 'jsonl'], { env: env() });
     expect((await take(listed.stdout)).stderr).toContain('use `export`');
     expect(await values('r/')).toEqual({ a: 'kept' });
@@ -125,11 +123,10 @@ describe('import', { timeout: 120_000 }, () => {
       spawnSync(process.execPath, [program, ...words], { env: { ...process.env, ...env() }, input });
     expect(given(['txn'], '\ufeffversion("t/a") = "0"\n\nput t/a 1\n\n\n').status).toBe(0);
     expect(given(['shell'], '\ufeffput t/b 2').status).toBe(0);
-    const wide = given(['txn'], Buffer.from('\ufeff\n\n\n', 'utf16le'));
-    expect([wide.status, String(wide.stderr)]).toEqual([
-      3,
-      'Error: standard input is UTF-16: save the file as UTF-8\n',
-    ]);
+    const wide = given([jsonErrors, 'txn'], Buffer.from('\ufeff\n\n\n', 'utf16le'));
+    expect(failureOf({ code: wide.status, stdout: '', stderr: String(wide.stderr) })).toEqual(
+      exitsWith(3, 'utf16Input'),
+    );
     const cut = given(['txn'], '\n\nput t/a 3');
     expect([cut.status, String(cut.stderr)]).toEqual([
       3,

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.ts';
 import { type MemberProcess, oneMember, program, type Ran, reference, run, scratch } from '../../support/member.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 const pod = readFileSync(join(import.meta.dirname, '../../data/kubernetes/deployment.bin'));
@@ -74,11 +75,9 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     writeFileSync(join(place.dir, 'shop.proto'), 'package shop; message Order { string name = 1; } message Other {}');
     await client.put('order', Buffer.from('0a03637570', 'hex'));
     expect(await out('get', 'order', '--proto-file=shop.proto', '--proto-type=Order')).toBe('order\nname: cup\n');
-    const several = await tsetcd(['get', 'order', '--proto-file=shop.proto']);
-    expect([several.code, several.stderr]).toEqual([
-      128,
-      'Error: shop.proto: the schema has several messages: name one of shop.Order, shop.Other\n',
-    ]);
+    expect(failureOf(await tsetcd([jsonErrors, 'get', 'order', '--proto-file=shop.proto']))).toEqual(
+      exitsWith(128, 'unusableProtoSchema', 'shop.proto', 'shop.Order, shop.Other'),
+    );
     expect((await tsetcd(['get', 'order', '--proto-file=none.proto'])).stderr).toContain(
       'none.proto: no such file or directory',
     );
@@ -155,11 +154,11 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     });
     expect(await client.getText('edited')).toBe('{"a":7,"b":[]}');
     expect(readFileSync(join(place.dir, 'seen'), 'utf8')).toBe('{\n  "a": 1,\n  "b": []\n}\n');
-    const spoilt = await tsetcd(['edit', 'edited', '--decode=auto'], { EDITOR: editor('spoil', 'echo "{" > "$1"') });
-    expect([spoilt.code, spoilt.stderr]).toEqual([
-      1,
-      expect.stringMatching(/^Your text is in .*\nError: nothing was written: not valid JSON: /),
-    ]);
+    const spoilt = await tsetcd([jsonErrors, 'edit', 'edited', '--decode=auto'], {
+      EDITOR: editor('spoil', 'echo "{" > "$1"'),
+    });
+    expect(failureOf(spoilt)).toEqual(exitsWith(1, 'editRejected', 'JSON'));
+    expect(spoilt.stderr).toMatch(/^Your text is in .*\n/);
     await client.put('edited-pod', pod);
     const refused = await tsetcd(['edit', 'edited-pod', '--decode=auto'], { EDITOR: change });
     expect([refused.code, refused.stderr]).toEqual([1, expect.stringContaining('kubectl edit')]);
@@ -212,8 +211,8 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(await out('endpoint', 'status', '-w', 'go-template={{range .}}{{.Status.version}}{{end}}')).toMatch(
       /^3\.\d+\.\d+$/,
     );
-    expect((await tsetcd([...get, '--template={{nothing}}'])).stderr).toMatch(
-      /^Error: --template: there is no function nothing: /,
+    expect(failureOf(await tsetcd([jsonErrors, ...get, '--template={{nothing}}']))).toEqual(
+      exitsWith(128, 'unknownTemplateFunction', '--template', 'nothing'),
     );
   });
 });

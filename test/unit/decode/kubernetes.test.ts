@@ -37,7 +37,8 @@ describe('an object of Kubernetes', () => {
 
   it('of an unknown kind is refused by name', () => {
     const body = Buffer.from('k8s\0\x0a\x0f\x0a\x04x/v1\x12\x07Unknown', 'latin1');
-    expect(() => decodeKubernetes(body)).toThrow('x/v1 Unknown is not known here');
+    expect(() => decodeKubernetes(body)).toThrow(ProtoDecodeError);
+    expect(() => decodeKubernetes(body)).toThrow('x/v1 Unknown');
   });
 });
 

@@ -17,6 +17,7 @@ import { commandLine, Desk, type LineOptions, type RanBytes } from '../../../sup
 import { updateContextsFile, type CliContextsConfig, readContexts } from '../../../../src/commands/cli/contexts.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { ScriptedMember } from '../scripted-member.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
 
 const home = scratch().dir;
 const folder = join(home, 'tsetcd');
@@ -90,19 +91,19 @@ it('the first context is in use at once, and a later one when it is chosen', asy
 });
 
 it.each([
-  [['add', 'x'], 'specify the cluster with'],
-  [['add', 'x/y', '--endpoints=a:1'], 'a context name'],
-  [['add', 'x'.repeat(65), '--endpoints=a:1'], 'a context name'],
-  [['add', 'x', '--endpoints=a:1', '--user=a:b'], 'a context does not store a password'],
-  [['add', 'x', '--endpoints=a:1', '--user=a', '--password=b'], 'a context does not store a password'],
-  [['add', '--endpoints=a:1'], 'context add command needs one name'],
-  [['add', 'x', 'y', '--endpoints=a:1'], 'context add command needs one name'],
-  [['use', 'none'], 'there is no context "none"'],
-  [['show', 'none'], 'there is no context "none"'],
-  [['remove', 'none'], 'there is no context "none"'],
-  [['list', 'x'], 'context list command accepts no arguments'],
-])('%j is refused', async (words, why) => {
-  expect(await context(...words)).toMatch(new RegExp(`^128: ${why}`));
+  [['add', 'x'], exitsWith(128, 'missingEndpoints', '--endpoints')],
+  [['add', 'x/y', '--endpoints=a:1'], exitsWith(128, 'invalidContextName')],
+  [['add', 'x'.repeat(65), '--endpoints=a:1'], exitsWith(128, 'invalidContextName')],
+  [['add', 'x', '--endpoints=a:1', '--user=a:b'], exitsWith(128, 'passwordInContext')],
+  [['add', 'x', '--endpoints=a:1', '--user=a', '--password=b'], exitsWith(128, 'passwordInContext')],
+  [['add', '--endpoints=a:1'], exitsWith(128, 'oneArgumentRequired', 'context add')],
+  [['add', 'x', 'y', '--endpoints=a:1'], exitsWith(128, 'oneArgumentRequired', 'context add')],
+  [['use', 'none'], exitsWith(128, 'unknownContext', '"none"')],
+  [['show', 'none'], exitsWith(128, 'unknownContext', '"none"')],
+  [['remove', 'none'], exitsWith(128, 'unknownContext', '"none"')],
+  [['list', 'x'], exitsWith(128, 'unexpectedArguments', 'context list')],
+])('%j is refused', async (words, failure) => {
+  expect(failureOf(await line([jsonErrors, 'context', ...words]))).toEqual(failure);
   expect(readdirSync(home)).toEqual([]);
 });
 
@@ -114,23 +115,20 @@ describe('the file', () => {
   };
 
   it.each([
-    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o620, 'the file is writable by others'],
-    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o602, 'the file is writable by others'],
-    ['{"contexts":[]}', 0o600, 'not a valid contexts file'],
-    ['[]', 0o600, 'not a valid contexts file'],
-    ['{"contexts":{"a":1}}', 0o600, 'context "a" is not an object'],
-    ['{"contexts":{"a":{"protected":"yes"}}}', 0o600, '"protected" must be true or false'],
-    ['{"contexts":{"a":{"endpoint":"x"}}}', 0o600, 'unknown setting "endpoint"'],
-    ['{"contexts":{"a":{"endpoints":1}}}', 0o600, '"endpoints" is not a string'],
-    ['{', 0o600, 'JSON'],
-    ['{\n"contexts": {\n// mine\n}}', 0o600, 'in line 3'],
-    [`${' '.repeat(1024 * 1024 + 1)}`, 0o600, 'not a valid contexts file'],
-  ])('%.40s (%o) is refused', async (text, mode, why) => {
+    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o620, 'writableByOthers', 'chmod 600'],
+    ['{"contexts":{"a":{"endpoints":"x"}}}', 0o602, 'writableByOthers', 'chmod 600'],
+    ['{"contexts":[]}', 0o600, 'invalidContextsFile', ''],
+    ['[]', 0o600, 'invalidContextsFile', ''],
+    ['{"contexts":{"a":1}}', 0o600, 'contextNotObject', '"a"'],
+    ['{"contexts":{"a":{"protected":"yes"}}}', 0o600, 'settingNotBoolean', '"protected"'],
+    ['{"contexts":{"a":{"endpoint":"x"}}}', 0o600, 'unknownSetting', '"endpoint"'],
+    ['{"contexts":{"a":{"endpoints":1}}}', 0o600, 'settingNotString', '"endpoints"'],
+    ['{', 0o600, 'invalidJson', 'JSON'],
+    ['{\n"contexts": {\n// mine\n}}', 0o600, 'invalidJson', 'line 3'],
+    [`${' '.repeat(1024 * 1024 + 1)}`, 0o600, 'invalidContextsFile', ''],
+  ])('%.40s (%o) is refused', async (text, mode, reason, value) => {
     write(text, mode);
-    const { code, stderr } = await line(['context', 'list']);
-    expect(code).toBe(6);
-    expect(stderr).toContain(`contexts: ${file}: `);
-    expect(stderr).toContain(why);
+    expect(failureOf(await line([jsonErrors, 'context', 'list']))).toEqual(exitsWith(6, reason, file, value));
   });
 
   it('may begin with a byte order mark; an empty name is none in use', async () => {
@@ -220,10 +218,7 @@ describe('a protected cluster', () => {
 
   it('asks before a transaction deletes a range, but not a single key', async () => {
     const stdin = '\ndel p/ --prefix\n\n\n';
-    expect(await line(['txn'], { stdin })).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining('prod is protected') as string,
-    });
+    expect(failureOf(await line([jsonErrors, 'txn'], { stdin }))).toEqual(exitsWith(1, 'confirmationRequired', 'prod'));
     expect((await line(['txn', '--dry-run'], { stdin })).stdout).toBe(
       'would run a transaction that may delete these ranges of keys\n  [p/, p0)\n',
     );
@@ -232,9 +227,8 @@ describe('a protected cluster', () => {
   });
 
   it('wants --yes from scripts, and a yes from people; a single key is a small thing', async () => {
-    const refused =
-      'Error: nothing was done: cluster prod is protected, and there is no terminal to ask for confirmation; pass --yes to confirm\n';
-    expect(await line(['del', 'p/', '--prefix'])).toMatchObject({ code: 1, stderr: refused });
+    const refused = exitsWith(1, 'confirmationRequired', 'prod', '--yes');
+    expect(failureOf(await line([jsonErrors, 'del', 'p/', '--prefix']))).toEqual(refused);
     // Also who names its endpoints by hand, in whatever way.
     const [endpoint = ''] = desk.member.endpoints;
     for (const given of [
@@ -242,10 +236,9 @@ describe('a protected cluster', () => {
       endpoint.replace('http://', ''),
       `${endpoint.replace('http', 'HTTP').toLowerCase()}/`,
     ])
-      expect(await line(['del', 'p/', '--prefix', `--endpoints=${given}`]), given).toMatchObject({
-        code: 1,
-        stderr: refused,
-      });
+      expect(failureOf(await line([jsonErrors, 'del', 'p/', '--prefix', `--endpoints=${given}`])), given).toEqual(
+        refused,
+      );
     const asked = await line(['del', 'p/', '--prefix'], { terminal: true, stdin: 'no\n' });
     expect(asked.stderr).toBe('This will delete 2 keys:\n  p/a\n  p/b\nContinue on prod? [y/N] ');
     expect(await desk.pairs('p/')).toEqual({ 'p/a': '1', 'p/b': '2' });

@@ -14,6 +14,7 @@ import {
 } from '../../../../src/commands/cli/login.ts';
 import { Authority, type Pair } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/scratch.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const dir = scratch().dir;
 const at = (name: string, text?: string): string => {
@@ -141,10 +142,10 @@ describe('a login', () => {
   });
 
   it('has a first line with something in it', () => {
-    expect(() => readPasswordFile(at('empty', '\nx'))).toThrow(/its first line is empty/);
+    expect(() => readPasswordFile(at('empty', '\nx'))).toThrow(withReason('emptyPassword'));
     expect(() => readPasswordFile(at('none'))).toThrow(`open ${at('none')}: no such file or directory`);
-    expect(() => runPasswordCommand('exit 3')).toThrow('the password command failed: exit code 3');
-    expect(() => runPasswordCommand('true')).toThrow('the password command: its first line is empty');
+    expect(() => runPasswordCommand('exit 3')).toThrow(withReason('passwordCommandFailed', 3));
+    expect(() => runPasswordCommand('true')).toThrow(withReason('emptyPassword', 'password command'));
   });
 });
 

@@ -6,6 +6,7 @@ import { Lease } from '../../../../src/api/gen/methods.ts';
 import { Session } from '../../../../src/client/concurrency/session.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
 
 let desk: Desk;
 const dir = scratch().dir;
@@ -53,13 +54,10 @@ it.each([
   [['lock', 'gone'], ''],
   [['elect', 'gone', 'me'], 'elect: '],
 ])('%j ends when somebody deletes the key', async (words, what) => {
-  const held = desk.start(words);
+  const held = desk.start([jsonErrors, ...words]);
   await held.says('gone/');
   await desk.member.client.delete('gone/', { prefix: true });
-  expect(await held.done).toMatchObject({
-    code: 1,
-    stderr: `Error: ${what}the key was deleted, and another client may hold it now\n`,
-  });
+  expect(failureOf(await held.done)).toEqual(exitsWith(1, 'lockKeyDeleted', what));
 });
 
 it('who is not elected yet can be interrupted', async () => {
@@ -84,16 +82,13 @@ it('a lock that is taken is given up at once, or after a time, and the command i
   await held.done;
   const { ID } = await desk.member.client.grantLease(600);
   await desk.member.client.put(kvs[0]?.key ?? 'l/1', '', { lease: ID });
-  for (const [flag, error] of [
-    ['--try', 'the lock is held by another client'],
-    ['--timeout=0s', 'the lock is held by another client'],
-    ['--timeout=200ms', 'the lock was held by another client for 0.2 s'],
+  for (const [flag, failure] of [
+    ['--try', exitsWith(1, 'lockHeld')],
+    ['--timeout=0s', exitsWith(1, 'lockHeld')],
+    ['--timeout=200ms', exitsWith(1, 'lockTimedOut', '0.2 s')],
   ] as const) {
-    expect(await desk.run(['lock', flag, 'l', ...command])).toMatchObject({
-      code: 1,
-      stdout: '',
-      stderr: `Error: ${error}\n`,
-    });
+    const ran = await desk.run([jsonErrors, 'lock', flag, 'l', ...command]);
+    expect([failureOf(ran), ran.stdout]).toEqual([failure, '']);
     expect(Object.keys(await desk.pairs('l/'))).toHaveLength(1);
   }
   await desk.member.client.revokeLease(ID);

@@ -6,6 +6,7 @@ import { parseByteSizeFlag } from '../../../../src/commands/data/find.ts';
 import { badArgsError } from '../../../../src/commands/process/exit.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/member.ts';
+import { exitsWith } from '../../../support/error-reason.ts';
 
 const place = scratch();
 
@@ -34,10 +35,9 @@ it('files are found in folders up to 32 deep', async () => {
     const folder = (deep: number): string => join(place.dir, ...Array<string>(deep).fill('d'));
     mkdirSync(folder(33), { recursive: true });
     writeFileSync(join(folder(32), 'a.yaml'), 'k: v\n');
-    expect(await desk.fails(['apply', '-f', place.dir])).toEqual({
-      code: 6,
-      error: `${folder(33)}: more than 32 folders deep`,
-    });
+    expect(await desk.failure(['apply', '-f', place.dir])).toEqual(
+      exitsWith(6, 'directoryTooDeep', `${folder(33)}:`, ' 32 '),
+    );
     expect(await desk.ok(['apply', '-f', folder(1)])).toBe('created 1\n');
   } finally {
     await desk.close();

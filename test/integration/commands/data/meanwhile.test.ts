@@ -7,7 +7,9 @@ import type { TxnRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { Desk } from '../../../support/command-line.ts';
+import type { Ran } from '../../../support/member.ts';
 import { scratch } from '../../../support/scratch.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
 
 let desk: Desk;
 const dir = scratch().dir;
@@ -45,15 +47,15 @@ const lines = (pairs: Readonly<Record<string, string>>): string =>
     .map(([key, value]) => `${JSON.stringify({ key, value })}\n`)
     .join('');
 
+/** The lines of standard error above the error. */
+const listed = ({ stderr }: Ran): string[] => stderr.split('\n').slice(0, -2);
+
 describe('a key that somebody else has written', () => {
   it('is left alone by an import, and the others are written', async () => {
     before(once(writes), () => desk.put({ b: 'theirs' }));
-    const ran = await desk.run(['import'], { stdin: lines({ a: '1', b: '2', c: '3' }) });
-    expect([ran.code, ran.stdout.split('\n')[1], ran.stderr]).toEqual([
-      1,
-      'created 2, changed 0',
-      '  b\nError: 1 key changed since the plan and therefore skipped: run the import again\n',
-    ]);
+    const ran = await desk.run([jsonErrors, 'import'], { stdin: lines({ a: '1', b: '2', c: '3' }) });
+    expect([ran.stdout.split('\n')[1], listed(ran)]).toEqual(['created 2, changed 0', ['  b']]);
+    expect(failureOf(ran)).toEqual(exitsWith(1, 'changedKeysSkipped', '1 key ', 'import'));
     expect(await desk.pairs('')).toEqual({ a: '1', b: 'theirs', c: '3' });
   });
 
@@ -61,19 +63,15 @@ describe('a key that somebody else has written', () => {
     const file = join(dir, 'a.env');
     writeFileSync(file, 'A=1\nB=2\n');
     before(once(writes), () => desk.put({ A: 'theirs', B: 'theirs' }));
-    expect(await desk.run(['apply', '-f', file])).toMatchObject({
-      code: 1,
-      stdout: 'nothing to do\n',
-      stderr: '  A\n  B\nError: 2 keys changed meanwhile and therefore skipped: run the command again\n',
-    });
+    const applied = await desk.run([jsonErrors, 'apply', '-f', file]);
+    expect([applied.stdout, listed(applied)]).toEqual(['nothing to do\n', ['  A', '  B']]);
+    expect(failureOf(applied)).toEqual(exitsWith(1, 'changedKeysSkipped', 2));
     vi.restoreAllMocks();
     await desk.put({ 'from/a': '1', 'from/b': '2' });
     before(once(writes), () => desk.put({ 'to/b': 'theirs' }));
-    expect(await desk.run(['copy', 'from/', 'to/'])).toMatchObject({
-      code: 1,
-      stdout: 'created 1\n',
-      stderr: '  to/b\nError: 1 key changed meanwhile and therefore skipped: run the command again\n',
-    });
+    const copied = await desk.run([jsonErrors, 'copy', 'from/', 'to/']);
+    expect([copied.stdout, listed(copied)]).toEqual(['created 1\n', ['  to/b']]);
+    expect(failureOf(copied)).toEqual(exitsWith(1, 'changedKeysSkipped', 1));
     expect(await desk.pairs('to/')).toEqual({ 'to/a': '1', 'to/b': 'theirs' });
   });
 
@@ -88,10 +86,9 @@ describe('a key that somebody else has written', () => {
     await desk.put({ k: 'old' });
     before(once(writes), () => desk.put({ k: 'theirs' }));
     const env = { PATH: process.env['PATH'], EDITOR: `sh -c 'printf mine > "$1"' sh` };
-    const { code, stderr } = await desk.run(['edit', 'k'], { env });
-    expect([code, await desk.pairs('')]).toEqual([1, { k: 'theirs' }]);
-    const [, kept = ''] =
-      /^Your text is in (.*\/k)\nError: nothing was written: the key was changed at revision \d+\n$/.exec(stderr) ?? [];
+    const ran = await desk.run([jsonErrors, 'edit', 'k'], { env });
+    expect([failureOf(ran), await desk.pairs('')]).toEqual([exitsWith(1, 'keyChanged'), { k: 'theirs' }]);
+    const [, kept = ''] = /^Your text is in (.*\/k)\n/.exec(ran.stderr) ?? [];
     expect(kept).not.toBe('');
     rmSync(join(kept, '..'), { recursive: true });
   });
@@ -101,13 +98,13 @@ describe('a key that somebody else has written', () => {
     before(once(writes), async () => {
       for (const key of Object.keys(pairs)) await desk.put({ [key]: 'theirs' });
     });
-    const { stderr } = await desk.run(['import'], { stdin: lines(pairs) });
-    expect(stderr.split('\n').slice(0, -2)).toEqual(
+    const ran = await desk.run([jsonErrors, 'import'], { stdin: lines(pairs) });
+    expect(listed(ran)).toEqual(
       Object.keys(pairs)
         .slice(0, 20)
         .map((key) => `  ${key}`),
     );
-    expect(stderr).toContain('Error: 21 keys changed since the plan');
+    expect(failureOf(ran)).toEqual(exitsWith(1, 'changedKeysSkipped', 21));
   });
 });
 
@@ -140,10 +137,9 @@ describe('an import', () => {
       await desk.member.client.delete('k101');
       return desk.put({ k100: 'theirs' });
     });
-    expect(await desk.run(['import', '--overwrite'], { stdin: lines(many(150)) })).toMatchObject({
-      code: 1,
-      stderr: '  k100\n  k101\nError: 2 keys changed since the plan and therefore skipped: run the import again\n',
-    });
+    const ran = await desk.run([jsonErrors, 'import', '--overwrite'], { stdin: lines(many(150)) });
+    expect(listed(ran)).toEqual(['  k100', '  k101']);
+    expect(failureOf(ran)).toEqual(exitsWith(1, 'changedKeysSkipped', 2, 'import'));
     const { k101: _, ...others } = many(150);
     expect(await desk.pairs('')).toEqual({ ...others, k100: 'theirs' });
   });

@@ -17,6 +17,7 @@ import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
 
 let desk: Desk;
 const dir = scratch().dir;
@@ -142,10 +143,7 @@ describe('export', () => {
       return client;
     });
     try {
-      expect(await desk.fails(['export', '-o', file])).toEqual({
-        code: 6,
-        error: `${file} was not written: another process is writing it too`,
-      });
+      expect(await desk.failure(['export', '-o', file])).toEqual(exitsWith(6, 'concurrentFileWrite', file));
       expect([existsSync(file), readFileSync(`${file}.part`, 'utf8')]).toEqual([false, 'half']);
     } finally {
       vi.restoreAllMocks();
@@ -155,10 +153,9 @@ describe('export', () => {
   });
 
   it('refuses what it does not know', async () => {
-    expect(await desk.fails(['export', '--format=xml'])).toEqual({
-      code: 4,
-      error: 'unknown export format xml: jsonl or yaml',
-    });
+    expect(await desk.failure(['export', '--format=xml'])).toEqual(
+      exitsWith(4, 'unknownExportFormat', 'xml', 'jsonl', 'yaml'),
+    );
     expect(await desk.fails(['export', 'a', 'b'])).toMatchObject({ code: 128 });
   });
 });
@@ -176,12 +173,9 @@ describe('import', () => {
     expect(plan(await desk.ok(['import', '--dry-run'], { stdin }))).toBe(
       '+ a\n! b\nplan as of revision R: create 1, change 0, unchanged 1, in the way 1\n',
     );
-    const refused = await desk.run(['import'], { stdin });
-    expect(refused).toMatchObject({
-      code: 1,
-      stderr:
-        '  b\nError: 1 key with a conflicting value, so nothing was written: --overwrite changes them, --skip-existing leaves them\n',
-    });
+    const refused = await desk.run([jsonErrors, 'import'], { stdin });
+    expect(failureOf(refused)).toEqual(exitsWith(1, 'conflictingValues', '1 key ', '--overwrite', '--skip-existing'));
+    expect(refused.stderr.split('\n').slice(0, -2)).toEqual(['  b']);
     expect(await desk.pairs('')).toEqual({ b: 'mine', c: 'same' });
     expect(await desk.ok(['import', '--skip-existing'], { stdin })).toContain('\ncreated 1, changed 0\n');
     expect(await desk.pairs('')).toEqual({ a: '1', b: 'mine', c: 'same' });
@@ -194,10 +188,11 @@ describe('import', () => {
 
   it('names twenty of the keys in the way, and how many more there are', async () => {
     await desk.put(many(21, 'w/'));
-    const { stderr } = await desk.run(['import'], { stdin: lines(many(21, 'w/', 'new')) });
-    const named = stderr.split('\n').filter((l) => l.startsWith('  w/'));
+    const ran = await desk.run([jsonErrors, 'import'], { stdin: lines(many(21, 'w/', 'new')) });
+    const named = ran.stderr.split('\n').filter((l) => l.startsWith('  w/'));
     expect(named).toHaveLength(20);
-    expect(stderr).toContain('  … and 1 more\nError: 21 keys with a conflicting value');
+    expect(ran.stderr).toContain('  … and 1 more\n');
+    expect(failureOf(ran)).toEqual(exitsWith(1, 'conflictingValues', 21));
     await desk.member.client.delete('w/0020');
     expect((await desk.run(['import'], { stdin: lines(many(20, 'w/', 'new')) })).stderr).not.toContain('more\n');
   });
@@ -264,15 +259,13 @@ describe('import', () => {
 
   it('a key that comes twice is refused with both lines, in order or not', async () => {
     const twice = '{"key":"b","value":"1"}\n{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n';
-    expect(await desk.fails(['import'], { stdin: twice })).toEqual({
-      code: 3,
-      error: 'standard input:3: key b is already defined in line 1',
-    });
+    expect(await desk.failure(['import'], { stdin: twice })).toEqual(
+      exitsWith(3, 'duplicateKey', 'standard input:3:', 'key b', 'line 1'),
+    );
     const beside = '{"key":"b","value":"1"}\n{"key":"b","value":"2"}\n';
-    expect(await desk.fails(['import'], { stdin: beside })).toEqual({
-      code: 3,
-      error: 'standard input:2: key b is already defined in line 1',
-    });
+    expect(await desk.failure(['import'], { stdin: beside })).toEqual(
+      exitsWith(3, 'duplicateKey', 'standard input:2:', 'key b', 'line 1'),
+    );
     expect(await desk.ok(['import'], { stdin: lines({ b: '1', a: '1' }) })).toContain('created 2');
   });
 
@@ -284,10 +277,9 @@ describe('import', () => {
     expect(await desk.pairs('deep/')).toEqual({ 'deep/y/a': '1' });
     expect(await desk.fails(['import', '--to=z/'], { stdin: lines({ a: '1' }) })).toMatchObject({ code: 128 });
     const foreign = '{"export":1,"prefix":"x/","revision":1}\n{"key":"w/a","value":"1"}\n{"end":true}\n';
-    expect(await desk.fails(['import', '--to=z/'], { stdin: foreign })).toEqual({
-      code: 3,
-      error: 'key w/a does not begin with the exported prefix',
-    });
+    expect(await desk.failure(['import', '--to=z/'], { stdin: foreign })).toEqual(
+      exitsWith(3, 'keyOutsidePrefix', 'w/a'),
+    );
     expect(await desk.fails(['import', '--overwrite', '--skip-existing'], { stdin: lines({ a: '1' }) })).toMatchObject({
       code: 128,
     });
@@ -345,8 +337,8 @@ describe('apply', () => {
     writeFileSync(join(folder, 'more.csv'), 'key,value\nm/b,2\n');
     writeFileSync(join(folder, 'report.csv'), 'month,sum\nMay,"2\n');
     await desk.put({ 'm/b': '2', 'm/c': '3' });
-    const refused = await desk.fails(['apply', '-f', folder, '--prune=m/']);
-    expect(refused.error).toContain('more.csv:2: --prune would delete m/b');
+    const refused = await desk.failure(['apply', '-f', folder, '--prune=m/']);
+    expect(refused).toEqual(exitsWith(128, 'pruneOfSkippedFile', 'more.csv:2:', '--prune', 'm/b'));
     expect(await desk.pairs('m/')).toEqual({ 'm/b': '2', 'm/c': '3' });
     await desk.ok(['apply', '-f', folder, '-f', join(folder, 'more.csv'), '--prune=m/']);
     expect(await desk.pairs('m/')).toEqual({ 'm/a': '1', 'm/b': '2' });
@@ -364,18 +356,14 @@ describe('apply', () => {
   it('what cannot be meant is refused', async () => {
     write({ 'a.yaml': 'k: v\n', 'b.yaml': 'k: w\n', 'c.txt': '' });
     const first = join(folder, 'a.yaml');
-    expect(await desk.fails(['apply', '-f', folder])).toEqual({
-      code: 3,
-      error: `${join(folder, 'b.yaml')}:1: k stands in ${first}:1 already`,
-    });
+    expect(await desk.failure(['apply', '-f', folder])).toEqual(
+      exitsWith(3, 'duplicateKey', `${join(folder, 'b.yaml')}:1: k `, `${first}:1`),
+    );
     expect(await desk.fails(['apply', '-f', first, '--prune=other/'])).toMatchObject({ code: 128 });
     expect(await desk.fails(['apply', '-f', first, 'more'])).toMatchObject({ code: 128 });
     expect(await desk.fails(['apply', '-f', join(folder, 'none')])).toMatchObject({ code: 6 });
     write({ 'c.txt': '' });
-    expect(await desk.fails(['apply', '-f', folder])).toMatchObject({
-      code: 3,
-      error: 'there are no .yaml, .json, .jsonl or .env files',
-    });
+    expect(await desk.failure(['apply', '-f', folder])).toEqual(exitsWith(3, 'noInputFiles'));
     expect(await desk.fails(['apply', '-f', '-'], { stdin: '{"key":"k","value":"v","lease":"1"}\n' })).toMatchObject({
       code: 3,
     });
@@ -445,10 +433,9 @@ describe('copy and rename', () => {
   it('another value is changed only when told to', async () => {
     await desk.put({ 'a/1': 'new', 'b/1': 'old' });
     for (const command of ['copy', 'rename']) {
-      expect(await desk.fails([command, 'a/', 'b/'])).toEqual({
-        code: 1,
-        error: 'b/1 already exists with another value: --overwrite changes it. Nothing more was written',
-      });
+      expect(await desk.failure([command, 'a/', 'b/'])).toEqual(
+        exitsWith(1, 'conflictingValues', 'b/1', '--overwrite'),
+      );
       expect(await desk.pairs('')).toEqual({ 'a/1': 'new', 'b/1': 'old' });
     }
     expect(await desk.ok(['copy', 'a/', 'b/', '--overwrite'])).toBe('changed 1\n');
@@ -473,8 +460,7 @@ describe('copy and rename', () => {
     await desk.put({ 'a/1': 'x' });
     await client.put('b/1', 'x', { lease: ID });
     expect(await desk.ok(['copy', 'a/', 'b/'])).toBe('nothing to do\n');
-    const error = 'b/1 already exists under another lease: --overwrite changes it. Nothing more was written';
-    expect(await desk.fails(['rename', 'a/', 'b/'])).toEqual({ code: 1, error });
+    expect(await desk.failure(['rename', 'a/', 'b/'])).toEqual(exitsWith(1, 'conflictingLeases', 'b/1', '--overwrite'));
     expect(await desk.ok(['rename', 'a/', 'b/', '--overwrite'])).toBe('moved 1\n');
     await client.revokeLease(ID);
     expect(await desk.pairs('')).toEqual({ 'b/1': 'x' });
@@ -486,14 +472,14 @@ describe('copy and rename', () => {
     await client.put('a/1', '1', { lease: ID });
     await client.put('other', '1', { lease: ID });
     await desk.put({ 'a/2': '2', 'a/3': '3' });
-    const why = '1 key skipped, because their lease is shared with keys that you may not write';
+    const skipped = exitsWith(1, 'leaseShared', 1);
     await withUser({ read: [''], readwrite: ['a/', 'b/'] }, async () => {
-      const copied = await desk.run(['copy', 'a/', 'b/', '--user=u:u']);
+      const copied = await desk.run([jsonErrors, 'copy', 'a/', 'b/', '--user=u:u']);
       expect(copied).toMatchObject({ code: 1, stdout: 'created 2\n' });
-      expect(copied.stderr).toContain(why);
-      const moved = await desk.run(['rename', 'a/', 'b/', '--user=u:u']);
+      expect(failureOf(copied)).toEqual(skipped);
+      const moved = await desk.run([jsonErrors, 'rename', 'a/', 'b/', '--user=u:u']);
       expect(moved).toMatchObject({ code: 1, stdout: 'moved 2\n' });
-      expect(moved.stderr).toContain(why);
+      expect(failureOf(moved)).toEqual(skipped);
       // Without the right to write the new keys, nothing is left out: the command fails.
       expect((await desk.run(['copy', 'a/', 'c/', '--user=u:u'])).stderr).toContain('permission denied');
     });
@@ -512,10 +498,7 @@ describe('copy and rename', () => {
       ['a', 'ab'],
       ['ab', 'a'],
     ])
-      expect(await desk.fails(['copy', ...args])).toEqual({
-        code: 128,
-        error: 'neither prefix may begin with the other',
-      });
+      expect(await desk.failure(['copy', ...args])).toEqual(exitsWith(128, 'overlappingPrefixes'));
     for (const args of [['a'], ['a', 'b', 'c'], ['', 'b'], ['a', '']])
       expect(await desk.fails(['copy', ...args])).toMatchObject({ code: 128 });
   });
@@ -577,10 +560,7 @@ describe('rollback and undelete', () => {
     expect(await desk.ok(['rollback', 'r/', `--to=${then}`])).toBe('created 1, deleted 1, changed 1\n');
     expect(await desk.pairs('')).toEqual({ other: 'y', 'r/a': '1', 'r/b': '2', 'r/c': '3' });
     expect((await client.get('r/c')).kvs[0]?.version).toBe(1);
-    expect(await desk.fails(['rollback', 'r/', '--to=0'])).toEqual({
-      code: 128,
-      error: 'a revision must be 1 or greater',
-    });
+    expect(await desk.failure(['rollback', 'r/', '--to=0'])).toEqual(exitsWith(128, 'invalidRevision'));
     expect(await desk.fails(['rollback', '--to=1'])).toMatchObject({ code: 128 });
   });
 
@@ -627,11 +607,8 @@ describe('rollback and undelete', () => {
     await desk.member.client.delete('u');
     expect(await desk.ok(['undelete', 'u'])).toBe('OK\n');
     expect(await desk.pairs('u')).toEqual({ u: '2' });
-    expect(await desk.fails(['undelete', 'u'])).toEqual({ code: 1, error: 'the key exists' });
-    expect(await desk.fails(['undelete', 'never'])).toEqual({
-      code: 1,
-      error: 'the history no longer contains a value for this key',
-    });
+    expect(await desk.failure(['undelete', 'u'])).toEqual(exitsWith(1, 'keyExists'));
+    expect(await desk.failure(['undelete', 'never'])).toEqual(exitsWith(1, 'noValueInHistory'));
     expect(await desk.fails(['undelete', ''])).toMatchObject({ code: 128 });
     expect(await desk.fails(['undelete', 'a', 'b'])).toMatchObject({ code: 128 });
   });
@@ -665,15 +642,9 @@ describe('diff', () => {
     expect((await desk.run(['diff', `--rev=${then}`])).stdout).toBe('+ b\n    + 2\n');
     expect((await desk.run(['diff', `--other-rev=${then}`])).stdout).toBe('- b\n    - 2\n');
     expect((await desk.run(['diff', '', `--other-endpoints=${desk.member.endpoints.join(',')}`])).code).toBe(0);
-    expect(await desk.fails(['diff', 'a'])).toMatchObject({
-      code: 128,
-      error: expect.stringContaining('nothing to compare with') as string,
-    });
+    expect(await desk.failure(['diff', 'a'])).toEqual(exitsWith(128, 'nothingToCompare'));
     expect(await desk.fails(['diff', 'a', 'b', 'c'])).toMatchObject({ code: 128 });
-    expect(await desk.fails(['diff', '--rev=-1'])).toEqual({
-      code: 128,
-      error: '--rev must be a revision, or 0 for the newest',
-    });
+    expect(await desk.failure(['diff', '--rev=-1'])).toEqual(exitsWith(128, 'invalidRevision', '--rev'));
     expect(await desk.fails(['diff', 'a', 'b', '-w', 'table'])).toMatchObject({ code: 4 });
   });
 
@@ -729,7 +700,7 @@ describe('history, du and find', () => {
     await desk.member.client.compact(last);
     expect(await history('h')).toBe(`${last - 1}  put  version 1  T  1\n`);
     expect(await desk.ok(['history', 'h', `--to-rev=${last - 2}`])).toBe('');
-    expect(await desk.fails(['undelete', 'h'])).toEqual({ code: 1, error: 'the key exists' });
+    expect(await desk.failure(['undelete', 'h'])).toEqual(exitsWith(1, 'keyExists'));
   });
 
   it('du counts names and values by folder, now and with what was before', async () => {
@@ -773,7 +744,7 @@ describe('history, du and find', () => {
       folders: [{ name: 'd/a/', historyBytes: 20 }, {}, {}],
     });
     expect((await desk.ok(['du', '--now'])).split('\n')[0]?.trim()).toMatch(/^now +keys$/);
-    expect(await desk.fails(['du', '--depth=0'])).toEqual({ code: 128, error: '--depth must be at least 1' });
+    expect(await desk.failure(['du', '--depth=0'])).toEqual(exitsWith(128, 'invalidDepth', '--depth'));
     expect(await desk.fails(['du', 'a', 'b'])).toMatchObject({ code: 128 });
   });
 
@@ -860,14 +831,12 @@ describe('edit', () => {
 
   it('an editor that fails writes nothing, and what it saved stays; VISUAL comes first', async () => {
     await desk.put({ e: 'old' });
-    expect(await edit('exit 3', 'e')).toMatchObject({
-      code: 1,
-      stderr: 'Error: nothing was written: the editor exited with exit code 3\n',
-    });
-    const { code, stderr } = await edit('printf new > "$1"; kill -9 $$', 'e');
-    const [, kept = ''] =
-      /^Your text is in (.*)\nError: nothing was written: the editor exited with /.exec(stderr) ?? [];
-    expect(code).toBe(1);
+    const failed = await edit('exit 3', 'e', jsonErrors);
+    expect(failureOf(failed)).toEqual(exitsWith(1, 'editorFailed', 3));
+    expect(failed.stderr.split('\n').slice(0, -2)).toEqual([]);
+    const killed = await edit('printf new > "$1"; kill -9 $$', 'e', jsonErrors);
+    const [, kept = ''] = /^Your text is in (.*)\n/.exec(killed.stderr) ?? [];
+    expect(failureOf(killed)).toEqual(exitsWith(1, 'editorFailed'));
     expect(readFileSync(kept, 'utf8')).toBe('new');
     rmSync(join(kept, '..'), { recursive: true });
     const env = { PATH: process.env['PATH'], EDITOR: 'false', VISUAL: 'true' };
@@ -883,10 +852,9 @@ describe('edit', () => {
       code: 0,
     });
     expect(await desk.pairs('e/j')).toEqual({ 'e/j': '{"a":1,"b":3}' });
-    const { code, stderr } = await edit('echo "{" > "$1"', 'e/j', '--decode=json');
-    const [, kept = ''] = /^Your text is in (.*)\n/.exec(stderr) ?? [];
-    expect(code).toBe(1);
-    expect(stderr).toContain('Error: nothing was written: ');
+    const ran = await edit('echo "{" > "$1"', 'e/j', '--decode=json', jsonErrors);
+    const [, kept = ''] = /^Your text is in (.*)\n/.exec(ran.stderr) ?? [];
+    expect(failureOf(ran)).toEqual(exitsWith(1, 'editRejected'));
     expect(readFileSync(kept, 'utf8')).toBe('{\n');
     rmSync(join(kept, '..'), { recursive: true });
   });

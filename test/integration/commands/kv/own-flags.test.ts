@@ -5,6 +5,7 @@ import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../../../src/client/client.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
+import { exitsWith } from '../../../support/error-reason.ts';
 
 let desk: Desk;
 const dir = scratch().dir;
@@ -18,10 +19,7 @@ beforeEach(async () => {
 describe('put', () => {
   it('only where there is no such key', async () => {
     expect(await desk.ok(['put', 'a', '1', '--if-absent'])).toBe('OK\n');
-    expect(await desk.fails(['put', 'a', '2', '--if-absent'])).toEqual({
-      code: 1,
-      error: 'nothing was written: the key exists',
-    });
+    expect(await desk.failure(['put', 'a', '2', '--if-absent'])).toEqual(exitsWith(1, 'keyExists'));
     expect(await desk.pairs('')).toEqual({ a: '1' });
   });
 
@@ -32,19 +30,12 @@ describe('put', () => {
       ['put', 'a', '3'],
       ['del', 'a'],
     ])
-      expect(await desk.fails([...words, `--if-rev=${then}`])).toEqual({
-        code: 1,
-        error: `nothing was written: the key was changed at revision ${then + 1}`,
-      });
-    expect(await desk.fails(['put', 'b', '3', `--if-rev=${then}`])).toEqual({
-      code: 1,
-      error: 'nothing was written: there is no such key',
-    });
+      expect(await desk.failure([...words, `--if-rev=${then}`])).toEqual(exitsWith(1, 'keyChanged', then + 1));
+    expect(await desk.failure(['put', 'b', '3', `--if-rev=${then}`])).toEqual(exitsWith(1, 'noSuchKey'));
     expect(await desk.ok(['del', 'a', `--if-rev=${then + 1}`])).toBe('1\n');
-    expect(await desk.fails(['del', 'a', '--prefix', '--if-rev=1'])).toEqual({
-      code: 128,
-      error: '--if-rev applies to a single key',
-    });
+    expect(await desk.failure(['del', 'a', '--prefix', '--if-rev=1'])).toEqual(
+      exitsWith(128, 'singleKeyRequired', '--if-rev'),
+    );
     expect(await desk.fails(['put', 'a', '3', '--if-absent', '--if-rev=1'])).toMatchObject({ code: 128 });
     expect(await desk.pairs('')).toEqual({});
   });
@@ -81,7 +72,7 @@ describe('get', () => {
   it('one value as its bytes', async () => {
     await desk.put({ a: 'x', ab: 'y' });
     expect(await desk.ok(['get', 'a', '--raw'])).toBe('x');
-    expect(await desk.fails(['get', 'none', '--raw'])).toEqual({ code: 1, error: 'there is no such key' });
+    expect(await desk.failure(['get', 'none', '--raw'])).toEqual(exitsWith(1, 'noSuchKey'));
     expect(await desk.fails(['get', 'a', '--prefix', '--raw'])).toMatchObject({ code: 128 });
     expect(await desk.fails(['get', 'a', '--columns=key', '--raw'])).toMatchObject({ code: 128 });
   });
@@ -135,19 +126,17 @@ describe('get', () => {
       error: expect.stringContaining('"soon"') as string,
     });
     expect(await desk.fails(['get', 'a', '--at=2026-02-31'])).toMatchObject({ code: 128 });
-    const toCome = {
-      code: 128,
-      error: expect.stringContaining('"2999-01-01" is in the future: this machine\'s clock shows 2') as string,
-    };
-    expect(await desk.fails(['get', 'a', '--at=2999-01-01'])).toMatchObject(toCome);
+    expect(await desk.failure(['get', 'a', '--at=2999-01-01'])).toEqual(exitsWith(128, 'timeInFuture', '"2999-01-01"'));
     expect(await desk.fails(['get', 'a', '--at=1m', '--rev=2'])).toMatchObject({ code: 128 });
     // How finely it remembers is the member's matter.
     for (const time of ['0s', '1ns'])
       expect(JSON.parse(await desk.ok(['get', 'a', `--at=${time}`, '-w', 'json']))).toHaveProperty('header');
-    const since =
-      /^the time given is (1000h ago|(2001|1960)-01-01T\S+), but the members have recorded times only since \d{4}-\S+: give a revision instead$/;
-    for (const time of ['1000h', '2001-01-01', '1960-01-01T00:00:00Z'])
-      expect((await desk.fails(['get', 'a', `--at=${time}`])).error).toMatch(since);
+    for (const time of ['1000h', '2001-01-01', '1960-01-01T00:00:00Z']) {
+      const failure = await desk.failure(['get', 'a', `--at=${time}`]);
+      expect(failure).toEqual(exitsWith(1, 'timeNotRecorded'));
+      // The given time, then the oldest recorded one.
+      expect(failure.message).toMatch(/(1000h|(2001|1960)-01-01T).* \d{4}-\d\d-/);
+    }
   });
 
   it('by a stream, in one piece and in many', async () => {
@@ -257,14 +246,12 @@ describe('wait', () => {
 
   it('for a deletion, and no longer than it is told to', async () => {
     await desk.put({ k: 'v' });
-    expect(await desk.fails(['wait', 'k', '--deleted', '--for=50ms'])).toEqual({
-      code: 1,
-      error: '"k" did not reach the expected state within 0.05 s',
-    });
-    expect(await desk.fails(['wait', 'k', '--deleted', '--for=0s'])).toEqual({
-      code: 1,
-      error: '"k" did not reach the expected state within 0 s',
-    });
+    expect(await desk.failure(['wait', 'k', '--deleted', '--for=50ms'])).toEqual(
+      exitsWith(1, 'waitTimedOut', '"k"', '0.05 s'),
+    );
+    expect(await desk.failure(['wait', 'k', '--deleted', '--for=0s'])).toEqual(
+      exitsWith(1, 'waitTimedOut', '"k"', ' 0 s'),
+    );
     const waiting = desk.start(['wait', 'k', '--deleted']);
     await desk.put({ k: 'w' });
     await desk.member.client.delete('k');

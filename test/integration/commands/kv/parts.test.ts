@@ -12,6 +12,7 @@ import { drainStdout } from '../../../../src/commands/process/output.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { commandLine, Desk, type RanBytes, type RunningLine } from '../../../support/command-line.ts';
 import { ScriptedMember } from '../scripted-member.ts';
+import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
 
 describe('a range in parts', () => {
   let member: ScriptedMember;
@@ -135,19 +136,14 @@ describe('a revision by its time', () => {
       expect(await get(`--at=2026-03-01T10:00:${second}Z`)).toMatchObject({ code: 0 });
     expect(read).toEqual([9, 3, 3]);
     a.pages['/revision?ago=7200'] = known(0, '2026-01-02');
-    expect(await get('--at=2h')).toMatchObject({
-      code: 1,
-      stderr:
-        'Error: the time given is 2h ago, but the members have recorded times only since 2026-01-01: give a revision instead\n',
-    });
+    expect(failureOf(await get('--at=2h', jsonErrors))).toEqual(exitsWith(1, 'timeNotRecorded', '2h', '2026-01-01'));
   });
 
   it('is not asked of members that are down in vain: the message names them', async () => {
     await b.close();
-    expect(await get('--at=10m')).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining(`no answer from ${b.endpoint}: `) as string,
-    });
+    expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(
+      exitsWith(1, 'revisionTimeUnanswered', `${b.endpoint}: `),
+    );
   });
 
   it('is told while another member hangs', async () => {
@@ -170,7 +166,7 @@ describe('a revision by its time', () => {
   it('is not told by members that have no leader', async () => {
     const behind = (): string => '{"revision":0,"since":"2026-01-01","inDoubt":true,"isBehind":true}';
     a.pages['/revision?ago=600'] = behind;
-    expect(await get('--at=10m')).toMatchObject({ code: 1, stderr: expect.stringContaining('has a leader') as string });
+    expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'noLeader'));
     b.pages['/revision?ago=600'] = () => '{"revision":5,"since":"2026-01-01"}';
     expect(await get('--at=10m')).toMatchObject({ code: 0 });
     expect(read).toEqual([5]);
@@ -178,10 +174,7 @@ describe('a revision by its time', () => {
 
   it('is not told while the clocks of the members differ', async () => {
     a.pages['/revision?ago=600'] = () => '{"revision":0,"since":"2026-01-01","inDoubt":true,"isApart":true}';
-    const stderr: unknown = expect.stringContaining(
-      "the revision at that time cannot be determined, because the members' clocks differ: correct",
-    );
-    expect(await get('--at=10m')).toMatchObject({ code: 1, stderr });
+    expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'memberClocksDiffer'));
   });
 
   it('may be given by the time of day: the last one that was', async () => {
@@ -220,13 +213,11 @@ describe('a revision by its time', () => {
   });
 
   it('is not known to an etcd', async () => {
-    expect(await get('--at=10m')).toMatchObject({
-      code: 1,
-      stderr:
-        'Error: no endpoint reports revision times; only tsetcd members do. The times are not available through a gRPC proxy, a Unix socket or a port without HTTP (see --listen-client-http-urls). Give a revision instead, or pass the client URLs of the members with --endpoints\n',
-    });
+    expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(
+      exitsWith(1, 'noRevisionTimes', '--listen-client-http-urls', '--endpoints'),
+    );
     a.pages['/revision?ago=600'] = () => '{"revision":"5","since":"x"}';
-    expect((await get('--at=10m')).stderr).toContain('no endpoint reports revision times');
+    expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'noRevisionTimes'));
     expect(read).toEqual([]);
   });
 });

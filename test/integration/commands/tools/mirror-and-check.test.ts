@@ -8,6 +8,7 @@ import { processClock } from '../../../../src/host/process-clock.ts';
 import { runWriteLoad } from '../../../../src/ops/write-load.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { Desk, type RunningLine } from '../../../support/command-line.ts';
+import { exitsWith } from '../../../support/error-reason.ts';
 
 /** How long may pass on a machine that is busy otherwise. */
 const soon = { timeout: 15_000 };
@@ -73,10 +74,7 @@ describe('make-mirror', () => {
 
   it('never into itself', async () => {
     const own = from.member.endpoints[0] ?? '';
-    expect(await from.fails(['make-mirror', own])).toMatchObject({
-      code: 128,
-      error: expect.stringContaining('the same cluster') as string,
-    });
+    expect(await from.failure(['make-mirror', own])).toEqual(exitsWith(128, 'mirrorLoop', '--dest-prefix'));
     expect(await from.fails(['make-mirror', '--prefix=a/', '--dest-prefix=a/b/', own])).toMatchObject({ code: 128 });
     expect(await from.fails(['make-mirror', '--dest-prefix=a', '--no-dest-prefix', own])).toMatchObject({ code: 128 });
     expect(await from.fails(['make-mirror'])).toMatchObject({ code: 128 });
@@ -91,10 +89,7 @@ describe('make-mirror', () => {
       await from.put({ 'a/1': 'x' });
       await protect(to);
       const words = ['make-mirror', '--prefix=a/', to.member.endpoints[0] ?? ''];
-      expect(await from.fails(words, { env })).toEqual({
-        code: 1,
-        error: expect.stringContaining('cluster prod is protected') as string,
-      });
+      expect(await from.failure(words, { env })).toEqual(exitsWith(1, 'confirmationRequired', 'prod'));
       expect(await from.ok([...words, '--dry-run'], { env })).toMatch(
         /^would write the keys with the prefix "a\/" of this cluster to /,
       );

@@ -8,6 +8,7 @@ import { serveConsole, type ServeConsoleOptions } from '../../../../src/commands
 import { Authority, type Pair } from '../../../support/certificates.ts';
 import { Desk, type RunningLine } from '../../../support/command-line.ts';
 import { httpGet, scratch } from '../../../support/member.ts';
+import { exitsWith, failureOf, jsonErrors, withReason } from '../../../support/error-reason.ts';
 
 const place = scratch();
 let desk: Desk;
@@ -59,21 +60,19 @@ describe('the command', () => {
   });
 
   it.each([
-    [['x'], 'ui command accepts no arguments'],
-    [['--listen=8080'], 'bad address to listen on: "8080"; write HOST:PORT'],
-    [
-      ['--listen=0.0.0.0:0'],
-      '0.0.0.0 can be reached from other machines, so the console requires TLS: give --listen-cert and --listen-key, or listen on 127.0.0.1 and use a tunnel (ssh -L)',
-    ],
-    [['--public-url=console.test'], 'bad --public-url: "console.test"; write https://NAME, without a path'],
+    [['x'], exitsWith(128, 'unexpectedArguments')],
+    [['--listen=8080'], exitsWith(128, 'invalidListenAddress', '"8080"', 'HOST:PORT')],
+    [['--listen=0.0.0.0:0'], exitsWith(128, 'tlsRequired', '0.0.0.0', '--listen-cert', '--listen-key', 'ssh -L')],
+    [['--public-url=console.test'], exitsWith(128, 'invalidPublicUrl', '--public-url', '"console.test"')],
     [
       ['--public-url=https://console.test/ui'],
-      'bad --public-url: "https://console.test/ui"; write https://NAME, without a path',
+      exitsWith(128, 'invalidPublicUrl', '--public-url', '"https://console.test/ui"'),
     ],
-    [['--listen-cert=a'], 'TLS needs both --listen-cert and --listen-key'],
-    [['--listen-key=a'], 'TLS needs both --listen-cert and --listen-key'],
-  ])('%j is refused', async (words, why) => {
-    expect(await desk.run(['ui', ...words])).toMatchObject({ code: 128, stdout: '', stderr: `Error: ${why}\n` });
+    [['--listen-cert=a'], exitsWith(128, 'incompleteKeyPair', '--listen-cert', '--listen-key')],
+    [['--listen-key=a'], exitsWith(128, 'incompleteKeyPair', '--listen-cert', '--listen-key')],
+  ])('%j is refused', async (words, failure) => {
+    const ran = await desk.run([jsonErrors, 'ui', ...words]);
+    expect([failureOf(ran), ran.stdout]).toEqual([failure, '']);
   });
 });
 
@@ -93,9 +92,11 @@ describe('the page', () => {
     },
     ...more,
   });
-  const addressOf = async (more: Partial<ServeConsoleOptions>): Promise<string> => {
+  const addressOf = async (
+    more: Partial<ServeConsoleOptions>,
+  ): Promise<string | { reason: string; message: string }> => {
     const page = await serveConsole(options(more));
-    if ('refused' in page) return page.refused;
+    if ('refused' in page) return { reason: page.reason, message: page.refused };
     await page.close();
     return page.url.replace(/:\d+\//, ':PORT/').replace(/token=.*/, 'token');
   };
@@ -104,9 +105,7 @@ describe('the page', () => {
     expect(await addressOf({})).toBe('http://127.0.0.1:PORT/#token');
     expect(await addressOf({ address: { host: 'localhost', port: 0 } })).toBe('http://localhost:PORT/#token');
     expect(await addressOf(pair)).toBe('https://127.0.0.1:PORT/#token');
-    expect(await addressOf({ address: { host: '', port: 0 } })).toMatch(
-      /^every address can be reached from other machines, /,
-    );
+    expect(await addressOf({ address: { host: '', port: 0 } })).toEqual(withReason('tlsRequired', 'every address'));
   });
 
   it('shows a renewed certificate without a restart', async () => {
@@ -139,14 +138,14 @@ describe('the page', () => {
 
   it('needs a certificate that can be used, and a port that is free', async () => {
     const none = join(place.dir, 'none');
-    expect(await addressOf({ cert: none, key: none })).toMatch(
-      /^the console's certificate cannot be used: open .*: no such file/,
+    expect(await addressOf({ cert: none, key: none })).toEqual(
+      withReason('unusableCertificate', `open ${none}: no such file`),
     );
     writeFileSync(none, 'text');
-    expect(await addressOf({ cert: none, key: pair.key })).toMatch(/^the console's certificate cannot be used: /);
+    expect(await addressOf({ cert: none, key: pair.key })).toEqual(withReason('unusableCertificate'));
     const port = Number(new URL(desk.member.endpoints[0] ?? '').port);
-    expect(await addressOf({ address: { host: '127.0.0.1', port } })).toMatch(
-      new RegExp(`^cannot listen on 127\\.0\\.0\\.1:${port}: .*EADDRINUSE`),
+    expect(await addressOf({ address: { host: '127.0.0.1', port } })).toEqual(
+      withReason('listenFailed', `127.0.0.1:${port}`, 'EADDRINUSE'),
     );
   });
 });

@@ -9,6 +9,7 @@ import {
   writeStdout,
 } from '../../../../src/commands/process/output.ts';
 import { freshInput, replace } from '../../../support/command-line.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const errno = (code: string): Error => Object.assign(new Error(`${code}: it failed`), { code });
 /** Gives back what stood before, once. */
@@ -184,9 +185,7 @@ describe('standard input', () => {
     const raw = give('\ufeffone\n');
     raw.isText = false;
     expect(raw.next()).toBe('\ufeffone');
-    expect(() => give(Buffer.from('\ufeffa\n', 'utf16le')).next()).toThrow(
-      'standard input is UTF-16: save the file as UTF-8',
-    );
+    expect(() => give(Buffer.from('\ufeffa\n', 'utf16le')).next()).toThrow(withReason('utf16Input'));
     const pieces = give(Buffer.from([0xef]), Buffer.from([0xbb, 0xbf, 0x61, 0x0a]));
     expect(pieces.next()).toBe('a');
     expect(give('\n').next()).toBe('');
