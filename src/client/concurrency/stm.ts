@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { asBuffer, equalBytes, utf8Text } from '../../base/bytes.ts';
+import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
@@ -108,5 +109,5 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
       .commit(options);
     if (response.succeeded) return result;
   }
-  throw new Error('stm: gave up after too much contention');
+  throw new ErrorWithReason('stm: gave up after too much contention', { reason: 'tooMuchContention' });
 }

@@ -1,4 +1,5 @@
 /** A barrier: processes wait for as long as its key exists, as in etcd's Go recipe. */
+import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, checkClient, type Bytes, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
@@ -33,7 +34,7 @@ export class Barrier {
       ...options,
       lease: options.session?.lease,
     });
-    if (revision === undefined) throw new Error('barrier: held already');
+    if (revision === undefined) throw new ErrorWithReason('barrier: held already', { reason: 'barrierHeld' });
   }
 
   /** Releases the barrier, so that all waiting processes continue. */

@@ -7,6 +7,7 @@
  */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes } from '../../base/bytes.ts';
+import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import { op, type Bytes } from '../client.ts';
 import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, type Session, type WaitOptions } from '../concurrency/session.ts';
@@ -56,7 +57,7 @@ export class DoubleBarrier {
    */
   async enter(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'enter');
-    if (this.#key !== undefined) throw new Error('barrier: entered already');
+    if (this.#key !== undefined) throw new ErrorWithReason('barrier: entered already', { reason: 'alreadyEntered' });
     const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
     let key = keyWithPrefix(this.#waiters, uniqueTimestampName());
     try {
@@ -113,7 +114,7 @@ export class DoubleBarrier {
   async leave(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'leave');
     const key = this.#key;
-    if (key === undefined) throw new Error('barrier: not entered');
+    if (key === undefined) throw new ErrorWithReason('barrier: not entered', { reason: 'notEntered' });
     const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
     await withAbortReason(signal, () => this.#untilLeft(key, signal)).finally(release);
     this.#key = undefined;

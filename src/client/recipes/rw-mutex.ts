@@ -5,6 +5,7 @@
  *   table/read/17…     a reader: waits for writers that came before it
  *   table/write/17…    a writer: waits for everybody that came before it
  */
+import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { type Bytes, compare } from '../client.ts';
 import { checkSession, type Session, type WaitOptions } from '../concurrency/session.ts';
@@ -78,7 +79,8 @@ export class RWMutex {
 
   async #acquire(kind: string, before: string, options: WaitOptions): Promise<void> {
     validateOptions(options, waitOptionSchema, 'lock');
-    if (this.#held !== undefined) throw new Error('already locked: use another RWMutex');
+    if (this.#held !== undefined)
+      throw new ErrorWithReason('already locked: use another RWMutex', { reason: 'alreadyLocked' });
     const { client, lost, lease } = this.#session;
     const { signal, release } = combineAbortSignals(options.signal, lost);
     signal.throwIfAborted();

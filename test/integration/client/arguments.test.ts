@@ -2,6 +2,8 @@
 import { afterEach, expect, it } from 'vitest';
 import * as library from '../../../src/client/index.ts';
 import { freePorts } from '../../support/member.ts';
+import { withReason } from '../../support/error-reason.ts';
+import { typeError } from '../../unit/client/type-error.ts';
 
 const { connect } = library;
 type Client = library.Client;
@@ -26,36 +28,36 @@ it('endpoints get the usual port, and are the member of this machine when there 
     'unix:///x',
   ]);
   expect(made({ endpoints: 'a,b:1' as never }).endpoints).toEqual(['a:2379', 'b:1']);
-  expect(() => connect({ hosts: 'a' } as never)).toThrow('hosts is called endpoints here');
+  expect(() => connect({ hosts: 'a' } as never)).toThrow(typeError('"hosts"', 'endpoints'));
   expect(() => connect({ endpoints: [1] } as never)).toThrow(TypeError);
 });
 
 it('a missing or wrong value is a TypeError', async () => {
   const client = made(await nobody());
   for (const wrong of [undefined, null, 5, {}, new Uint16Array(1)]) {
-    await expect(client.put('n', wrong as never)).rejects.toThrow(/^the value must be a string or bytes/);
-    await expect(client.get(wrong as never)).rejects.toThrow(/^the key must be a string or bytes/);
+    await expect(client.put('n', wrong as never)).rejects.toThrow(typeError('value', 'string', 'bytes'));
+    await expect(client.get(wrong as never)).rejects.toThrow(typeError('key', 'string', 'bytes'));
   }
 });
 
 it('so is a wrong number, lease or part of a transaction', async () => {
   const client = made(await nobody());
-  await expect(client.compact('x' as never)).rejects.toThrow('the revision must be a number');
-  await expect(client.get('a', { limit: 'x' as never })).rejects.toThrow('the limit must be a number');
+  await expect(client.compact('x' as never)).rejects.toThrow(typeError('revision', 'number'));
+  await expect(client.get('a', { limit: 'x' as never })).rejects.toThrow(typeError('limit', 'number'));
   for (const call of [
     client.revokeLease(5 as never),
     client.keepLeaseOnce('a' as never),
     client.leaseTimeToLive(undefined as never),
   ])
-    await expect(call).rejects.toThrow('the id of a lease must be a bigint');
+    await expect(call).rejects.toThrow(typeError('lease', 'bigint'));
   for (const wrong of ['x', undefined, null])
-    expect(() => client.txn().then(wrong as never)).toThrow('takes values created by compare and op');
+    expect(() => client.txn().then(wrong as never)).toThrow(typeError('compare', 'op'));
 });
 
 it('a call fails with host, port and reason when nobody is there', async () => {
   const endpoint = await nobody();
   const client = made({ endpoints: [endpoint], reachTimeoutMs: 200, connectTimeoutMs: 100 });
-  await expect(client.put('a', 'b')).rejects.toThrow(`no member could be reached at ${endpoint} within 0.2 s: `);
+  await expect(client.put('a', 'b')).rejects.toThrow(withReason('unreachable', endpoint, '0.2 s'));
 });
 
 it('a watch ends with its signal', async () => {
@@ -92,9 +94,7 @@ it('a session in place of a client is refused by name, and a client in place of 
     withLeasing: () => library.withLeasing(session, 'l/'),
   };
   for (const [what, use] of Object.entries(wantClient))
-    await expect((async () => use())(), what).rejects.toThrow(
-      new TypeError(`${what} needs a client: const client = connect(); for a session, pass session.client`),
-    );
+    await expect((async () => use())(), what).rejects.toThrow(typeError(what, 'connect()', 'session.client'));
   const wantSession: Readonly<Record<string, () => unknown>> = {
     'a Mutex': () => new library.Mutex(client as never, 'm'),
     'an RWMutex': () => new library.RWMutex(client as never, 'm'),
@@ -103,7 +103,7 @@ it('a session in place of a client is refused by name, and a client in place of 
     take: () => new library.Queue(client, 'q').take(client as never),
   };
   for (const [what, use] of Object.entries(wantSession))
-    await expect((async () => use())(), what).rejects.toThrow(`${what} needs a session`);
+    await expect((async () => use())(), what).rejects.toThrow(typeError(what, 'Session.create(client)'));
 });
 
 it('every function refuses an option that it does not have', async () => {
@@ -171,5 +171,5 @@ it('every function refuses an option that it does not have', async () => {
     'Topic.trim': () => new Topic(client, 't').trim(wrong),
   };
   for (const [what, use] of Object.entries(uses))
-    await expect((async () => use())(), what).rejects.toThrow(/has no option "nonsense"/);
+    await expect((async () => use())(), what).rejects.toThrow(typeError('option', '"nonsense"'));
 });

@@ -18,6 +18,8 @@ import {
 import { startMember, type EmbeddedMember } from '../../../src/server/embed.ts';
 import { freePorts } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
+import { typeError } from '../../unit/client/type-error.ts';
+import { withReason } from '../../support/error-reason.ts';
 
 describe('without a member', () => {
   let client: Client;
@@ -39,8 +41,7 @@ describe('without a member', () => {
       (e: unknown) => e as Error,
     );
     expect(error).toBeInstanceOf(EtcdError);
-    expect(error?.message).toContain(`no member could be reached at ${endpoint} within 0.2 s`);
-    expect(error?.message).toContain('ECONNREFUSED');
+    expect(error).toEqual(withReason('unreachable', endpoint, '0.2 s', 'ECONNREFUSED'));
   });
 
   it('a client that is closed while it looks for a member keeps no process alive', async () => {
@@ -183,9 +184,11 @@ describe('with a member', () => {
   it('wrong arguments of sessions, locks and elections are TypeErrors', async () => {
     await expect(Session.create(client, { ttlSeconds: '5' as never })).rejects.toThrow(TypeError);
     const session = await Session.create(client);
-    expect(() => new Mutex(session, undefined as never)).toThrow('the name must be a string or bytes');
+    expect(() => new Mutex(session, undefined as never)).toThrow(typeError('name', 'string', 'bytes'));
     expect(() => new Election(session, 5 as never)).toThrow(TypeError);
-    await expect(new Election(session, 'e').campaign(undefined as never)).rejects.toThrow('the value must be');
+    await expect(new Election(session, 'e').campaign(undefined as never)).rejects.toThrow(
+      typeError('value', 'string', 'bytes'),
+    );
     await expect(stm(client, async (view) => view.put('a', undefined as never))).rejects.toThrow(TypeError);
     await session.close();
   });

@@ -13,6 +13,7 @@ import { OrderingLayer, OrderViolationError, withOrdering } from '../../../src/c
 import type { EmbeddedMember } from '../../../src/server/embed.ts';
 import { memberForEach } from '../../support/own-member.ts';
 import { until } from '../../support/wait.mjs';
+import { typeError } from '../../unit/client/type-error.ts';
 
 let member: EmbeddedMember;
 memberForEach((started) => (member = started));
@@ -246,7 +247,7 @@ describe('mirror', () => {
     expect(updates).toEqual(['0 m/99999', '1 m/00000']);
     watcher.cancel();
     await reading;
-    expect(() => new Syncer(client).updates()).toThrow('read the initial snapshot first');
+    expect(() => new Syncer(client).updates()).toThrow(typeError('snapshot', 'revision'));
   });
 
   it('begins at a revision that is named', async () => {

@@ -17,6 +17,7 @@ import {
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
 import { freePorts } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
+import { mentioning } from '../../support/error-reason.ts';
 
 let member: EmbeddedMember;
 let client: Client;
@@ -286,7 +287,7 @@ describe('mistakes', () => {
       const error = (await lonely.put('a', '1').catch((e: unknown) => e)) as EtcdError;
       lonely.close();
       expect(error).toMatchObject({ code: 4, reason: 'contextDeadlineExceeded' });
-      expect(error.message).toContain(`no member could be reached at ${endpoints.join(', ')} within 0.3 s`);
+      expect(error.message).toEqual(mentioning(endpoints.join(', '), '0.3 s'));
     }
     const lonely = connect({ endpoints: [`127.0.0.1:${port}`], reachTimeoutMs: 100, connectTimeoutMs: 50 });
     await expect(lonely.get('a')).rejects.toMatchObject({ reason: 'unreachable' });

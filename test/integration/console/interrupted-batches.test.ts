@@ -6,6 +6,7 @@ import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
 import { Client, op } from '../../../src/client/client.ts';
 import type { ClusterAccess } from '../../../src/console/access.ts';
 import { BatchRunScheduler } from '../../../src/console/batch-runs.ts';
+import { ClusterMismatchError } from '../../../src/console/cluster-identity.ts';
 import { handleApplyBatch, handleForgetBatch, handlePlanBatch } from '../../../src/console/methods/batch.ts';
 import { handleListInterrupted, handleListRecent } from '../../../src/console/methods/changes.ts';
 import type { ConsoleRequest } from '../../../src/console/methods/request.ts';
@@ -187,7 +188,7 @@ describe('a deletion whose page is gone', () => {
       const change = await served.deleteHalf();
       expect(await served.interrupted(other.access)).toEqual([]);
       const undo = handleApplyBatch(served.question<'carryOut'>(undoOf(change), other.access));
-      await expect(undo).rejects.toThrow('is now connected to a different cluster');
+      await expect(undo).rejects.toThrow(ClusterMismatchError);
       expect((await other.member.client.get('', { prefix: true })).kvs).toEqual([]);
       expect(await served.interrupted()).toEqual([change]);
     } finally {

@@ -16,6 +16,7 @@ import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
 import { readRangeWithStaleFallback } from '../../../src/console/reads.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { withReason } from '../../support/error-reason.ts';
 
 it('a visitor does not wait for an answer that needs a leader', async () => {
   const client = {
@@ -181,7 +182,7 @@ it('a member that refuses connections is not tried until the timeout', async () 
   const access = new NetworkClusterAccess({ endpoints: [url], connect: connectHttp2 });
   try {
     // The error would say that the time is over.
-    await expect(access.member([url]).status({ timeoutMs: 5_000 })).rejects.toThrow('no member could be reached');
+    await expect(access.member([url]).status({ timeoutMs: 5_000 })).rejects.toThrow(withReason('unreachable'));
   } finally {
     access.close();
   }

@@ -5,6 +5,7 @@ import { EndpointBalancer, type BalancerEndpoint } from '../../../src/client/bal
 import type { BalancerPolicy } from '../../../src/client/options.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
 import type { ChannelOptions } from '../../../src/wire/channel-options.ts';
+import { typeError } from './type-error.ts';
 
 class Endpoint {
   ready = true;
@@ -192,7 +193,7 @@ describe('other endpoints', () => {
     at('a').ready = false;
     expect(pick().endpoint.text).toBe('a');
     balancer.setEndpoints([]);
-    expect(() => balancer.pick(undefined, Infinity)).toThrow('client has no endpoints');
+    expect(() => balancer.pick(undefined, Infinity)).toThrow(typeError('endpoints'));
   });
 });
 

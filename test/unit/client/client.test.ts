@@ -4,6 +4,7 @@ import { errors, RpcError } from '../../../src/api/status.ts';
 import { checkTtl, Client, compare, op, toRequestKeyRange } from '../../../src/client/client.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import { ScriptLayer } from './script-layer.ts';
+import { typeError } from './type-error.ts';
 
 let script: ScriptLayer<object, object>;
 let client: Client;
@@ -58,9 +59,9 @@ describe('keys', () => {
       ['Range', { ...range, limit: undefined, revision: undefined, sortOrder: 2, sortTarget: 3 }],
       ['Range', { ...range, sortOrder: 1, sortTarget: 4 }],
     ]);
-    await expect(client.get('a', { limit: Number.NaN })).rejects.toThrow('the limit must be a number');
+    await expect(client.get('a', { limit: Number.NaN })).rejects.toThrow(typeError('limit', 'number'));
     await expect(client.get('a', { revision: 'x' as never })).rejects.toThrow(
-      'the revision must be a number, not string',
+      typeError('revision', 'number', 'string'),
     );
   });
 
@@ -73,7 +74,9 @@ describe('keys', () => {
       ['Put', { key: b('a'), value: none, ignoreValue: true }],
       ['DeleteRange', { key: b('a'), rangeEnd: b('b'), prevKv: true }],
     ]);
-    await expect(client.put('a', undefined as never, { ignoreValue: false })).rejects.toThrow('the value must be');
+    await expect(client.put('a', undefined as never, { ignoreValue: false })).rejects.toThrow(
+      typeError('value', 'string', 'bytes'),
+    );
   });
 
   it('hold text, bytes and JSON', async () => {
@@ -94,7 +97,7 @@ describe('keys', () => {
     sent();
     await client.putJson('a', [1]);
     expect(sent()).toMatchObject([['Put', { value: b('[1]') }]]);
-    await expect(client.putJson('a', undefined)).rejects.toThrow('JSON cannot hold the value of "a": undefined');
+    await expect(client.putJson('a', undefined)).rejects.toThrow(typeError('JSON', '"a"', 'undefined'));
   });
 
   it('with a ttl get a lease of their own, which is given back when the put fails', async () => {
@@ -118,9 +121,9 @@ describe('keys', () => {
     script.answers.push({ ID: 9n }, silent);
     await expect(client.put('a', 'v', { ttl: 60 })).rejects.toBe(silent);
     expect(script.called.at(-1)?.method).toBe('Put');
-    await expect(client.put('a', 'v', { ttl: 0.5 })).rejects.toThrow('a ttl must be a whole number');
+    await expect(client.put('a', 'v', { ttl: 0.5 })).rejects.toThrow(typeError('ttl', '0.5'));
     for (const both of [{ lease: 1n }, { ignoreLease: true }])
-      await expect(client.put('a', 'v', { ttl: 60, ...both })).rejects.toThrow('either ttl or lease, not both');
+      await expect(client.put('a', 'v', { ttl: 60, ...both })).rejects.toThrow(typeError('ttl', 'lease'));
   });
 
   it('are watched as the options say', async () => {

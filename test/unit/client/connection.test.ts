@@ -10,6 +10,8 @@ import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 import { channelClosedStatus, type ChannelOptions } from '../../../src/wire/channel-options.ts';
 import { takesMany } from '../../support/listeners.ts';
 import { sleepOrCancel } from '../../../src/client/timers.ts';
+import { typeError } from './type-error.ts';
+import { withReason } from '../../support/error-reason.ts';
 
 interface Asked {
   readonly endpoint: string;
@@ -101,8 +103,8 @@ it('a pause ends with its signal, and leaves nothing on one that lives on', asyn
 
 describe('a connection', () => {
   it('needs endpoints and a way to connect', () => {
-    expect(() => new FailoverConnection({ endpoints: ['a'] })).toThrow('the connect option is required');
-    expect(() => make({ endpoints: [] })).toThrow('client has no endpoints');
+    expect(() => new FailoverConnection({ endpoints: ['a'] })).toThrow(typeError('connect', 'option'));
+    expect(() => make({ endpoints: [] })).toThrow(typeError('endpoints'));
   });
 
   it('has the limits and times of etcd’s client unless told otherwise', () => {
@@ -314,7 +316,7 @@ describe('a call', () => {
     answers = refusals();
     const told = failure(put());
     await vi.advanceTimersByTimeAsync(1000);
-    expect((await told).message).toBe('no member could be reached at a within 0.046 s: away');
+    expect(await told).toEqual(withReason('unreachable', ' a ', '0.046 s', 'away'));
     expect(asked.length).toBe(3);
   });
 });

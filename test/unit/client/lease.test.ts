@@ -5,6 +5,7 @@ import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts'
 import { EtcdError } from '../../../src/client/errors.ts';
 import { LeaseKeeper, type KeptLease } from '../../../src/client/lease.ts';
 import { ScriptLayer } from './script-layer.ts';
+import { withReason } from '../../support/error-reason.ts';
 
 const ttl = 3;
 let script: ScriptLayer<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
@@ -393,7 +394,7 @@ describe('a single renewal', () => {
   it('ends when no member was reached for as long as the client looks for one', async () => {
     script.reachTimeoutMs = 150;
     const { error, tries } = await failing(away);
-    expect(String(error)).toContain('no member could be reached at script within 0.15 s');
+    expect(error).toEqual(withReason('unreachable', 'script', '0.15 s'));
     expect(tries).toBe(4);
     // With old tokens a member was reached each time.
     expect((await failing(errors.invalidAuthToken)).tries).toBe(100);

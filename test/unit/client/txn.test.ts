@@ -2,13 +2,14 @@
 import { expect, it } from 'vitest';
 import type { CallLayer } from '../../../src/client/layers/layer.ts';
 import { op, Txn } from '../../../src/client/client.ts';
+import { typeError } from './type-error.ts';
 
 const layer = { call: () => Promise.resolve('sent') } as unknown as CallLayer;
 
 it('an await on a transaction ends with the reason', async () => {
   const made = new Txn(layer).then(op.put('a', '1')) as unknown;
-  await expect((async () => await made)()).rejects.toThrow('call commit() first');
-  expect(() => new Txn(layer).then((() => undefined) as never)).toThrow('a Txn cannot be awaited');
+  await expect((async () => await made)()).rejects.toThrow(typeError('commit()'));
+  expect(() => new Txn(layer).then((() => undefined) as never)).toThrow(typeError('Txn', 'commit()'));
 });
 
 it('a transaction that is committed is sent', async () => {

@@ -9,6 +9,7 @@ import { WatchClient, type Watcher } from '../../../src/client/watch.ts';
 import { channelClosedStatus } from '../../../src/wire/channel-options.ts';
 import { takesMany } from '../../support/listeners.ts';
 import { ScriptLayer } from './script-layer.ts';
+import { withReason } from '../../support/error-reason.ts';
 
 let script: ScriptLayer<WatchRequest, WatchResponse>;
 let client: WatchClient;
@@ -427,7 +428,7 @@ describe('while no member can be reached', () => {
     expect(young.ends).toEqual([]);
     await vi.advanceTimersByTimeAsync(1);
     expect(young.ends).toEqual([expect.any(EtcdError)]);
-    expect(String(young.ends[0])).toContain('no member could be reached at script within 0.05 s: connection refused');
+    expect(young.ends[0]).toEqual(withReason('unreachable', 'script', '0.05 s', 'connection refused'));
     await vi.advanceTimersByTimeAsync(5000);
     expect([old.ends, requests()]).toEqual([[], ['old']]);
     vi.restoreAllMocks();

@@ -11,6 +11,7 @@ import {
 } from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/own-member.ts';
 import { until } from '../../../support/wait.mjs';
+import { withReason } from '../../../support/error-reason.ts';
 
 let client: Client;
 memberForEach((member) => (client = member.client));
@@ -25,7 +26,7 @@ describe('barrier', () => {
     const barrier = new Barrier(client, 'b');
     await barrier.wait();
     await barrier.hold();
-    await expect(barrier.hold()).rejects.toThrow('held already');
+    await expect(barrier.hold()).rejects.toThrow(withReason('barrierHeld'));
     let passed = 0;
     const waiting = [1, 2].map(() => new Barrier(client, 'b').wait().then(() => passed++));
     await client.put('b', 'a write is no release');
@@ -83,9 +84,9 @@ describe('a double barrier’s rules', () => {
     const [session] = await sessions(1);
     const alone = new DoubleBarrier(session!, 'd', 1);
     await alone.enter();
-    await expect(alone.enter()).rejects.toThrow('entered already');
+    await expect(alone.enter()).rejects.toThrow(withReason('alreadyEntered'));
     await alone.leave();
-    await expect(alone.leave()).rejects.toThrow('not entered');
+    await expect(alone.leave()).rejects.toThrow(withReason('notEntered'));
     for (const n of [0, -1, 1.5, NaN]) expect(() => new DoubleBarrier(session!, 'd', n)).toThrow(TypeError);
   });
 
@@ -165,7 +166,7 @@ describe('read-write lock', () => {
     expect(w.revision).toBeGreaterThan(r2.revision);
     await w.unlock();
     await reading;
-    await expect(r3.readLock()).rejects.toThrow('already locked');
+    await expect(r3.readLock()).rejects.toThrow(withReason('alreadyLocked'));
     expect((await client.txn().if(r3.isOwner()).commit()).succeeded).toBe(true);
     expect((await client.txn().if(w.isOwner()).commit()).succeeded).toBe(false);
     await session.close();

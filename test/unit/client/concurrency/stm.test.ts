@@ -5,6 +5,7 @@ import { Client } from '../../../../src/client/client.ts';
 import { EtcdError } from '../../../../src/client/errors.ts';
 import { stm } from '../../../../src/client/concurrency/stm.ts';
 import { ScriptLayer } from '../script-layer.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 let script: ScriptLayer<object, object>;
 let client: Client;
@@ -72,7 +73,7 @@ it('what somebody else has changed is read anew, a thousand times at most', asyn
   await vi.advanceTimersByTimeAsync(2000);
   expect(await second).toBe(2);
   runs = 0;
-  const never = expect(stm(client, write)).rejects.toThrow('gave up after too much contention');
+  const never = expect(stm(client, write)).rejects.toThrow(withReason('tooMuchContention'));
   await vi.advanceTimersByTimeAsync(2000);
   await never;
   expect(runs).toBe(1000);
