@@ -316,7 +316,7 @@ function readFile(path: string, bytesMax: number): Buffer {
     const { code } = error as NodeJS.ErrnoException;
     throw new TlsFilesError(`open ${path}: ${errnoText(code) ?? code}`);
   }
-  if (bytes.length > bytesMax) throw new TlsFilesError(`${path}: larger than ${bytesMax} bytes`);
+  if (bytes.length > bytesMax) throw invalidPem('pemTooLarge', `${path}: larger than ${bytesMax} bytes`);
   return bytes;
 }
 

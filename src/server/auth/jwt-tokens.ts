@@ -184,7 +184,7 @@ function checkKeyType(key: KeyObject, method: JwtSignMethod): void {
       : curve !== undefined
         ? kind === 'ec' && key.asymmetricKeyDetails?.namedCurve === curve
         : kind === 'rsa';
-  if (!fits) throw new AuthTokenOptionsError(`auth: bad key: not one for ${method}`);
+  if (!fits) throw new AuthTokenOptionsError(`auth: bad key: not one for ${method}`, { reason: 'keyMethodMismatch' });
 }
 
 function base64url(text: string): string {

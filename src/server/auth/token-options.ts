@@ -2,6 +2,7 @@
  * The value of `--auth-token`: `simple`, nothing, or
  * `jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m`. Files are read by the caller.
  */
+import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import { parseDurationOrError } from '../../base/duration.ts';
 
 export type AuthTokenOptions =
@@ -35,7 +36,7 @@ export const jwtSignMethods = [
 export type JwtSignMethod = (typeof jwtSignMethods)[number];
 
 /** An invalid `--auth-token` or key file, which prevents the member from starting. */
-export class AuthTokenOptionsError extends Error {
+export class AuthTokenOptionsError extends ErrorWithReason {
   readonly code = 'auth-token';
 }
 

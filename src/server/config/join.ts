@@ -51,7 +51,9 @@ export function parseJoinConfig({ values, given }: Pick<RawServerOptions, 'value
       'joinUserWithPassword',
     );
   return Object.freeze({
-    endpoints: hosts.map((host) => normalizeJoinEndpoint(host) ?? refuse(invalidHostMessage(host))),
+    endpoints: hosts.map(
+      (host) => normalizeJoinEndpoint(host) ?? refuse(invalidHostMessage(host), 'invalidJoinEndpoint'),
+    ),
     user,
     passwordFile,
   });

@@ -212,5 +212,6 @@ function refuseCorruptStore(store: LogBackend, name: string): void {
     path: corruption.path,
     offset: corruption.offset,
     what: `${corruption.what}; the corruption destroyed entries of ${lost.join(', ')}, without which the member would not enforce authentication or know its peers. To recover the intact records, run "tsetcd util snapshot restore --skip-corrupt"`,
+    reason: 'criticalEntriesLost',
   });
 }

@@ -1,4 +1,5 @@
 /** Code shared by the embedded members of `tsetcd/server` and `tsetcd/testing`. */
+import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import type { Clock } from '../../base/clock.ts';
 import { PasswordWorker } from '../../host/password-worker.ts';
 import { processMetricReaders } from '../../host/process-metrics.ts';
@@ -32,7 +33,10 @@ export function buildEmbeddedConfig(options: {
     readServerOptions({ argv, env: {}, readFile: refuseConfigFile, parseYaml: refuseConfigFile }),
   );
   if (options.dataDir === undefined && (config.clientTls.auto || config.peerTls.auto))
-    throw new Error('auto-tls stores its certificate in the data directory, so a data directory is required');
+    throw new ErrorWithReason(
+      'auto-tls stores its certificate in the data directory, so a data directory is required',
+      { reason: 'autoTlsWithoutDataDir' },
+    );
   return config;
 }
 

@@ -368,6 +368,7 @@ export class SegmentStore {
         size,
         what: `row ${main}.${sub} with a wrong checksum`,
         revision: { main, sub },
+        reason: 'rowChecksumMismatch',
       });
     }
     const found = this.findIn(file, main, sub);

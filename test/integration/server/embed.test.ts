@@ -64,7 +64,7 @@ describe('startMember', () => {
 
   it('keeps certificates of its own in a directory alone', async () => {
     for (const flag of ['auto-tls', 'peer-auto-tls'])
-      await expect(startMember({ flags: { [flag]: true } })).rejects.toThrow('a data directory is required');
+      await expect(startMember({ flags: { [flag]: true } })).rejects.toThrow(withReason('autoTlsWithoutDataDir'));
   });
 
   it('writes its log where it is told to, from the level on that is wanted', async () => {

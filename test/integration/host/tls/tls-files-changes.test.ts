@@ -7,6 +7,7 @@ import { type Log, silentLog } from '../../../../src/base/log.ts';
 import { TlsFiles, type TlsFilesOptions } from '../../../../src/host/tls/tls-files.ts';
 import { Authority } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const place = scratch();
 const authority = new Authority(`${place.dir}/ca`);
@@ -160,7 +161,7 @@ it('a file may have 4 MiB, and each authority in a bundle must be one', () => {
   writeFileSync(large, pem.padEnd(bytesMax, '\n'));
   filesOf({ trustedCaFile: large });
   writeFileSync(large, pem.padEnd(bytesMax + 1, '\n'));
-  expect(() => filesOf({ trustedCaFile: large })).toThrow(`${large}: larger than ${bytesMax} bytes`);
+  expect(() => filesOf({ trustedCaFile: large })).toThrow(withReason('pemTooLarge', large, bytesMax));
   writeFileSync(large, `${pem}-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n`);
   expect(() => filesOf({ trustedCaFile: large })).toThrow(`${large}: x509: malformed certificate: `);
 });

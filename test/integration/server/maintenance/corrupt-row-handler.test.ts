@@ -15,6 +15,7 @@ import { StoreCorruptError, type RowScan } from '../../../../src/store/backend.t
 import { ModelBackend } from '../../../unit/server/mvcc/model-backend.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { sleep } from '../../../support/wait.mjs';
+import { withReason } from '../../../support/error-reason.ts';
 
 const damaged = 'a key of this request is damaged on disk';
 const places: string[] = [];
@@ -119,7 +120,9 @@ describe('a damaged row', () => {
   it('keeps the member down when it took a part of who its members are', async () => {
     const dataDir = await withDamage((bytes) => void (bytes[bytes.lastIndexOf('peerURLs')] = 0x21));
     loseIndex(dataDir);
-    await expect(startMember({ dataDir })).rejects.toThrow(/entries of members, .*--skip-corrupt/);
+    await expect(startMember({ dataDir })).rejects.toThrow(
+      withReason('criticalEntriesLost', ' members,', '--skip-corrupt'),
+    );
   });
 
   it('fails a txn as a whole: without effect, or with all of it', async () => {

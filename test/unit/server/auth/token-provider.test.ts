@@ -13,6 +13,7 @@ import {
 } from '../../../../src/server/auth/token-options.ts';
 import { createTokenProvider } from '../../../../src/server/auth/create-token-provider.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 describe('simple tokens', () => {
   const make = (): { clock: FakeClock; tokens: SimpleTokenProvider; pass: (ms: number) => void } => {
@@ -278,8 +279,8 @@ describe('JWTs', () => {
     ).toThrow("auth: public and private keys don't match");
     expect(bad('ES256', undefined, keysOf('ES384').privateKey)).toThrow(AuthTokenOptionsError);
     expect(bad('EdDSA', undefined, keysOf('RS256').privateKey)).toThrow(AuthTokenOptionsError);
-    expect(bad('RS256', undefined, keysOf('ES256').privateKey)).toThrow('not one for RS256');
-    expect(bad('ES256', undefined, keysOf('RS256').privateKey)).toThrow('not one for ES256');
+    expect(bad('RS256', undefined, keysOf('ES256').privateKey)).toThrow(withReason('keyMethodMismatch', 'RS256'));
+    expect(bad('ES256', undefined, keysOf('RS256').privateKey)).toThrow(withReason('keyMethodMismatch', 'ES256'));
     expect(bad('RS256', Buffer.from('no key'))).toThrow(AuthTokenOptionsError);
     expect(bad('HS256', undefined, Buffer.alloc(0))).toThrow('auth: missing key data');
     expect(bad('RS256', Buffer.alloc(0), Buffer.alloc(0))).toThrow('auth: missing key data');

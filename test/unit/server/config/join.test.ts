@@ -20,7 +20,7 @@ it('takes hosts with and without port, and URLs', () => {
   expect(parseJoinAddress('https://m3')).toEqual({ host: 'm3', port: 2379 });
   expect(parseJoinAddress('a b')).toBeUndefined();
   for (const bad of ['a b', 'm1:x', 'ftp://m1', 'm1/path', 'm1,'])
-    expect(() => built('--join', bad), bad).toThrow(/^--join: .* is neither HOST/);
+    expect(() => built('--join', bad), bad).toThrow(withReason('invalidJoinEndpoint', '--join'));
 });
 
 it('advertises where it listens, by the address of this machine for all interfaces', () => {

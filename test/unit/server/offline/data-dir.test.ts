@@ -41,6 +41,7 @@ import {
   toolOn,
   tree,
 } from './harness.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 async function members(): Promise<{ disk: ReturnType<typeof newDisk>; tool: ReturnType<typeof toolOn> }> {
   const disk = newDisk();
@@ -113,7 +114,7 @@ describe('a move', () => {
     };
     await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, { replaced: file });
     const move = { dataDir: '/etcd', ...plainMove, to: '/back' };
-    await expect(migrateFromEtcd(tool, move)).rejects.toThrow('cluster older than 3.6');
+    await expect(migrateFromEtcd(tool, move)).rejects.toThrow(withReason('clusterTooOld', '3.6'));
     expect(disk.stat('/back')).toBeUndefined();
     await migrateFromEtcd(tool, { ...move, wholeCluster: true });
   });

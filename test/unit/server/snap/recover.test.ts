@@ -48,7 +48,7 @@ it('a log without a snapshot is opened from its beginning, and an error of anoth
   const snapshotter = new Snapshotter({ disk: m.disk, dir, log: m.options.log });
   const wal = WAL.create(m.options, metadata);
   await saved(m, wal, entries(1, 3), state(1, 3));
-  expect(() => openWalAtNewestSnapshot(m.options, snapshotter)).toThrow('another process holds the segment');
+  expect(() => openWalAtNewestSnapshot(m.options, snapshotter)).toThrow(expect.objectContaining({ code: 'locked' }));
   await closed(m, wal);
   putFile(m, `${dir}/0000000000000001-0000000000000002.snap`, Buffer.alloc(0));
   const opened = openWalAtNewestSnapshot(m.options, snapshotter);

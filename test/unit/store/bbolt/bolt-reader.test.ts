@@ -359,8 +359,8 @@ describe('rows', () => {
       return new BoltStore(new BoltReader(diskFile(file))).rows().next();
     };
     expect(rowsOf(1, 1)).toMatchObject({ main: 1, sub: 1, tombstone: false });
-    expect(() => rowsOf(1, 0)).toThrow('revision 1.0 cannot follow 1.0');
-    expect(() => rowsOf(0, 5)).toThrow('revision 0.5 cannot follow 1.0');
+    expect(() => rowsOf(1, 0)).toThrow(withReason('revisionOutOfSequence', 'revision 1.0'));
+    expect(() => rowsOf(0, 5)).toThrow(withReason('revisionOutOfSequence', '0.5', '1.0'));
   });
 });
 

@@ -9,6 +9,7 @@ import { SegmentStore } from '../../../../src/store/revlog/log-store.ts';
 import { RangeRowCollector } from '../../../../src/store/range-row-collector.ts';
 import { VersionList, versionBatchMax } from '../../../../src/store/version-list.ts';
 import { headerOf, MadeLog, makeLog, type Row } from './made-log.ts';
+import { mentioning } from '../../../support/error-reason.ts';
 
 describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (keepBytes) => {
   let made: MadeLog;
@@ -160,7 +161,8 @@ describe('a damaged row', () => {
       const what = {
         path: made.store.files[0]!.path,
         offset: bad.offset,
-        what: `row ${bad.main}.${bad.sub} with a wrong checksum`,
+        reason: 'rowChecksumMismatch',
+        what: mentioning(`${bad.main}.${bad.sub}`),
       };
       const read = (r: Row): void => {
         if (how !== 'gathered') return void made.read(r);
