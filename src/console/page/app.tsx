@@ -103,9 +103,9 @@ export function App(): JSX.Element {
       setCurrentUser(me.user);
       setCurrentClusterId(me.clusterId);
     }
-    // Pasting a new address of the console into the same tab does not reload the page.
-    addEventListener('hashchange', () => void consumeTokenFromUrl());
   }, []);
+  // Pasting a new address of the console into the same tab does not reload the page.
+  useListener('hashchange', () => void consumeTokenFromUrl());
   if (me?.needsLogin === true || problem?.reason === 'login') return <LoginPage onDone={load} />;
   if (problem !== undefined && me === undefined)
     return (

@@ -1,5 +1,5 @@
 /** Keeps the open view and key in the page's address, for links, reloads, back and forward. */
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import type { JsonBytes } from '../protocol.ts';
 import { encodeJsonBytes, toBase64, decodeJsonBytes } from './bytes.ts';
 import { useLatest, useListener } from './listeners.ts';
@@ -74,7 +74,7 @@ const navigationGuards = new Set<{ readonly current: () => boolean }>();
 export function useNavigationGuard(mustStay: () => boolean): void {
   useUnloadWarning(mustStay);
   const latest = useLatest(mustStay);
-  useEffect(() => {
+  useLayoutEffect(() => {
     navigationGuards.add(latest);
     return () => void navigationGuards.delete(latest);
   }, []);

@@ -70,6 +70,20 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
+  it('follows an address that changes right after the first render', async () => {
+    await at.client.put('early', 'value');
+    const opened = await at.open();
+    const { page } = opened;
+    await page.addInitScript(`new MutationObserver((_, observer) => {
+      if (document.querySelector('nav') === null) return;
+      observer.disconnect();
+      location.hash = '#keys/early';
+    }).observe(document, { childList: true, subtree: true })`);
+    await page.reload();
+    await page.getByRole('heading', { name: 'early' }).waitFor();
+    await at.done(opened);
+  });
+
   it('going back leaves no text that is being written', async () => {
     for (const key of ['one', 'two']) await at.client.put(key, 'old');
     const opened = await at.open();
