@@ -67,7 +67,7 @@ function project(mode: Mode): TestProjectInlineConfiguration {
 
 /** These take minutes. Started last, one of them would still run when everything else is done. */
 const longest =
-  /\/(cli\/(cli|differential|terminal)|clients\/clients|package\/package|runbooks\/runbooks|snapshot\/interchange|system\/store\/\w+)\.test\.ts$/;
+  /\/system\/(cli\/(cli|backup|backup-continuous|doctor)|console\/truth|package\/package|processes\/join|runbooks\/runbooks)\.test\.ts$/;
 
 class LongestFirst extends BaseSequencer {
   override async sort(specifications: TestSpecification[]): Promise<TestSpecification[]> {

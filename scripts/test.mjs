@@ -18,7 +18,7 @@ const recentChunksMax = 1000;
 export async function runTests(args) {
   const filters = (args.length === 0 ? ['--unit'] : args).flatMap(selectFiles);
   // Run system tests in parallel, since they spend much of their time waiting for other processes.
-  const files = await run(filters, args.join() === '--system' ? { maxWorkers: 3 } : {});
+  const files = await run(filters, args.join() === '--system' ? { maxWorkers: 5 } : {});
   const reruns = await rerunFailedSystemTests(files);
 
   const slowest = [...files].sort(([, a], [, b]) => b.ms - a.ms).slice(0, slowestShown);

@@ -7,10 +7,9 @@ import { type Browser, chromium, type Page } from 'playwright-core';
 import { program } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-/** Chromium as distributions install it. */
-export const browserPath = (process.env['PATH'] ?? '')
-  .split(delimiter)
-  .flatMap((dir) => ['chromium', 'chromium-browser', 'google-chrome'].map((name) => join(dir, name)))
+/** Chromium as distributions install it. The headless shell comes first, since it opens a page with much less CPU time. */
+export const browserPath = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome']
+  .flatMap((name) => (process.env['PATH'] ?? '').split(delimiter).map((dir) => join(dir, name)))
   .find((path) => existsSync(path));
 
 /** Nothing but the page is to be asked for. */
