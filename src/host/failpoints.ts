@@ -13,6 +13,7 @@
 import { writeSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { parseDuration } from '../base/duration.ts';
+import { ErrorWithReason } from '../base/error-with-reason.ts';
 import type { FailpointController } from '../base/failpoint.ts';
 
 /** etcd's failpoints, and additional ones in tsetcd's own store. */
@@ -70,7 +71,7 @@ export const failpointNames: readonly string[] = [
   ...['rewriteBeforeBatch', 'rewriteBeforeSwap', 'rewriteAfterSwap'],
 ];
 
-export class FailpointError extends Error {
+export class FailpointError extends ErrorWithReason {
   readonly code = 'failpoint';
 }
 
@@ -118,7 +119,7 @@ export function parseFailpoints(text: string): Map<string, string> {
   for (const part of splitOutsideQuotes(text, ';')) {
     if (part.trim() === '') continue;
     const at = part.indexOf('=');
-    if (at <= 0) throw new FailpointError(`failpoint: bad format "${part}"`);
+    if (at <= 0) throw new FailpointError(`failpoint: bad format "${part}"`, { reason: 'failpointMalformed' });
     all.set(part.slice(0, at).trim(), part.slice(at + 1).trim());
   }
   return all;
@@ -176,7 +177,8 @@ export class Failpoints implements FailpointController {
 
   /** @throws FailpointError for an unknown name or invalid terms */
   enable(name: string, terms: string): void {
-    if (!this.#names.has(name)) throw new FailpointError(`failpoint: "${name}" does not exist`);
+    if (!this.#names.has(name))
+      throw new FailpointError(`failpoint: "${name}" does not exist`, { reason: 'failpointUnknown' });
     this.#points.set(name, { text: terms, terms: parseFailpointTerms(terms), count: 0 });
   }
 
@@ -301,7 +303,10 @@ const loopbackHosts: readonly string[] = ['127.0.0.1', 'localhost', '::1'];
 export function parseLoopbackAddress(text: string): { readonly host: string; readonly port: number } {
   const m = /^\[?(.*?)\]?:(\d+)$/.exec(text);
   const [, host = '', port = ''] = m ?? [];
-  if (!loopbackHosts.includes(host)) throw new FailpointError(`failpoint: "${text}" is not a loopback address`);
+  if (!loopbackHosts.includes(host))
+    throw new FailpointError(`failpoint: "${text}" is not a loopback address`, {
+      reason: 'failpointAddressNotLoopback',
+    });
   return { host, port: Number(port) };
 }
 

@@ -116,7 +116,8 @@ export class SecretKeyDecryptingFile extends DecryptingChunkedFile {
   /** @throws BackupError if the key is wrong, or if the file was truncated */
   constructor(file: DiskFile, key: BackupSecretKey) {
     const header = readHeader(file);
-    if (header === undefined) throw new BackupError(`${file.path} is not an encrypted backup`);
+    if (header === undefined)
+      throw new BackupError(`${file.path} is not an encrypted backup`, undefined, { reason: 'backupNotEncrypted' });
     const id = header.toString('hex', keyIdAt, saltAt);
     if (id !== key.id)
       throw new BackupError(

@@ -89,8 +89,8 @@ export class BrokenChainError extends BackupError {
   /** The last restorable revision before the gap. */
   readonly reached: number;
 
-  constructor(what: string, manifest: Manifest, reached: number) {
-    super(what, `the last restorable point before that is --backup=${manifest.name} --revision=${reached}`);
+  constructor(what: string, manifest: Manifest, reached: number, reason: string | undefined) {
+    super(what, `the last restorable point before that is --backup=${manifest.name} --revision=${reached}`, { reason });
     this.what = what;
     this.reached = reached;
   }
@@ -185,16 +185,17 @@ export async function readChangesToTarget(
     if (revision !== undefined)
       throw problem === undefined
         ? new BackupError(`${manifest.name} and the changes after it lead to revision ${changes.revision} only`)
-        : new BrokenChainError(problem.message, manifest, reached);
+        : new BrokenChainError(problem.message, manifest, reached, problem.reason);
     if (segments.every((segment) => segment.to <= reached)) return changes;
     const others = (await readBackupCatalog(rest.storage, files)).entries.filter((e) => e.line === manifest.line);
     const beyond = findUnreachableSegment(manifest, segments, reached, others, target);
     if (beyond === undefined) return changes;
-    if (problem !== undefined) throw new BrokenChainError(problem.message, manifest, reached);
+    if (problem !== undefined) throw new BrokenChainError(problem.message, manifest, reached, problem.reason);
     throw new SegmentsNotListedError(
       `changes from revision ${reached + 1} to ${beyond.from - 1} are missing in ${rest.storage.name}`,
       manifest,
       reached,
+      'changeSegmentsMissing',
     );
   }
 }

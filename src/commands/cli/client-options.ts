@@ -147,7 +147,7 @@ function checkKeyPair(cert: Uint8Array, key: Uint8Array): void {
   try {
     matches = new X509Certificate(cert).checkPrivateKey(createPrivateKey(Buffer.from(key)));
   } catch (error) {
-    throw badArgsError(`tls: failed to parse certificate or key: ${(error as Error).message}`);
+    throw badArgsError(`tls: failed to parse certificate or key: ${(error as Error).message}`, 'keyPairMalformed');
   }
   if (!matches) throw badArgsError('tls: private key does not match public key');
 }

@@ -358,7 +358,7 @@ async function bindFailpoints(log: HostLog, env: NodeJS.ProcessEnv): Promise<voi
   try {
     setFailpoints(await failpointsFromEnv(env));
   } catch (error) {
-    log.fatal('failed to set failpoints', { error });
+    log.fatal('failed to set failpoints', { event: 'failpointsInvalid', error });
     flushLogAndExit(log, ExitCode.Startup);
   }
 }
@@ -523,7 +523,7 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
     log.warn('failed to bootstrap; discovery token was already used', fields);
     log.warn('do not reuse discovery token; generate a new one to bootstrap a cluster');
   } else if (error instanceof JoinError) {
-    log.fatal('cannot join the cluster', { error, ...reasonField(error) });
+    log.fatal('cannot join the cluster', { event: 'joinFailed', error, ...reasonField(error) });
     if (isatty(2)) process.stderr.write(escapeTextForTerminal(`\nCannot join the cluster: ${error.message}\n`));
   }
   // etcd gives no details about invalid token options.
@@ -537,13 +537,14 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
     error instanceof StoreCorruptError ||
     error instanceof BackendFormatError
   )
-    log.fatal('refused the data directory', { error, ...reasonField(error) });
+    log.fatal('refused the data directory', { event: 'dataDirRefused', error, ...reasonField(error) });
   else if (error instanceof DataDirLockedError || error instanceof UnsupportedPlatformError)
     log.fatal('failed to lock the data directory', { error, ...reasonField(error) });
   else if (error instanceof DiskError) {
     const { op, path, code } = error;
     const words = errnoText(code);
     log.fatal('failed to use the data directory', {
+      event: 'dataDirUnusable',
       error: words === undefined ? error : `${op} ${path}: ${words}`,
       path,
       errno: code,
@@ -558,6 +559,7 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
     if (taken !== undefined && isatty(2)) process.stderr.write(`\n${taken}\n`);
   } else
     log.fatal('failed to start', {
+      event: 'startFailed',
       error,
       stack: error instanceof Error ? error.stack : undefined,
       ...reasonField(error),

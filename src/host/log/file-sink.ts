@@ -5,7 +5,7 @@
  */
 import { closeSync, fstatSync, mkdirSync, openSync, readSync, statSync, write, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { formatDroppedLinesNotice, parseDroppedLineCount } from './log-loss.ts';
+import { formatDroppedLinesNotice, parseDroppedLineCount, type LogLossCause } from './log-loss.ts';
 import type { RotatingLogFile } from './rotating-log-file.ts';
 import type { LogSink } from './log-sink.ts';
 
@@ -42,7 +42,7 @@ export class FileLogSink implements LogSink {
   #heldBytes = 0;
   /** The number of dropped lines not yet reported in the log file, and the reason why they were dropped. */
   #dropped = 0;
-  #dropReason = '';
+  #dropCause: LogLossCause = { event: 'logWriteFailed', why: '' };
   /** Number of lines dropped since the last successful write. */
   #missing = 0;
   /** The unwritten remainder of the file's last line. */
@@ -62,7 +62,7 @@ export class FileLogSink implements LogSink {
   write(line: string): void {
     if (this.#closed) return;
     if (this.#heldBytes + line.length > this.#options.heldBytesMax) {
-      this.#drop(1, 'writes to the log file are too slow');
+      this.#drop(1, { event: 'logFileTooSlow', why: 'writes to the log file are too slow' });
       return;
     }
     if (this.#lines.length === 0) this.#reportLoss();
@@ -75,16 +75,16 @@ export class FileLogSink implements LogSink {
     this.#heldBytes += line.length;
   }
 
-  #drop(count: number, why: string): void {
-    if (this.#missing === 0) this.#options.losses?.began(why);
+  #drop(count: number, cause: LogLossCause): void {
+    if (this.#missing === 0) this.#options.losses?.began(cause.why);
     this.#missing += count;
     this.#dropped += count;
-    this.#dropReason = why;
+    this.#dropCause = cause;
   }
 
   #reportLoss(): void {
     if (this.#dropped === 0) return;
-    this.#hold(formatDroppedLinesNotice(this.#dropReason, this.#dropped));
+    this.#hold(formatDroppedLinesNotice(this.#dropCause, this.#dropped));
     this.#dropped = 0;
   }
 
@@ -189,7 +189,7 @@ export class FileLogSink implements LogSink {
     this.#lines = [];
     this.#heldBytes = 0;
     const reported = lost.map(parseDroppedLineCount).filter((count) => count > 0);
-    if (lost.length > reported.length) this.#drop(lost.length - reported.length, why);
+    if (lost.length > reported.length) this.#drop(lost.length - reported.length, { event: 'logWriteFailed', why });
     // Some of the lost lines were themselves reports of dropped lines. Add their counts back, so that they are reported
     // again.
     for (const count of reported) this.#dropped += count;

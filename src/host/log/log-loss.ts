@@ -20,8 +20,14 @@ export function formatLogTimestamp(): string {
 
 const droppedLinesPrefix = 'dropped log lines: ';
 
-export const formatDroppedLinesNotice = (why: string, dropped: number): string =>
-  `{"level":"warn","ts":"${formatLogTimestamp()}","caller":"host/log/log.ts","msg":${JSON.stringify(droppedLinesPrefix + why)},"dropped":${dropped}}\n`;
+/** Why log lines were dropped: a stable name, and the text for the message. */
+export interface LogLossCause {
+  readonly event: 'logOutputNotRead' | 'logFileTooSlow' | 'logWriteFailed';
+  readonly why: string;
+}
+
+export const formatDroppedLinesNotice = ({ event, why }: LogLossCause, dropped: number): string =>
+  `{"level":"warn","ts":"${formatLogTimestamp()}","caller":"host/log/log.ts","msg":${JSON.stringify(droppedLinesPrefix + why)},"dropped":${dropped},"event":"${event}"}\n`;
 
 /** If a log line reports dropped lines, returns their number; otherwise 0. */
 export function parseDroppedLineCount(line: string): number {

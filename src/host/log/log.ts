@@ -16,6 +16,8 @@ import type { LogSink } from './log-sink.ts';
 
 export { formatLogTimestamp } from './log-loss.ts';
 
+const outputNotRead = { event: 'logOutputNotRead', why: 'the log output was not being read' } as const;
+
 export const logLevels = ['debug', 'info', 'warn', 'error', 'dpanic', 'panic', 'fatal'] as const;
 export type LogLevel = (typeof logLevels)[number];
 
@@ -148,7 +150,7 @@ export class PipeLogSink implements LogSink {
       this.#backlog.shift();
     }
     if (this.#dropped > 0) {
-      const line = formatDroppedLinesNotice('the log output was not being read', this.#dropped);
+      const line = formatDroppedLinesNotice(outputNotRead, this.#dropped);
       this.#dropped = 0;
       this.write(line);
     }
@@ -215,7 +217,7 @@ export class SocketLogSink implements LogSink {
       return;
     }
     if (this.#dropped > 0) {
-      this.#stream.write(formatDroppedLinesNotice('the log output was not being read', this.#dropped));
+      this.#stream.write(formatDroppedLinesNotice(outputNotRead, this.#dropped));
       this.#dropped = 0;
     }
     this.#stream.write(line);

@@ -464,8 +464,8 @@ export function requestPromotionToVoter(
   const { clock } = member;
   const began = clock.mono();
   let lastReported = '';
-  const report = (reason: string): void => {
-    if (lastReported !== reason) log.info('this member is not promoted yet', { reason });
+  const report = (event: string, reason: string): void => {
+    if (lastReported !== reason) log.info('this member is not promoted yet', { event, reason });
     lastReported = reason;
   };
   log.info('this member is a learner, and will be promoted when it has caught up', { event: 'awaitingPromotion' });
@@ -474,13 +474,15 @@ export function requestPromotionToVoter(
     const missing = await findMissingVoterConnection(member, present);
     if (missing !== undefined) {
       // A member that has just started is still connecting.
-      if (clock.mono() - began >= connectMs) report(`${missing}${peerUrlUpdateHint(member, advertised)}`);
+      if (clock.mono() - began >= connectMs)
+        report('voterNotConnected', `${missing}${peerUrlUpdateHint(member, advertised)}`);
       again();
       return;
     }
     const isSecond = wouldBeSecondVoter(member);
     if (isSecond && clock.mono() - began < waitMs) {
       report(
+        'wouldBeSecondVoter',
         `the cluster has one voter, and two voters tolerate no failure: this member stays a learner until it has run for ${waitMs / 1000} s or a third member joins`,
       );
       again();
@@ -497,6 +499,7 @@ export function requestPromotionToVoter(
       }
       if (permanentErrors.includes(etcdErrorName(error))) return;
       report(
+        'promotionRefused',
         isForwardedPromoteError(new RpcError(error))
           ? `${error.message}; an etcd leader may require a login to promote a learner, so run tsetcd member promote ${formatIdAsHex(member.memberId)} --user=root`
           : error.message,

@@ -286,6 +286,7 @@ export class ReplacementPlanner {
     return new OperationError(
       'failed',
       `no member ${toPrintableText(this.old)}; the cluster has ${names}. If it was already removed, start the new one with tsetcd server --join, which does the rest`,
+      { reason: 'memberToReplaceUnknown' },
     );
   }
 

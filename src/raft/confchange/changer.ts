@@ -11,7 +11,7 @@ import { validateMembershipConfig, isJointConfig, type MembershipConfig } from '
 
 export type ConfChangeResult =
   | { readonly config: MembershipConfig; readonly refused: undefined }
-  | { readonly config: undefined; readonly refused: string };
+  | { readonly config: undefined; readonly refused: string; readonly reason: string };
 
 /** Whether a change is empty. An empty change is a request to leave the joint configuration. */
 export function isLeaveJointChange(change: ConfChangeV2): boolean {
@@ -44,14 +44,16 @@ export function applySimpleConfChange(
   changes: readonly ConfChangeSingle[],
 ): ConfChangeResult {
   if (changes.every((c) => c.nodeId === noMemberId)) return { config, refused: undefined };
-  if (isJointConfig(config)) return refusedResult('a simple change needs the joint configuration to be left first');
+  if (isJointConfig(config))
+    return refusedResult('a simple change needs the joint configuration to be left first', 'simpleChangeWhileJoint');
   const next = toDraft(config);
   const problem = applyAll(next, changes);
-  if (problem !== undefined) return refusedResult(problem);
+  if (problem !== undefined) return problem;
   let differing = 0;
   for (const id of next.voters) if (!config.voters.has(id)) differing++;
   for (const id of config.voters) if (!next.voters.has(id)) differing++;
-  if (differing > 1) return refusedResult('more than one voter changed without a joint configuration');
+  if (differing > 1)
+    return refusedResult('more than one voter changed without a joint configuration', 'multipleVotersChanged');
   return validatedResult(next);
 }
 
@@ -64,18 +66,19 @@ export function enterJoint(
   autoLeave: boolean,
   changes: readonly ConfChangeSingle[],
 ): ConfChangeResult {
-  if (isJointConfig(config)) return refusedResult('already in a joint configuration');
-  if (config.voters.size === 0) return refusedResult('a configuration without voters cannot become joint');
+  if (isJointConfig(config)) return refusedResult('already in a joint configuration', 'alreadyJoint');
+  if (config.voters.size === 0)
+    return refusedResult('a configuration without voters cannot become joint', 'jointWithoutVoters');
   const next = toDraft(config);
   next.votersOutgoing = new Set(config.voters);
   const problem = applyAll(next, changes);
-  if (problem !== undefined) return refusedResult(problem);
+  if (problem !== undefined) return problem;
   next.autoLeave = autoLeave;
   return validatedResult(next);
 }
 
 export function leaveJoint(config: MembershipConfig): ConfChangeResult {
-  if (!isJointConfig(config)) return refusedResult('not in a joint configuration');
+  if (!isJointConfig(config)) return refusedResult('not in a joint configuration', 'notJoint');
   const next = toDraft(config);
   for (const id of next.learnersNext) next.learners.add(id);
   next.learnersNext.clear();
@@ -102,7 +105,8 @@ function toDraft(config: MembershipConfig): ConfigDraft {
   };
 }
 
-function applyAll(draft: ConfigDraft, changes: readonly ConfChangeSingle[]): string | undefined {
+/** @returns the refusal, if the changes cannot be applied */
+function applyAll(draft: ConfigDraft, changes: readonly ConfChangeSingle[]): ConfChangeResult | undefined {
   for (const change of changes) {
     const id = change.nodeId;
     // A change that the application rejected arrives with member id 0, and is skipped.
@@ -127,10 +131,10 @@ function applyAll(draft: ConfigDraft, changes: readonly ConfChangeSingle[]): str
       case ConfChangeType.ConfChangeUpdateNode:
         break;
       default:
-        return `unknown kind of change ${change.type}`;
+        return refusedResult(`unknown kind of change ${change.type}`, 'unknownChangeType');
     }
   }
-  return draft.voters.size === 0 ? 'the change would leave no voter' : undefined;
+  return draft.voters.size === 0 ? refusedResult('the change would leave no voter', 'noVoterLeft') : undefined;
 }
 
 function remove(draft: ConfigDraft, id: MemberId): void {
@@ -141,9 +145,9 @@ function remove(draft: ConfigDraft, id: MemberId): void {
 
 function validatedResult(config: MembershipConfig): ConfChangeResult {
   const problem = validateMembershipConfig(config);
-  return problem === undefined ? { config, refused: undefined } : refusedResult(problem);
+  return problem === undefined ? { config, refused: undefined } : refusedResult(problem, 'invalidMembershipConfig');
 }
 
-function refusedResult(refused: string): ConfChangeResult {
-  return { config: undefined, refused };
+function refusedResult(refused: string, reason: string): ConfChangeResult {
+  return { config: undefined, refused, reason };
 }

@@ -13,5 +13,7 @@ export function configFromConfState(state: ConfState): ConfChangeResult {
     autoLeave: state.autoLeave,
   };
   const problem = validateMembershipConfig(config);
-  return problem === undefined ? { config, refused: undefined } : { config: undefined, refused: problem };
+  return problem === undefined
+    ? { config, refused: undefined }
+    : { config: undefined, refused: problem, reason: 'invalidMembershipConfig' };
 }

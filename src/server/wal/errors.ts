@@ -1,5 +1,7 @@
 /** Why a WAL cannot be used. */
 
+import { ErrorWithReason, type ReasonOptions } from '../../base/error-with-reason.ts';
+
 export type WalErrorCode =
   /** A checksum, frame or field is wrong, and not because of a torn tail (rule F-5). */
   | 'corrupt'
@@ -38,12 +40,12 @@ export interface WalErrorLocation {
   readonly record?: number;
 }
 
-export class WalError extends Error {
+export class WalError extends ErrorWithReason {
   readonly code: WalErrorCode;
   readonly location: WalErrorLocation;
 
-  constructor(code: WalErrorCode, what: string, location: WalErrorLocation, cause?: unknown) {
-    super(`wal: ${what}${formatLocation(location)}${operatorAdvice(code)}`, { cause });
+  constructor(code: WalErrorCode, what: string, location: WalErrorLocation, options?: ReasonOptions) {
+    super(`wal: ${what}${formatLocation(location)}${operatorAdvice(code)}`, options);
     this.code = code;
     this.location = location;
   }

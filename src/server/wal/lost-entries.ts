@@ -23,6 +23,7 @@ export function markLostEntries(
   location: { readonly disk: Disk; readonly dir: string; readonly log: Log },
   what: string,
   code: MarkerCode = 'lost',
+  reason?: string,
 ): WalError {
   const { disk, dir, log } = location;
   const path = `${dir}/${lostEntriesFileName}`;
@@ -38,7 +39,7 @@ export function markLostEntries(
   } catch (error) {
     log.error('failed to mark the WAL as incomplete: do not start this member again', { path, error: String(error) });
   }
-  return new WalError(code, what, { path });
+  return new WalError(code, what, { path }, { reason });
 }
 
 /** Why a member must not continue with this WAL; undefined if there is no marker file. */

@@ -91,7 +91,7 @@ export function replayWal(
     }
     // A segment gets its final name only when its header (the first two records) is durable, so a missing header is
     // corruption.
-    if (reader.count < 2) throw reader.corrupt('a segment has no header');
+    if (reader.count < 2) throw reader.corrupt('walHeaderMissing');
     crc = reader.crc;
   }
   if (tail === undefined || log.metadata === undefined)
@@ -109,9 +109,10 @@ function consumeRecord(log: WalContentCollector, reader: WalSegmentReader, path:
     log.take(reader);
   } catch (error) {
     const location = { path, offset, record: reader.count - 1 };
-    if (error instanceof MisplacedRecordError) throw new WalError(error.code, error.message, location, error);
+    if (error instanceof MisplacedRecordError)
+      throw new WalError(error.code, error.message, location, { cause: error });
     if (error instanceof ProtoDecodeError)
-      throw new WalError('corrupt', `a record cannot be decoded: ${error.message}`, location, error);
+      throw new WalError('corrupt', `a record cannot be decoded: ${error.message}`, location, { cause: error });
     throw error;
   }
 }

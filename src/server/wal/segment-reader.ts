@@ -38,6 +38,20 @@ export type WalSegmentFile = Pick<DiskFile, 'path' | 'size' | 'read' | 'onePass'
 
 export type WalReadOutcome = 'record' | 'end' | 'torn';
 
+const corruptionTexts = {
+  walHeaderMissing: 'a segment has no header',
+  walFrameTruncated: 'the last frame is truncated',
+  walFrameLengthInvalid: 'a frame has an impossible length field',
+  walFrameTooLong: 'a frame is longer than its file',
+  walFrameLengthZero: 'a frame has a length of zero, but data follows it',
+  walRecordMalformed: 'a record cannot be parsed',
+  walChecksumMismatch: 'walpb: crc mismatch',
+  walZerosBeforeEnd: 'zeros before the end of a segment',
+  walFileShrank: 'the file shrank while it was read',
+} as const;
+
+type CorruptionReason = keyof typeof corruptionTexts;
+
 export class WalSegmentReader {
   readonly #file: WalSegmentFile;
   readonly #size: number;
@@ -80,7 +94,7 @@ export class WalSegmentReader {
     const left = this.#size - at;
     if (left < walFrameHeaderBytes) {
       if (left === 0 || this.#isZero(at, this.#size)) return 'end';
-      return this.#tornOrCorrupt('the last frame is truncated');
+      return this.#tornOrCorrupt('walFrameTruncated');
     }
     const w = this.#load(at, walFrameHeaderBytes);
     const p = at - this.#windowFrom;
@@ -92,29 +106,30 @@ export class WalSegmentReader {
     if (low === 0 && high === 0 && top === 0) return this.#zeroLength(at);
     const bodyBytes = low + high * 4294967296;
     const padding = walRecordPadding(bodyBytes);
-    if (top !== (padding === 0 ? 0 : 0x80 | padding)) throw this.#corrupt('a frame has an impossible length field');
+    if (top !== (padding === 0 ? 0 : 0x80 | padding)) throw this.#corrupt('walFrameLengthInvalid');
     if (bodyBytes + padding > left - walFrameHeaderBytes) return this.#tooLong(at, bodyBytes);
 
     const body = this.#load(at + walFrameHeaderBytes, bodyBytes);
     const from = at + walFrameHeaderBytes - this.#windowFrom;
     if (!parseRecord(body, from, from + bodyBytes, this.#parsed) || this.#parsed.to !== from + bodyBytes)
-      return this.#classifyBadRecord(at, bodyBytes, 'a record cannot be parsed');
-    if (!this.#checksumMatches(body)) return this.#classifyBadRecord(at, bodyBytes, 'walpb: crc mismatch');
+      return this.#classifyBadRecord(at, bodyBytes, 'walRecordMalformed');
+    if (!this.#checksumMatches(body)) return this.#classifyBadRecord(at, bodyBytes, 'walChecksumMismatch');
     this.#take(body, at + walFrameHeaderBytes + bodyBytes + padding);
     return 'record';
   }
 
-  corrupt(what: string): WalError {
-    return new WalError('corrupt', what, { path: this.#file.path, offset: this.offset, record: this.count });
+  corrupt(reason: CorruptionReason): WalError {
+    const location = { path: this.#file.path, offset: this.offset, record: this.count };
+    return new WalError('corrupt', corruptionTexts[reason], location, { reason });
   }
 
-  #corrupt(what: string): WalError {
-    return this.corrupt(what);
+  #corrupt(reason: CorruptionReason): WalError {
+    return this.corrupt(reason);
   }
 
-  #tornOrCorrupt(what: string): WalReadOutcome {
+  #tornOrCorrupt(reason: CorruptionReason): WalReadOutcome {
     if (this.#isLast) return 'torn';
-    throw this.#corrupt(what);
+    throw this.#corrupt(reason);
   }
 
   #take(body: Uint8Array, next: number): void {
@@ -139,37 +154,37 @@ export class WalSegmentReader {
   }
 
   /** Decides whether a record with a wrong length or checksum is a torn write or corruption. */
-  #classifyBadRecord(at: number, bodyBytes: number, what: string): WalReadOutcome {
+  #classifyBadRecord(at: number, bodyBytes: number, reason: CorruptionReason): WalReadOutcome {
     if (
       this.#isLast &&
       !this.#validBodyBytes(at) &&
       this.#hasZeroSector(at + walFrameHeaderBytes, at + walFrameHeaderBytes + bodyBytes)
     )
       return 'torn';
-    throw this.#corrupt(what);
+    throw this.#corrupt(reason);
   }
 
   /** Handles a length that extends past the end of the file: the file was truncated, or the length is corrupt. */
   #tooLong(at: number, bodyBytes: number): WalReadOutcome {
-    const what = 'a frame is longer than its file';
+    const reason = 'walFrameTooLong';
     const from = at + walFrameHeaderBytes;
     const available = this.#size - from;
     if (bodyBytes <= available) {
       // The record's body fits in the file; only its padding is missing.
-      return this.#tornOrCorrupt(what);
+      return this.#tornOrCorrupt(reason);
     }
     const head = this.#load(from, Math.min(available, 32));
     const p = from - this.#windowFrom;
     const shape: ParsedRecord = { type: 0, crc: 0, from: 0, to: 0 };
     const complete = parseRecord(head, p, p + Math.min(available, 32), shape);
-    if (complete && shape.to - p !== bodyBytes) throw this.#corrupt(what);
-    return this.#tornOrCorrupt(what);
+    if (complete && shape.to - p !== bodyBytes) throw this.#corrupt(reason);
+    return this.#tornOrCorrupt(reason);
   }
 
   /** Handles a length of zero: the end of the data, a lost sector, or a lost length. */
   #zeroLength(at: number): WalReadOutcome {
     const sectorEnd = Math.min(this.#size, (Math.floor(at / sectorBytes) + 1) * sectorBytes);
-    if (!this.#isZero(at, sectorEnd)) throw this.#corrupt('a frame has a length of zero, but data follows it');
+    if (!this.#isZero(at, sectorEnd)) throw this.#corrupt('walFrameLengthZero');
     if (this.#isZero(sectorEnd, this.#size)) return 'end';
     const bodyBytes = sectorEnd - at === walFrameHeaderBytes ? this.#validBodyBytes(at) : 0;
     if (bodyBytes !== 0) {
@@ -180,7 +195,7 @@ export class WalSegmentReader {
       this.#take(body, from + bodyBytes + walRecordPadding(bodyBytes));
       return 'record';
     }
-    return this.#tornOrCorrupt('zeros before the end of a segment');
+    return this.#tornOrCorrupt('walZerosBeforeEnd');
   }
 
   /**
@@ -230,7 +245,7 @@ export class WalSegmentReader {
     if (at >= this.#windowFrom && at + n <= this.#windowFrom + this.#window.length) return this.#window;
     const window = new Uint8Array(Math.min(Math.max(windowBytes, n), this.#size - at));
     const got = this.#file.read(window, at);
-    if (got !== window.length) throw this.#corrupt('the file shrank while it was read');
+    if (got !== window.length) throw this.#corrupt('walFileShrank');
     this.#window = window;
     this.#windowFrom = at;
     return window;

@@ -461,6 +461,8 @@ export class WAL {
     return markLostEntries(
       this.#options,
       'the other members have recorded that this member has served clients, but its log is new or an old copy: entries that it had acknowledged are lost',
+      'lost',
+      'servedMemberLostLog',
     );
   }
 

@@ -68,6 +68,8 @@
  * starts in the i-th 32 bytes of that region is dead (removed by a compaction). The Bloom filters of key trees consist
  * of pages of this type as well.
  */
+import { ErrorWithReason } from '../../base/error-with-reason.ts';
+
 export const indexPageBytes = 4096;
 export const indexPageHeaderBytes = 16;
 export const cellSlotBytes = 6;
@@ -145,13 +147,16 @@ export const subRevisionSentinel = 0xffffffff;
  * An index page differs from what was written, or cannot be read (`cause` then has the reason: EIO,
  * EACCES, EMFILE, …). The index must be rebuilt from the log; no data is lost.
  */
-export class IndexPageError extends Error {
+export class IndexPageError extends ErrorWithReason {
   readonly code = 'index-page';
   readonly path: string;
   readonly offset: number;
 
-  constructor(options: { path: string; offset: number; what: string; cause?: unknown }) {
-    super(`${options.path}: offset ${options.offset}: ${options.what}`, { cause: options.cause });
+  constructor(options: { path: string; offset: number; what: string; reason?: string; cause?: unknown }) {
+    super(`${options.path}: offset ${options.offset}: ${options.what}`, {
+      cause: options.cause,
+      reason: options.reason,
+    });
     this.path = options.path;
     this.offset = options.offset;
   }

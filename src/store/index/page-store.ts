@@ -83,6 +83,12 @@ interface RunningCheckpoint {
   opsBytes: number;
 }
 
+interface PageProblem {
+  readonly what: string;
+  readonly reason: string;
+  readonly cause?: unknown;
+}
+
 export class IndexPageStore {
   /** The frames' memory. Frame f is in `chunks[f >> 8]`, at offset `(f & 255) << 12`. */
   readonly chunks: Buffer[] = [];
@@ -180,7 +186,13 @@ export class IndexPageStore {
       file = options.disk.open(path, { write: true });
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      throw new IndexPageError({ path, offset: 0, what: `cannot be opened: ${error.code}`, cause: error });
+      throw new IndexPageError({
+        path,
+        offset: 0,
+        what: `cannot be opened: ${error.code}`,
+        reason: 'indexFileUnopenable',
+        cause: error,
+      });
     }
     const store = new IndexPageStore(file, options.cacheBytes, false);
     store.layout = options.table.layout;
@@ -203,6 +215,7 @@ export class IndexPageStore {
             path,
             offset: (slot - 1) * indexPageBytes,
             what: `page ${id} overlaps another page`,
+            reason: 'indexPagesOverlap',
           });
         }
         store.#slotUsed[slot - 1] = 1;
@@ -673,33 +686,34 @@ export class IndexPageStore {
   #load(id: number): number {
     const slot = this.#slotOf[id] ?? 0;
     const offset = (slot - 1) * indexPageBytes;
-    if (slot === 0 || id <= 0 || id >= this.#pageCount) throw this.#corruptionError(0, `page ${id} is missing`);
+    if (slot === 0 || id <= 0 || id >= this.#pageCount)
+      throw this.#corruptionError(0, { what: `page ${id} is missing`, reason: 'indexPageMissing' });
     const f = this.#takeFrame();
     const b = this.chunks[f >> chunkShift] as Buffer;
     const o = (f & (chunkFrames - 1)) * indexPageBytes;
     const into = b.subarray(o, o + indexPageBytes);
-    let what: string | undefined;
-    let cause: unknown;
+    let problem: PageProblem | undefined;
     try {
       const n = this.#file.read(into, offset);
-      if (n !== indexPageBytes) what = `page ${id}: the file ends before it does`;
-      else if (crc32(into) !== this.#crcOf[id] || into.readUInt32LE(0) !== id) what = `page ${id}: checksum mismatch`;
+      if (n !== indexPageBytes)
+        problem = { what: `page ${id}: the file ends before it does`, reason: 'indexPageTruncated' };
+      else if (crc32(into) !== this.#crcOf[id] || into.readUInt32LE(0) !== id)
+        problem = { what: `page ${id}: checksum mismatch`, reason: 'indexPageChecksumMismatch' };
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      what = `page ${id} cannot be read: ${error.code}`;
-      cause = error;
+      problem = { what: `page ${id} cannot be read: ${error.code}`, reason: 'indexPageUnreadable', cause: error };
     }
-    if (what !== undefined) {
+    if (problem !== undefined) {
       this.#freeFrames.push(f);
-      throw this.#corruptionError(offset, what, cause);
+      throw this.#corruptionError(offset, problem);
     }
     this.#bind(f, id);
     this.#state[f] = clean;
     return f;
   }
 
-  #corruptionError(offset: number, what: string, cause?: unknown): Error {
-    const error = new IndexPageError({ path: this.#file.path, offset, what, cause });
+  #corruptionError(offset: number, problem: PageProblem): Error {
+    const error = new IndexPageError({ path: this.#file.path, offset, ...problem });
     return this.onCorruption?.(error) ?? error;
   }
 

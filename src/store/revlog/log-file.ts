@@ -436,9 +436,9 @@ export function walkSegmentRecords(
   onCorruptRecord?: CorruptRecordHandler,
   copier?: WasmRowCopier,
 ): void {
-  const goOn = (b: Buffer, at: number, offset: number, what: string): number => {
+  const goOn = (b: Buffer, at: number, offset: number, what: string, reason: string): number => {
     const next = onCorruptRecord?.(b, at, offset);
-    if (next === undefined) throw new StoreCorruptError({ path: f.path, offset, what });
+    if (next === undefined) throw new StoreCorruptError({ path: f.path, offset, what, reason });
     return next;
   };
   const isSound = (b: Buffer, at: number, end: number): boolean =>
@@ -467,9 +467,9 @@ export function walkSegmentRecords(
       if (whole && (!check || isSound(b, at, n))) {
         each(b, at, offset + at);
         at += length;
-      } else at = goOn(b, at, offset + at, 'record with a wrong checksum') - offset;
+      } else at = goOn(b, at, offset + at, 'record with a wrong checksum', 'recordChecksumMismatch') - offset;
     }
-    offset = at === 0 ? goOn(b, 0, offset, 'record truncated') : offset + at;
+    offset = at === 0 ? goOn(b, 0, offset, 'record truncated', 'recordTruncated') : offset + at;
   }
 }
 

@@ -522,6 +522,7 @@ export class SegmentStore {
       path: file.path,
       offset: from + at,
       what: 'record with a wrong checksum',
+      reason: 'recordChecksumMismatch',
       revision: { main, sub },
       key,
     });

@@ -93,7 +93,12 @@ export class StoreComponents {
     // An index without a log means that the log was lost. Check this before creating any file, so that the next start
     // finds the same state and reports the same error.
     if (opened.fresh && disk.stat(`${dir}/${checkpointFileName}`) !== undefined)
-      throw new StoreCorruptError({ path: dir, offset: 0, what: 'there is an index, but no revision log' });
+      throw new StoreCorruptError({
+        path: dir,
+        offset: 0,
+        what: 'there is an index, but no revision log',
+        reason: 'revisionLogMissing',
+      });
     const files = opened.fresh ? [createFirstSegment(disk, dir)] : opened.files;
     const { pages, name, loaded, lost } = openIndexFiles({ disk, dir, cacheBytes }, lostIndex);
     this.pages = pages;

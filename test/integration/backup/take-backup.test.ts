@@ -329,9 +329,8 @@ describe('the one that is restored', () => {
 
   it('is asked for where there are several clusters', () => {
     const all = of(entry('c', 30, 'c2'), entry('b', 20), entry('a', 10));
-    expect(() => choose(all, 'x', wanted)).toThrow(
-      /backups of 2 clusters; choose one: --cluster-id=c2 \(c by .*\) or --cluster-id=c1 \(b by /,
-    );
+    expect(() => choose(all, 'x', wanted)).toThrow(withReason('ambiguousCluster', 2));
+    expect(() => choose(all, 'x', wanted)).toThrow(/--cluster-id=c2 \(c .*--cluster-id=c1 \(b /);
     expect(choose(all, 'x', { ...wanted, clusterId: 'c1' }).name).toBe('b');
   });
 });

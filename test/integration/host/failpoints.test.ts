@@ -11,6 +11,7 @@ import {
   parseFailpointTerms,
 } from '../../../src/host/failpoints.ts';
 import { freePorts } from '../../support/member.ts';
+import { withReason } from '../../support/error-reason.ts';
 
 const points = (): Failpoints =>
   new Failpoints({
@@ -42,7 +43,7 @@ describe('terms', () => {
       ['b', '2*panic'],
     ]);
     expect([...parseFailpoints(';a=off')]).toEqual([['a', 'off']]);
-    for (const bad of ['a', '=off']) expect(() => parseFailpoints(bad)).toThrow('bad format');
+    for (const bad of ['a', '=off']) expect(() => parseFailpoints(bad)).toThrow(withReason('failpointMalformed'));
   });
 });
 
@@ -100,7 +101,7 @@ describe('a point', () => {
   });
 
   it('has a name that is known', () => {
-    expect(() => points().enable('c', 'panic')).toThrow('"c" does not exist');
+    expect(() => points().enable('c', 'panic')).toThrow(withReason('failpointUnknown', '"c"'));
   });
 });
 
@@ -157,13 +158,15 @@ describe('the HTTP control', () => {
     await expect(failpointsFromEnv(env)).rejects.toThrow('EADDRINUSE');
     for (const none of [{}, { GOFAIL_HTTP: '' }])
       expect((await failpointsFromEnv(none)).hit('walBeforeSync')).toBeUndefined();
-    await expect(failpointsFromEnv({ GOFAIL_HTTP: 'example.org:1' })).rejects.toThrow('loopback');
+    await expect(failpointsFromEnv({ GOFAIL_HTTP: 'example.org:1' })).rejects.toThrow(
+      withReason('failpointAddressNotLoopback'),
+    );
   });
 
   it('is for this machine alone', () => {
     expect(parseLoopbackAddress('127.0.0.1:22381')).toEqual({ host: '127.0.0.1', port: 22381 });
     expect(parseLoopbackAddress('[::1]:1')).toEqual({ host: '::1', port: 1 });
     for (const bad of ['0.0.0.0:1', ':1', '10.0.0.1:1', 'example.org:1', '127.0.0.1'])
-      expect(() => parseLoopbackAddress(bad)).toThrow('loopback');
+      expect(() => parseLoopbackAddress(bad)).toThrow(withReason('failpointAddressNotLoopback'));
   });
 });

@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { type Kind, ProcessCluster } from '../../support/cluster.ts';
 import { freePorts, program, reference, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
+import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 const place = scratch();
@@ -54,13 +55,12 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
       expect(again).toMatchObject({ code: 0, stdout: `it is new is in the place of ${name}\n` });
       const typo = await run(
         process.execPath,
-        [...words.slice(0, 3), 'm7', '--name=x', `--peer-urls=${url.slice(0, -1)}`, endpoints],
+        [...words.slice(0, 3), 'm7', '--name=x', `--peer-urls=${url.slice(0, -1)}`, endpoints, jsonErrors],
         {
           env,
         },
       );
-      expect(typo.code).toBe(1);
-      expect(typo.stderr).toMatch(/^Error: no member m7; the cluster has .*it is new/);
+      expect(failureOf(typo)).toEqual(exitsWith(1, 'memberToReplaceUnknown', 'm7', 'it is new'));
     } finally {
       server?.kill('SIGKILL');
       await c.remove();
@@ -87,7 +87,7 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
         '--for=60s',
         endpoints,
       ];
-      const replacing = run(process.execPath, words, { env });
+      const replacing = run(process.execPath, [...words, jsonErrors], { env });
       const added = await until('the new member to be added', async () =>
         (await asked.members()).find((m) => m.peerURLs[0] === url),
       );
@@ -100,9 +100,10 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
       const files = kind === 'tsetcd' ? [process.execPath, program, 'server'] : [reference('etcd') ?? ''];
       server = spawn(files[0] ?? '', [...files.slice(1), ...flags.split(/\s+/)], { stdio: 'ignore' });
 
-      const refused = await replacing;
-      expect(refused.code).toBe(1);
-      expect(refused.stderr).toMatch(/for new to be connected with m\d and m\d, since/);
+      const refused = failureOf(await replacing);
+      expect(refused).toEqual(exitsWith(1, 'replacementTimedOut'));
+      // It names the new member, and the two that are not connected with it.
+      expect(refused.message).toMatch(/\bnew\b.*\bm\d and m\d\b/);
       expect((await asked.members()).map((m) => m.name)).toContain(old.options.name);
       c.net?.heal();
       expect(await run(process.execPath, words, { env })).toMatchObject({ code: 0 });

@@ -6,6 +6,7 @@ import { rpc } from '../../../src/client/index.ts';
 import { type Kind, ProcessCluster } from '../../support/cluster.ts';
 import { command, type MemberProcess, reference, run } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
+import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
 
 let cluster: ProcessCluster;
 afterEach(() => cluster.remove());
@@ -170,8 +171,9 @@ it('a rescued member does not start when they have come back before anything was
   await cluster.client(a).put('new', 'value');
   c.spawn();
   expect(await c.exit).toMatchObject({ code: 1 });
-  const again = await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members']);
-  expect([again.code, again.stderr]).toEqual([1, expect.stringContaining('the cluster has a leader')]);
+  const again = await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members', jsonErrors]);
+  // Both mean that the others have a leader. Which one applies depends on whose log is longer by now.
+  expect(failureOf(again)).toBeOneOf([exitsWith(1, 'survivorLeftCluster'), exitsWith(1, 'clusterBootstrappedAgain')]);
   expect(c.log).toContain(` ${dataDir}.before-rescue,`);
   // Its supervisor starts it again, just when it does not reach them.
   for (const name of ['m0', 'm1']) await cluster.net?.shut(name);

@@ -5,6 +5,7 @@ import { expect, it } from 'vitest';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { httpGet, type MemberProcess, program, run } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
+import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
 
 let cluster: ProcessCluster | undefined;
 
@@ -30,12 +31,16 @@ it('a member does not mix its data with that of a cluster founded again, and can
   expect(last.log).toContain('"reason":"clusterRebootstrapped"');
   expect(last.log).toContain(`tsetcd cluster rescue ${last.options.dataDir}`);
   const rescue = () =>
-    run(process.execPath, [program, 'cluster', 'rescue', last.options.dataDir, '--yes', `--endpoints=${a.endpoint}`]);
-  const early = await rescue();
-  expect([early.code, early.stderr]).toEqual([
-    1,
-    expect.stringContaining(`bootstrapped again without the data in ${last.options.dataDir}`),
-  ]);
+    run(process.execPath, [
+      program,
+      'cluster',
+      'rescue',
+      last.options.dataDir,
+      '--yes',
+      `--endpoints=${a.endpoint}`,
+      jsonErrors,
+    ]);
+  expect(failureOf(await rescue())).toEqual(exitsWith(1, 'clusterBootstrappedAgain', last.options.dataDir));
 
   // Without a leader, the longer log would win the election.
   for (const m of [a, b]) await m.stop();

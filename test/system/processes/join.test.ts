@@ -121,6 +121,9 @@ it.each(kinds)(
   240_000,
 );
 
+const missingLinks = (log: string): string[] =>
+  log.split('\n').filter((line) => line.includes('"event":"voterNotConnected"'));
+
 it('gives no vote to a member that the others do not reach, and says so', async () => {
   const { c, client } = await cluster('tsetcd', 'tsetcd', 'tsetcd');
   const net = new PeerNet();
@@ -130,8 +133,9 @@ it('gives no vote to a member that the others do not reach, and says so', async 
   await net.shut('late');
   const member = await joiner(c.member(0).endpoint, { peerPort, advertisedPeerPort });
   await member.start();
-  const missing = `does not reach this member at http://127.0.0.1:${advertisedPeerPort}`;
-  await until('the missing link to be told', () => member.log.includes(missing));
+  await until('the missing link to be told', () =>
+    missingLinks(member.log).some((line) => line.includes(`http://127.0.0.1:${advertisedPeerPort}`)),
+  );
   expect(await votes(client)).toBe(false);
   await net.reopen('late');
   await until('its vote', () => votes(client));
@@ -150,7 +154,8 @@ it('gives no vote to a member that reaches only the leader, and says so', async 
   const added = await until('the learner', async () => (await client.members()).find((m) => m.isLearner));
   net?.know('late', added.ID);
   await until('the missing link to be told', () =>
-    /does not reach m1 at .*, and m1 does not reach this member at /.test(member.log),
+    // One peer URL for each direction.
+    missingLinks(member.log).some((line) => /\bm1\b/.test(line) && line.match(/http:\/\//g)?.length === 2),
   );
   expect(await votes(client)).toBe(false);
   net?.heal();

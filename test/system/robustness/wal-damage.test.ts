@@ -138,9 +138,13 @@ describe('the WAL of a killed member', () => {
       },
     );
     expect(r.status).toBe(20);
-    const last = JSON.parse(r.stderr.trim().split('\n').at(-1) ?? '') as { level: string; error: string };
+    const last = JSON.parse(r.stderr.trim().split('\n').at(-1) ?? '') as {
+      level: string;
+      error: string;
+      reason: string;
+    };
     expect(last.level).toBe('fatal');
     expect(last.error).toContain(`${join(dir, segment)}, offset ${record}, record `);
-    expect(last.error).toContain('remove this member from the cluster and add it again');
+    expect(['walChecksumMismatch', 'walRecordMalformed']).toContain(last.reason);
   });
 });

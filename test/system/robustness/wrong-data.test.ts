@@ -23,7 +23,7 @@ it(
       await sleep(1500);
       behind.spawn();
       expect(await emptied.exit).toEqual({ code: 20, signal: null });
-      expect(emptied.log).toContain('the other members have recorded that this member has served');
+      expect(emptied.log).toContain('"reason":"servedMemberLostLog"');
       emptied.spawn();
       expect(await emptied.exit).toEqual({ code: 20, signal: null });
       emptied.child = undefined;
@@ -69,7 +69,7 @@ it(
           expect(await founder.exit).toEqual({ code: 20, signal: null });
         }
       }
-      expect(founder.log).toContain('the other members have recorded that this member has served');
+      expect(founder.log).toContain('"reason":"servedMemberLostLog"');
       founder.child = undefined;
     } finally {
       await late.stop('SIGKILL');

@@ -17,7 +17,7 @@ import {
 import type { BackupStorage, StorageFileInfo } from '../../../src/backup/storage/storage.ts';
 import { BackupRunHeartbeat, cleanUpKilledBackupRuns } from '../../../src/backup/run-heartbeat.ts';
 import { choose, lastBefore, olderButFurther } from '../../support/backup/restore-plans.ts';
-import { withReason } from '../../support/error-reason.ts';
+import { mentioning, withReason } from '../../support/error-reason.ts';
 
 const stems = [
   'etcd-20260102T030405Z-0000000a',
@@ -328,19 +328,18 @@ describe('the one that is meant', () => {
       entry(a, { sha256: 'a'.repeat(64), contains: 'c'.repeat(16) }),
     ];
     const all = of(latest, entry(b, { sha256: 'b'.repeat(64), clusterId: 'c2' }), further);
-    const answer = (atMs?: number): string => {
+    const offered = (atMs?: number): unknown => {
       try {
         return choose(all, 'x', { ...wanted, atMs }).name;
       } catch (error) {
-        return String(error);
+        expect(error).toEqual(withReason('ambiguousCluster'));
+        return String(error).match(/--cluster-id=\S+ \(.*?\)/g);
       }
     };
-    const of1 = `--cluster-id=c1 \\(${backupDataFileName(a)} by here\\)`;
-    expect(answer()).toMatch(
-      new RegExp(`choose one: --cluster-id=c2 \\(${backupDataFileName(b)} by here\\) or ${of1}$`),
-    );
+    const of1 = mentioning('=c1 ', backupDataFileName(a), 'here');
+    expect(offered()).toEqual([mentioning('=c2 ', backupDataFileName(b), 'here'), of1]);
     // The second cluster has no backup yet.
-    expect(answer(Date.parse(further.time))).toMatch(new RegExp(`choose one that had a backup at that time: ${of1}$`));
+    expect(offered(Date.parse(further.time))).toEqual([of1]);
     expect(() => choose(all, 'x', { ...wanted, atMs: 0 })).toThrow(withReason('noBackupOldEnough'));
   });
 

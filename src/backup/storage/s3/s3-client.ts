@@ -265,7 +265,8 @@ export class S3Client {
       });
     const message = xmlElementText(text, 'Message');
     const what = `${this.#name}${name === '' ? '' : `, ${name}`}: ${code || `status ${status}`}${message === '' ? '' : ` (${message})`}`;
-    return new BackupError(what, remedyFor(status, code, getResponseHeader(headers, 'location')));
+    const { remedy, reason } = explainRefusal(status, code, getResponseHeader(headers, 'location'));
+    return new BackupError(what, remedy, { reason });
   }
 }
 
@@ -282,13 +283,21 @@ const isAuthRefusal = (result: AttemptResult): result is AuthRefusal =>
 const areSame = (a: S3Credentials, b: S3Credentials): boolean =>
   a.accessKeyId === b.accessKeyId && a.secretAccessKey === b.secretAccessKey && a.sessionToken === b.sessionToken;
 
-function remedyFor(status: number, code: string, location: string): string | undefined {
+function explainRefusal(status: number, code: string, location: string): { remedy?: string; reason?: string } {
   if (code === 'InvalidObjectState')
-    return 'the object is in an archive storage class: restore it first, for example with `aws s3api restore-object`';
-  if (status === 413) return 'the service, or a proxy in front of it, must accept requests of 16 MiB';
+    return {
+      remedy:
+        'the object is in an archive storage class: restore it first, for example with `aws s3api restore-object`',
+      reason: 's3ObjectArchived',
+    };
+  if (status === 413)
+    return {
+      remedy: 'the service, or a proxy in front of it, must accept requests of 16 MiB',
+      reason: 's3RequestTooLarge',
+    };
   if (status >= 300 && status < 400 && URL.canParse(location))
-    return `it redirects to ${new URL(location).origin}: is that the endpoint?`;
-  return undefined;
+    return { remedy: `it redirects to ${new URL(location).origin}: is that the endpoint?`, reason: 's3Redirected' };
+  return {};
 }
 
 /**

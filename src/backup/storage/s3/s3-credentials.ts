@@ -40,6 +40,7 @@ export function chooseCredentialSource(env: AwsEnvironment, profile: AwsProfile)
       throw new BackupError(
         'AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY',
         'set both variables, or unset both to use a profile',
+        { reason: 's3SecretKeyMissing' },
       );
     const sessionToken = env['AWS_SESSION_TOKEN'] || env['AWS_SECURITY_TOKEN'] || undefined;
     return { kind: 'static', credentials: { accessKeyId, secretAccessKey, sessionToken } };

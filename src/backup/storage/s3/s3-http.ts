@@ -118,7 +118,11 @@ async function tunnel(proxy: URL, { hostname, port }: URL, signal: AbortSignal):
     request.once('connect', ({ statusCode }, socket) => {
       if (statusCode === 200) return resolve(socket);
       socket.destroy();
-      reject(new BackupError(`the proxy ${proxy.host} refuses a connection to ${path} (status ${statusCode})`));
+      reject(
+        new BackupError(`the proxy ${proxy.host} refuses a connection to ${path} (status ${statusCode})`, undefined, {
+          reason: 'proxyRefusedConnection',
+        }),
+      );
     });
     request.end();
   });

@@ -23,6 +23,7 @@ export function loadTrustedCaCertificates(bundle: string, env: AwsEnvironment): 
     throw new BackupError(
       `there are no certificates in ${bundle}`,
       'the file name comes from AWS_CA_BUNDLE or ca_bundle',
+      { reason: 'caBundleEmpty' },
     );
   const machine = bundle === '' || isNamed ? loadSystemCAs(env) : undefined;
   return [...usual, machine ?? '', inFile(env['NODE_EXTRA_CA_CERTS'])].join('\n');

@@ -44,6 +44,7 @@ export function resolveS3Settings(location: string, endpoint: string, env: AwsEn
     throw new BackupError(
       `${location} has "." or ".." as a path segment`,
       'S3 prefixes are not directory paths: write the full prefix without . or ..',
+      { reason: 'dotSegmentInPrefix' },
     );
   const profile = readAwsProfile(env);
   const region = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || profile.settings.get('region') || 'us-east-1';

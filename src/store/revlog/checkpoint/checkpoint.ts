@@ -115,16 +115,24 @@ export function hasCheckpoint(disk: Disk, dir: string): boolean {
   return layouts.some((layout) => b.latin1Slice() === `${magic}${layout}`);
 }
 
+export interface CheckpointLoadResult {
+  readonly loaded: LoadedCheckpoint | undefined;
+  readonly why: string;
+  /** Identifies the cause that `why` describes. Absent if the checkpoint was loaded. */
+  readonly reason?: string;
+}
+
 /**
  * Reads the index checkpoint file. If it is missing, unreadable, corrupt or in an unknown layout, `loaded` is undefined
  * and `why` gives the reason. Never throws, since the index can be rebuilt from the log.
  */
-export function loadCheckpoint(disk: Disk, dir: string): { loaded: LoadedCheckpoint | undefined; why: string } {
+export function loadCheckpoint(disk: Disk, dir: string): CheckpointLoadResult {
   const path = `${dir}/${checkpointFileName}`;
   let b: Buffer;
   try {
     const stat = disk.stat(path);
-    if (stat === undefined) return { loaded: undefined, why: 'there is no index checkpoint' };
+    if (stat === undefined)
+      return { loaded: undefined, why: 'there is no index checkpoint', reason: 'checkpointMissing' };
     b = Buffer.allocUnsafeSlow(stat.bytes);
     const file = disk.open(path, { write: false });
     try {
@@ -136,19 +144,21 @@ export function loadCheckpoint(disk: Disk, dir: string): { loaded: LoadedCheckpo
     return {
       loaded: undefined,
       why: `the index checkpoint cannot be read (${error instanceof Error ? error.message : String(error)})`,
+      reason: 'checkpointUnreadable',
     };
   }
   return decodeCheckpoint(b);
 }
 
 /** Like `loadCheckpoint`, given the file's content. The result does not alias `b`. */
-export function decodeCheckpoint(b: Buffer): { loaded: LoadedCheckpoint | undefined; why: string } {
-  const corrupt = { loaded: undefined, why: 'the index checkpoint is corrupt' };
+export function decodeCheckpoint(b: Buffer): CheckpointLoadResult {
+  const corrupt = { loaded: undefined, why: 'the index checkpoint is corrupt', reason: 'checkpointCorrupt' };
   if (b.length < 24 || b.latin1Slice(0, 7) !== magic || b.readUInt32LE(12) !== b.length) return corrupt;
   // Reject an unknown page layout before verifying the checksum. Even if such an index is intact, this release would
   // misread its pages.
   const layout = (b[7] as number) - 0x30;
-  if (!layouts.includes(layout)) return { loaded: undefined, why: 'the index checkpoint has a different layout' };
+  if (!layouts.includes(layout))
+    return { loaded: undefined, why: 'the index checkpoint has a different layout', reason: 'checkpointLayoutUnknown' };
   if (crc32(b.subarray(12)) !== b.readUInt32LE(8)) return corrupt;
   const textBytes = b.readUInt32LE(16);
   const state = JSON.parse(b.utf8Slice(20, 20 + textBytes)) as CheckpointState;

@@ -341,8 +341,16 @@ export class LogScan implements RowScan {
     const { path, revision, key } = row;
     const error = new StoreCorruptError(
       isUnwanted || revision === undefined
-        ? { path, offset: corrupt, what, size, lostBytes: size }
-        : { path, offset: corrupt, what: row.what, revision, key, lostBytes: isSingleRecord ? undefined : size },
+        ? { path, offset: corrupt, what, reason: 'recordChecksumMismatch', size, lostBytes: size }
+        : {
+            path,
+            offset: corrupt,
+            what: row.what,
+            reason: 'rowChecksumMismatch',
+            revision,
+            key,
+            lostBytes: isSingleRecord ? undefined : size,
+          },
     );
     if (missed && this.#onCorrupt === undefined) throw error;
     this.#offset = next;

@@ -350,7 +350,7 @@ function rebuildRowStats(f: LogSegmentFile, toleratesCorruption: boolean): void 
 function findEndWithoutTrailer({ toleratesCorruption, onTruncated }: OpenLogOptions, f: LogSegmentFile): number {
   const { path } = f;
   const size = f.file.size();
-  const what = 'segment without a trailer';
+  const problem = { what: 'segment without a trailer', reason: 'segmentTrailerMissing' };
   let footer: number | undefined;
   let intactEnd = Math.min(headerRecordBytes, size);
   const each = (b: Buffer, at: number, offset: number): void => {
@@ -362,8 +362,8 @@ function findEndWithoutTrailer({ toleratesCorruption, onTruncated }: OpenLogOpti
   f.setDirectory(new RowDirectory());
   if (toleratesCorruption) walkSegmentRecords(f, headerRecordBytes, size, true, each, passOver);
   if (footer !== undefined) return footer;
-  if (onTruncated === undefined) throw new StoreCorruptError({ path, offset: Math.max(0, size - 1), what });
-  onTruncated(new StoreCorruptError({ path, offset: intactEnd, what, lostBytes: Infinity }));
+  if (onTruncated === undefined) throw new StoreCorruptError({ path, offset: Math.max(0, size - 1), ...problem });
+  onTruncated(new StoreCorruptError({ path, offset: intactEnd, ...problem, lostBytes: Infinity }));
   return intactEnd;
 }
 

@@ -169,12 +169,15 @@ describe('with a key that was deleted, and a compaction', () => {
     rmSync(join(folder, whole.name));
     const lacks = `${later.name} needs ${whole.name}, which is missing: copy it to this location, or delete the backups that depend on it`;
     expect((await commandLine(['backup', 'list', from()])).stderr).toContain(`left out: ${lacks}\n`);
-    expect(
-      await commandLine(['backup', 'restore', from(), `--backup=${later.name}`, `--data-dir=${folder}.no`]),
-    ).toMatchObject({
-      code: 1,
-      stderr: `Error: ${lacks}\n`,
-    });
+    const refused = await commandLine([
+      'backup',
+      'restore',
+      from(),
+      `--backup=${later.name}`,
+      `--data-dir=${folder}.no`,
+      jsonErrors,
+    ]);
+    expect(failureOf(refused)).toEqual(exitsWith(1, 'fullBackupUnavailable', later.name, whole.name, 'missing'));
     // Another file of that name is no better.
     writeFileSync(join(folder, whole.name), readFileSync(aside).subarray(512));
     expect((await commandLine(['backup', 'verify', from()])).stdout).toContain('bytes long instead of');
@@ -225,13 +228,13 @@ it('a damaged whole backup is named, and one that does not need it', async () =>
   const file = join(folder, whole.name);
   const bytes = readFileSync(file);
   const restored = (): ReturnType<typeof commandLine> =>
-    commandLine(['backup', 'restore', `--from=${folder}`, `--data-dir=${folder}.etcd`]);
+    commandLine(['backup', 'restore', `--from=${folder}`, `--data-dir=${folder}.etcd`, jsonErrors]);
   // Of the right length, it looks sound until it is read.
   writeFileSync(file, Buffer.concat([bytes.subarray(0, -1), Buffer.from([(bytes.at(-1) as number) ^ 1])]));
-  const { code, stderr } = await restored();
-  expect(code).toBe(1);
-  expect(stderr).toContain(`${later.name} cannot be restored: it needs ${whole.name}, which is corrupt: `);
-  expect(stderr).toContain(`; the nearest backup that does not depend on the corrupt one: --backup=${before.name}\n`);
+  const failure = failureOf(await restored());
+  expect(failure).toEqual(exitsWith(1, 'backupNotRestorable', later.name, whole.name));
+  // Without `--revision`: that backup is the nearest, and does not give the same state.
+  expect(failure.message.split(' ').at(-1)).toBe(`--backup=${before.name}`);
   const verified = await commandLine(['backup', 'verify', `--from=${folder}`]);
   expect(verified.stdout).toContain(`${later.name}: it needs ${whole.name}, which is corrupt: `);
   // Cut short, it is left out with all that need it, and replaces no sound one.

@@ -122,8 +122,7 @@ it('lets a damaged file cost only the moments behind it', async () => {
   await piece(17, 7, 8);
   expect(await at(2.5)).toBe(12);
   expect(await at({ revision: 13 })).toBe(13);
-  const told =
-    /15-16.changes was altered, or is corrupt or truncated; the last restorable point before that is --backup=etcd-base.db --revision=14$/;
+  const told = withReason('backupFileCorrupt', '15-16.changes', '--backup=etcd-base.db --revision=14');
   for (const moment of [{}, 7, { revision: 16 }, { revision: 17 }]) await expect(at(moment)).rejects.toThrow(told);
 });
 
@@ -396,9 +395,10 @@ it('finds a sound backup for a revision, and names one that leads there in anoth
   expect(() => found(corrupt, made('another', 15, { trace, clusterId: 'another' }))).toThrow(
     withReason('ambiguousCluster', 2, 12, '--cluster-id=another '),
   );
-  expect(() => found(later, made('behind', 5, { clusterId: 'another' }))).toThrow(
-    /2 clusters; choose one that leads to revision 12: --cluster-id=\S+ \(later by \S+$/,
-  );
+  // Only the cluster that leads to the revision is offered.
+  const oneIsBehind = (): unknown => found(later, made('behind', 5, { clusterId: 'another' }));
+  expect(oneIsBehind).toThrow(withReason('ambiguousCluster', 2, 12, '--cluster-id=', '(later '));
+  expect(oneIsBehind).not.toThrow('--cluster-id=another');
 });
 
 it('knows an earlier backup whose changes lead to the same state, for a damaged one', async () => {

@@ -6,6 +6,7 @@ import { refetchMembersIfPartitioned, fetchMemberList } from '../../../../src/cl
 import { checkCluster } from '../../../../src/client/health/cluster-check.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { ScriptedMember } from '../../commands/scripted-member.ts';
+import { mentioning } from '../../../support/error-reason.ts';
 
 let first: ScriptedMember;
 let second: ScriptedMember;
@@ -63,7 +64,8 @@ it('those that know a leader are asked again, when another one is cut off', asyn
 
 it('a gRPC proxy, which lists itself: nobody can tell who is there', async () => {
   first.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy', clientURLs: [first.url] }] }));
-  await expect(checkCluster({ connect: connectHttp2, endpoints: [first.endpoint] })).rejects.toThrow(
-    'a gRPC proxy answers',
-  );
+  await expect(checkCluster({ connect: connectHttp2, endpoints: [first.endpoint] })).rejects.toMatchObject({
+    code: 9,
+    message: mentioning('gRPC proxy'),
+  });
 });

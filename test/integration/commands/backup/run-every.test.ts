@@ -72,8 +72,9 @@ it('waits for the rest of the time after a backup, and after a failure a minute,
 it('tells a backup that was made from old ones that could not be removed', async () => {
   vi.spyOn(backups, 'makeBackup').mockResolvedValue({ entry, cleared: 0 });
   const read = vi.spyOn(backups, 'readBackupCatalog').mockRejectedValue(new BackupError('SlowDown'));
-  const why = `Error: ${entry.name} was made, but old backups could not be removed: SlowDown\n`;
-  expect(await run('--keep=1d')).toMatchObject({ code: 1, stdout: line, stderr: why });
+  const once = await run('--keep=1d', jsonErrors);
+  expect([failureOf(once), once.stdout]).toEqual([exitsWith(1, 'pruneFailed', entry.name, 'SlowDown'), line]);
+  const why = `Error: ${failureOf(once).message}\n`;
   vi.spyOn(globalThis, 'setTimeout').mockImplementation(((go: () => void, ms: number) => {
     // The next one comes when it is due, not after the pause of a failure.
     if (ms > 100_000) stop.abort();

@@ -105,7 +105,10 @@ describe('certificates', () => {
       /PRIVATE KEY" in key input after skipping PEM blocks of the following types: \[OTHER\]$/,
     );
     const broken = at('broken.pem', '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n');
-    expect(await pair(broken, one.key)).toMatch(/^128: tls: failed to parse certificate or key: /);
+    await expect(options(`--cert=${broken}`, `--key=${one.key}`)).rejects.toMatchObject({
+      exit: 128,
+      reason: 'keyPairMalformed',
+    });
     expect(await refused(`--cacert=${one.key}`)).toBe('128: x509: malformed tbs certificate');
     expect(await refused(`--cert=${one.cert}`)).toBe(
       `128: KeyFile and CertFile must both be present[key: , cert: ${one.cert}]`,

@@ -8,13 +8,17 @@ import { commandLine, type LineOptions, type RanBytes } from '../../../support/c
 import { nobody } from '../../../support/nobody.ts';
 import { onlyOwnSockets } from '../../../support/own-sockets.ts';
 import { ScriptedMember } from '../scripted-member.ts';
-import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
+import { exitsWith, failureOf, jsonErrors, mentioning } from '../../../support/error-reason.ts';
 
-it.each<[string, { readonly leader: bigint; readonly hasUrl: boolean }, string]>([
-  ['follows', { leader: 7n, hasUrl: true }, "it has 5 of the leader's 5 log entries"],
-  ['is cut off', { leader: 0n, hasUrl: true }, 'nothing was done: m7 is not participating (it has no leader)'],
-  ['has never started', { leader: 7n, hasUrl: false }, 'it does not answer: is it running?'],
-])('one that %s', async (_, { leader, hasUrl }, hint) => {
+it.each<[string, { readonly leader: bigint; readonly hasUrl: boolean }, object]>([
+  ['follows', { leader: 7n, hasUrl: true }, { hint: mentioning("it has 5 of the leader's 5 log entries") }],
+  [
+    'is cut off',
+    { leader: 0n, hasUrl: true },
+    { reason: 'learnerNotParticipating', message: mentioning('m7', 'no leader') },
+  ],
+  ['has never started', { leader: 7n, hasUrl: false }, { hint: mentioning('it does not answer: is it running?') }],
+])('one that %s', async (_, { leader, hasUrl }, failure) => {
   const one = await ScriptedMember.start();
   const header = { clusterId: 1n, memberId: 7n };
   one
@@ -28,11 +32,11 @@ it.each<[string, { readonly leader: bigint; readonly hasUrl: boolean }, string]>
     });
   const sockets = onlyOwnSockets([Number(new URL(one.url).port)]);
   try {
-    const { code, stderr } = await commandLine(['member', 'promote', '7'], {
+    const ran = await commandLine(['member', 'promote', '7', jsonErrors], {
       env: { ETCDCTL_ENDPOINTS: one.endpoint },
       terminal: true,
     });
-    expect([code, stderr]).toEqual([1, expect.stringContaining(hint)]);
+    expect(failureOf(ran)).toMatchObject({ code: 1, ...failure });
     expect(sockets.refused).toEqual([]);
   } finally {
     sockets.restore();

@@ -193,26 +193,32 @@ describe('a member that does not start', () => {
   const reason = 'port 2379 of 127.0.0.1 is in use by another program: is a member already running?';
   const listen = 'listen tcp 127.0.0.1:2379: bind: address already in use';
   it.each<readonly [string, Error, number, readonly unknown[], string]>([
-    ['tsetcd', new JoinError('no room'), 1, ['cannot join the cluster', {}], '\nCannot join the cluster: no room\n'],
+    [
+      'tsetcd',
+      new JoinError('no room'),
+      1,
+      [expect.any(String), { event: 'joinFailed' }],
+      '\nCannot join the cluster: no room\n',
+    ],
     ['tsetcd', taken, 1, ['discovery failed', { error: listen, reason }], `\n${reason}\n`],
     ['etcd', taken, 1, ['discovery failed', { error: listen }], ''],
     ['tsetcd', new BootstrapError('x'), 1, ['discovery failed', {}], ''],
-    ['tsetcd', new UnusableDataError('x'), 20, ['refused the data directory', {}], ''],
+    ['tsetcd', new UnusableDataError('x'), 20, [expect.any(String), { event: 'dataDirRefused' }], ''],
     [
       'tsetcd',
       new DiskError({ code: 'EROFS', op: 'mkdir', path: '/a' }),
       21,
-      ['failed to use the data directory', { error: 'mkdir /a: read-only file system', errno: 'EROFS' }],
+      [expect.any(String), { event: 'dataDirUnusable', error: 'mkdir /a: read-only file system', errno: 'EROFS' }],
       '',
     ],
     [
       'tsetcd',
       new DiskError({ code: 'EIO', op: 'read', path: '/a' }),
       21,
-      ['failed to use the data directory', { errno: 'EIO' }],
+      [expect.any(String), { event: 'dataDirUnusable', errno: 'EIO' }],
       '',
     ],
-    ['tsetcd', new TypeError('x'), 22, ['failed to start', {}], ''],
+    ['tsetcd', new TypeError('x'), 22, [expect.any(String), { event: 'startFailed' }], ''],
   ])('ends %s: %s', async (program, error, code, line, text) => {
     process.argv = ['node', `/usr/bin/${program}`];
     start = () => Promise.reject(error);
@@ -231,7 +237,7 @@ describe('a member that does not start', () => {
     expect(fatal.at(-1)).toMatchObject(['failed to list data directory', { dir }]);
     dir = place.dir;
     await ran([], { GOFAIL_FAILPOINTS: 'nothing' });
-    expect(fatal.at(-1)).toMatchObject(['failed to set failpoints', {}]);
+    expect(fatal.at(-1)).toMatchObject([expect.any(String), { event: 'failpointsInvalid' }]);
     expect(exits).toEqual([1, 1, 1]);
     expect(server.startServer).not.toHaveBeenCalled();
   });

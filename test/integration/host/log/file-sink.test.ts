@@ -7,6 +7,7 @@ import { openLogSink } from '../../../../src/host/log/log.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 import type { LogSink } from '../../../../src/host/log/log-sink.ts';
+import { mentioning } from '../../../support/error-reason.ts';
 
 const place = scratch();
 
@@ -85,7 +86,11 @@ it.each([
   // The line that was begun is whole, and the count stands where the gap is.
   expect(there).toEqual([...Array.from({ length: 5 - missing }, (_, i) => i + 1), 6, 7]);
   expect(missing).toBe(bytes === 0 ? 5 : 3);
-  expect(rows(path)[5 - missing]).toMatchObject({ msg: `dropped log lines: ${noSpace}`, dropped: missing });
+  expect(rows(path)[5 - missing]).toMatchObject({
+    event: 'logWriteFailed',
+    msg: mentioning(noSpace),
+    dropped: missing,
+  });
   await until('the end to be told', () => said.length === 2);
   expect(said).toEqual([noSpace, missing]);
   sink.close();

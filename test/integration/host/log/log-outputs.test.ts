@@ -103,7 +103,7 @@ describe('a pipe', () => {
     expect([length * 1000 > MiB + 50_000, length * 1000 <= MiB + 65_536 + 1000]).toEqual([true, true]);
     expect(lossOf(text)).toMatchObject({
       level: 'warn',
-      msg: 'dropped log lines: the log output was not being read',
+      event: 'logOutputNotRead',
       dropped: 2000 - length,
     });
     for (const n of upTo(2000)) sink.write(line(n));
@@ -170,7 +170,7 @@ describe('a socket', () => {
     sink.write('e');
     expect([stream.lines[0], ...stream.lines.slice(2)]).toEqual(['a', 'd', 'e']);
     expect(lossOf(stream.lines[1] ?? '')).toMatchObject({
-      msg: 'dropped log lines: the log output was not being read',
+      event: 'logOutputNotRead',
       dropped: 2,
     });
     sink.flush();
@@ -240,7 +240,7 @@ describe('a file', () => {
     const text = readFileSync(path, 'utf8');
     expect([numbers(text), lossOf(text)]).toEqual([
       upTo(11),
-      expect.objectContaining({ msg: 'dropped log lines: writes to the log file are too slow', dropped: 19 }),
+      expect.objectContaining({ event: 'logFileTooSlow', dropped: 19 }),
     ]);
     sink.write('next\n');
     await until('the next', () => readFileSync(path, 'utf8').endsWith('next\n'));

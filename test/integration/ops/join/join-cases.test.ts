@@ -24,7 +24,7 @@ import { joinClientOptions } from '../../../../src/commands/server/join-client.t
 import type { RunningServer } from '../../../../src/server/server-types.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { withReason } from '../../../support/error-reason.ts';
+import { mentioning, withReason } from '../../../support/error-reason.ts';
 
 const open: { close(): unknown }[] = [];
 afterEach(async () => {
@@ -200,7 +200,7 @@ describe('the vote of a learner', () => {
     const told: string[] = [];
     let times = 0;
     const tell = (text: string, fields: { event?: string; reason?: string } = {}): void =>
-      void told.push(fields.event ?? fields.reason ?? text);
+      void told.push([fields.event ?? text, fields.reason].join(' ').trim());
     const log = { ...silentLog, info: tell, warn: tell } as Log;
     const member = {
       clock: new RealClock(),
@@ -242,19 +242,18 @@ describe('the vote of a learner', () => {
   });
 
   it('is not asked for while a voter that runs is not connected with it in both directions', async () => {
-    const without = ": promoting this member would lower the cluster's fault tolerance";
-    const [there, back] = [
-      'this member does not reach m2 at http://h2:2380',
-      'm2 does not reach this member at http://late:2380',
-    ];
+    const [there, back] = ['http://h2:2380', 'http://late:2380'];
+    /** The event of the last line, and the peer URLs that it names as unreachable. */
+    const named = (): unknown => told.at(-1)?.match(/^\w+|http:\/\/\w+:\d+/g);
     links.set(2n, { reaches: false, isReached: false });
     present = [{ id: 2n, takesPart: true }];
     const { told, times } = asked(true, undefined);
-    await expect.poll(() => told.at(-1), { timeout: 15_000 }).toBe(`${there}, and ${back}${without}`);
+    await expect.poll(named, { timeout: 15_000 }).toEqual(['voterNotConnected', there, back]);
+    expect(told.at(-1)).toEqual(mentioning(' m2 '));
     links.set(2n, { reaches: false, isReached: true });
-    await expect.poll(() => told.at(-1)).toBe(`${there}${without}`);
+    await expect.poll(named).toEqual(['voterNotConnected', there]);
     links.set(2n, { reaches: true, isReached: false });
-    await expect.poll(() => told.at(-1)).toBe(`${back}${without}`);
+    await expect.poll(named).toEqual(['voterNotConnected', back]);
     expect(times()).toBe(0);
     links.clear();
     await expect.poll(() => told.at(-1)).toBe('promotedToVoter');

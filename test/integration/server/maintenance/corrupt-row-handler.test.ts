@@ -168,7 +168,7 @@ describe('a damaged row', () => {
     await client.put('bad', 'good');
     for (const isLearner of [true, false])
       await expect(client.call(rpc.Cluster.memberAdd, { peerURLs: ['http://127.0.0.1:1'], isLearner })).rejects.toThrow(
-        'restore the data into a new member',
+        errors.memberWasDamaged.message,
       );
     expect(await client.members()).toHaveLength(1);
     await member.close();
@@ -177,7 +177,7 @@ describe('a damaged row', () => {
   it('lets nobody join when nobody has asked for it yet', async () => {
     const member = await startMember({ dataDir: await withDamage() });
     await expect(member.client.call(rpc.Cluster.memberAdd, { peerURLs: ['http://127.0.0.1:1'] })).rejects.toThrow(
-      'restore the data into a new member',
+      errors.memberWasDamaged.message,
     );
     expect(await member.client.members()).toHaveLength(1);
     await member.close();

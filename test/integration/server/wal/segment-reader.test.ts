@@ -5,6 +5,7 @@ import { WalRecordWriter } from '../../../../src/server/wal/record-writer.ts';
 import { WalSegmentReader } from '../../../../src/server/wal/segment-reader.ts';
 import { scratch } from '../../../support/member.ts';
 import { entry, machine, metadata, putFile } from '../../../unit/server/wal/harness.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const megabyte = 1 << 20;
 
@@ -27,7 +28,7 @@ function outcomeOf(bytes: number, at: number | undefined, isLast = true): unknow
 
 it('a record that is longer than its file was torn, unless it says another length itself', () => {
   const bytes = 2 ** 28 + 5;
-  const outcome = (data: number): string => {
+  const outcome = (data: number): unknown => {
     const m = machine();
     const length: number[] = [];
     for (let n = data; n > 127; n = Math.floor(n / 128)) length.push((n % 128) + 128);
@@ -41,11 +42,11 @@ it('a record that is longer than its file was torn, unless it says another lengt
     try {
       return new WalSegmentReader(m.disk.open('/data/segment', { write: false }), { crc: 0, isLast: true }).next();
     } catch (error) {
-      return (error as Error).message;
+      return error;
     }
   };
   expect(outcome(bytes)).toBe('torn');
-  expect(outcome(bytes + 1)).toContain('a frame is longer than its file');
+  expect(outcome(bytes + 1)).toEqual(withReason('walFrameTooLong'));
 });
 
 describe('zeros behind the last record', () => {
@@ -62,7 +63,7 @@ describe('zeros behind the last record', () => {
   ])('are a torn write, in a file of %d bytes with something at %d', (bytes, at) => {
     expect(outcomeOf(bytes, at)).toBe('torn');
     // Only the last segment may have one.
-    expect(() => outcomeOf(bytes, at, false)).toThrow('zeros before the end of a segment');
+    expect(() => outcomeOf(bytes, at, false)).toThrow(withReason('walZerosBeforeEnd'));
   });
 
   it('end where less than a frame is left', () => {

@@ -69,7 +69,7 @@ it('a passphrase does as well', async () => {
     { identities: [identity], passphrase: undefined },
     { identities: [], passphrase: 'battery staple' },
   ])
-    await expect(openAgeFile(fileOf(bytes), wrong)).rejects.toThrow('cannot be opened');
+    await expect(openAgeFile(fileOf(bytes), wrong)).rejects.toThrow(withReason('ageDecryptionFailed'));
   const decrypter = new Decrypter();
   decrypter.addPassphrase('correct horse');
   expect(await decrypter.decrypt(bytes, 'text')).toBe('text');

@@ -99,7 +99,7 @@ describe('an encrypted file', () => {
     const other = new BackupSecretKey(Buffer.from('0'.repeat(32)));
     expect(() => all(seal(randomBytes(5)), other)).toThrow(withReason('wrongEncryptionKey', key.id, other.id));
     expect(() => new BackupSecretKey(Buffer.from('password'))).toThrow('openssl rand -hex 32');
-    expect(() => all(randomBytes(500))).toThrow('not an encrypted backup');
+    expect(() => all(randomBytes(500))).toThrow(withReason('backupNotEncrypted'));
   });
 
   it('never has the same bytes twice', () => {

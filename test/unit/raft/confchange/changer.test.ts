@@ -11,6 +11,7 @@ import { configFromConfState } from '../../../../src/raft/confchange/restore.ts'
 import { equalConfState } from '../../../support/conf-state.ts';
 import type { ConfChangeV2, ConfState } from '../../../../src/raft/types.ts';
 import { confStateWith, voters } from '../support.ts';
+import { mentioning } from '../../../support/error-reason.ts';
 
 const [add, remove, update, learner] = [0, 1, 2, 3];
 const [auto, implicit, explicit] = [0, 1, 2];
@@ -31,7 +32,7 @@ function change(transition: number, ...changes: [number, number][]): ConfChangeV
 
 function result(state: ConfState, c: ConfChangeV2): ConfState | string {
   const changed = applyChangeToConfig(config(state), c);
-  return changed.config === undefined ? changed.refused : configToConfState(changed.config);
+  return changed.config === undefined ? changed.reason : configToConfState(changed.config);
 }
 
 test.each<[string, ConfState, ConfChangeV2, Partial<ConfState>]>([
@@ -112,25 +113,21 @@ test.each<[string, ConfState, ConfChangeV2, Partial<ConfState>]>([
 });
 
 test.each<[string, ConfState, ConfChangeV2]>([
-  ['the change would leave no voter', voters(1), change(auto, [remove, 1])],
-  ['the change would leave no voter', voters(1), change(auto, [learner, 1])],
-  ['the change would leave no voter', voters(), change(auto, [learner, 1])],
-  ['not in a joint configuration', voters(1), change(auto)],
-  [
-    'already in a joint configuration',
-    confStateWith({ voters: [1n], votersOutgoing: [1n] }),
-    change(explicit, [add, 2]),
-  ],
-  ['already in a joint configuration', confStateWith({ voters: [1n], votersOutgoing: [1n] }), change(explicit)],
-  [
-    'a simple change needs the joint configuration to be left first',
-    confStateWith({ voters: [1n], votersOutgoing: [1n] }),
-    change(auto, [add, 2]),
-  ],
-  ['a configuration without voters cannot become joint', voters(), change(auto, [add, 1], [add, 2])],
-  ['unknown kind of change 7', voters(1), change(auto, [7, 1])],
+  ['noVoterLeft', voters(1), change(auto, [remove, 1])],
+  ['noVoterLeft', voters(1), change(auto, [learner, 1])],
+  ['noVoterLeft', voters(), change(auto, [learner, 1])],
+  ['notJoint', voters(1), change(auto)],
+  ['alreadyJoint', confStateWith({ voters: [1n], votersOutgoing: [1n] }), change(explicit, [add, 2])],
+  ['alreadyJoint', confStateWith({ voters: [1n], votersOutgoing: [1n] }), change(explicit)],
+  ['simpleChangeWhileJoint', confStateWith({ voters: [1n], votersOutgoing: [1n] }), change(auto, [add, 2])],
+  ['jointWithoutVoters', voters(), change(auto, [add, 1], [add, 2])],
+  ['unknownChangeType', voters(1), change(auto, [7, 1])],
 ])('refuses: %s', (reason, state, c) => {
   expect(result(state, c)).toBe(reason);
+});
+
+test('names a type of change that it does not know', () => {
+  expect(applyChangeToConfig(config(voters(1)), change(auto, [7, 1])).refused).toEqual(mentioning(7));
 });
 
 test.each<[string, [number, number][], ConfState | undefined]>([
@@ -168,10 +165,10 @@ test.each<[string, [number, number][], ConfState | undefined]>([
     confStateWith({ voters: [1n, 2n], learners: [3n, 4n] }),
   ],
 ])('a change without a joint configuration moves one voter at most: %s', (_, changes, expected) => {
-  const { config: next, refused } = applySimpleConfChange(config(voters(1, 2)), change(auto, ...changes).changes);
-  expect(next && configToConfState(next)).toEqual(expected);
-  expect(refused).toBe(
-    expected === undefined ? 'more than one voter changed without a joint configuration' : undefined,
+  const changed = applySimpleConfChange(config(voters(1, 2)), change(auto, ...changes).changes);
+  expect(changed.config && configToConfState(changed.config)).toEqual(expected);
+  expect(changed.refused === undefined ? undefined : changed.reason).toBe(
+    expected === undefined ? 'multipleVotersChanged' : undefined,
   );
 });
 

@@ -121,8 +121,12 @@ describe('a move', () => {
 
   it('refuses the wrong kind, a used target, a missing raft log, and a store that does not fit its log', async () => {
     const { disk, tool } = await members();
-    await expect(migrateFromEtcd(tool, { dataDir: '/ts', ...plainMove, to: '/x' })).rejects.toThrow('already a tsetcd');
-    await expect(migrateToEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow('already an etcd');
+    await expect(migrateFromEtcd(tool, { dataDir: '/ts', ...plainMove, to: '/x' })).rejects.toThrow(
+      withReason('alreadyMigrated', '/ts ', ' tsetcd '),
+    );
+    await expect(migrateToEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow(
+      withReason('alreadyMigrated', '/etcd ', ' etcd '),
+    );
     await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/ts' })).rejects.toThrow(
       'data-dir "/ts" not empty',
     );
@@ -143,7 +147,7 @@ describe('a move', () => {
         .map(([key, value]) => [key, utf8Text(key) === 'consistent_index' ? encodeMetaIndex(99) : value]);
     await writeStoreAsBoltFile(tool, { rows: () => content.rows(), entries }, path, { replaced: file });
     await expect(migrateFromEtcd(tool, { dataDir: '/etcd', ...plainMove, to: '/x' })).rejects.toThrow(
-      'ends at index 1',
+      withReason('walBehindStore', 1, 99),
     );
     // What was begun is told from a whole one.
     await expect(defragDataDir(tool, '/x')).rejects.toThrow();

@@ -650,5 +650,7 @@ describe('S-016: content that cannot stand where it stands', () => {
     expect(() => WAL.open(m.options, noSnapshot)).toThrow(
       /entry 3 follows entry 1 \(.*0000000000000000-0000000000000000\.wal, offset \d+, record 4\); remove this member from the cluster and add it again/,
     );
+    const advice = (code: 'gap' | 'corrupt'): string => new WalError(code, 'x', { path: 'p' }).message;
+    expect(advice('corrupt')).toBe(advice('gap'));
   });
 });

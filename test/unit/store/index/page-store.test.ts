@@ -6,6 +6,7 @@ import { IndexPageError, indexPageBytes, indexPageType } from '../../../../src/s
 import type { IndexPageTable } from '../../../../src/store/index/page-store.ts';
 import { IndexPageStore, cacheFrameOffset, cacheFrameChunk } from '../../../../src/store/index/page-store.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const path = '/index.pages';
 const makeDisk = (): MemoryDisk => new MemoryDisk({ defer: (fn) => fn() });
@@ -443,15 +444,17 @@ describe('page store', () => {
     made.free(2);
     const table = checkpoint(made);
     const store = IndexPageStore.open({ disk, path, cacheBytes, table });
-    for (const id of [0, 2, 4, 5000]) expect(() => store.fetch(id)).toThrow(`page ${id} is missing`);
+    for (const id of [0, 2, 4, 5000])
+      expect(() => store.fetch(id)).toThrow(withReason('indexPageMissing', `page ${id} `));
     disk.fault = (op) => (op === 'read' ? 'EIO' : undefined);
-    for (let i = 0; i < 300; i++) expect(() => store.fetch(3)).toThrow(/offset 4096: page 3 cannot be read: EIO/);
+    for (let i = 0; i < 300; i++)
+      expect(() => store.fetch(3)).toThrow(withReason('indexPageUnreadable', 4096, 3, 'EIO'));
     expect(store.frames).toBe(1);
     disk.fault = () => undefined;
     expect(byteOf(store, 3)).toBe(3);
     made.file.truncate(2 * indexPageBytes - 1);
     expect(() => IndexPageStore.open({ disk, path, cacheBytes, table }).fetch(3)).toThrow(
-      'the file ends before it does',
+      withReason('indexPageTruncated'),
     );
     for (const slots of [
       [0, 1, 0, 1],
@@ -459,9 +462,9 @@ describe('page store', () => {
     ])
       expect(() =>
         IndexPageStore.open({ disk, path, cacheBytes, table: { ...table, slots: Uint32Array.from(slots) } }),
-      ).toThrow('overlaps another page');
+      ).toThrow(withReason('indexPagesOverlap'));
     expect(() => IndexPageStore.open({ disk, path: '/other.pages', cacheBytes, table })).toThrow(
-      'cannot be opened: ENOENT',
+      withReason('indexFileUnopenable', 'ENOENT'),
     );
   });
 });

@@ -21,7 +21,7 @@ it('an index of another layout is built again from the log', async () => {
   const file = disk.open(`${dir}/index.ckpt`, { write: true });
   file.write(Buffer.from('1'), 7);
   file.close();
-  expect(loadCheckpoint(disk, dir)).toEqual({ loaded: undefined, why: 'the index checkpoint has a different layout' });
+  expect(loadCheckpoint(disk, dir)).toMatchObject({ loaded: undefined, reason: 'checkpointLayoutUnknown' });
   const again = open(disk, clock);
   expect(again.latest(key)).toMatchObject({ main: 2, sub: 0 });
   expect(again.consistentIndex).toBe(1);

@@ -11,6 +11,7 @@ import {
 import { LogSegmentFile, RowDirectory, walkSegmentRecords } from '../../../../src/store/revlog/log-file.ts';
 import { SegmentReaderPool } from '../../../../src/store/revlog/segment-readers.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
+import { withReason } from '../../../support/error-reason.ts';
 
 const header: SegmentHeader = {
   first: 1,
@@ -245,7 +246,7 @@ describe('a walk over records', () => {
     file.file.write(Buffer.of(1), bad + 100);
     // A checksum is looked at when asked for; a length and a type always.
     expect(offsetsOf(file, 0, file.end, false)).toHaveLength(sizes.length);
-    expect(() => offsetsOf(file, 0, file.end)).toThrow(`offset ${bad}: record with a wrong checksum`);
+    expect(() => offsetsOf(file, 0, file.end)).toThrow(withReason('recordChecksumMismatch', `offset ${bad}:`));
     const seen: number[] = [];
     const told: number[] = [];
     walkSegmentRecords(
@@ -279,7 +280,7 @@ describe('a walk over records', () => {
       expect(() => offsetsOf(other, 0, other.end + 60, false)).toThrow(`offset ${other.end}`);
     }
     const last = rows.at(-1)!.offset;
-    expect(() => offsetsOf(file, last, last + 11, false)).toThrow('record truncated');
+    expect(() => offsetsOf(file, last, last + 11, false)).toThrow(withReason('recordTruncated'));
     const shortest = Buffer.alloc(12);
     writeRecordHeader(shortest, 0, 12, 9);
     file.file.write(shortest, file.end);

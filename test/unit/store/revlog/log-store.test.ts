@@ -9,7 +9,7 @@ import { SegmentStore } from '../../../../src/store/revlog/log-store.ts';
 import { RangeRowCollector } from '../../../../src/store/range-row-collector.ts';
 import { VersionList, versionBatchMax } from '../../../../src/store/version-list.ts';
 import { headerOf, MadeLog, makeLog, type Row } from './made-log.ts';
-import { mentioning } from '../../../support/error-reason.ts';
+import { mentioning, withReason } from '../../../support/error-reason.ts';
 
 describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (keepBytes) => {
   let made: MadeLog;
@@ -174,7 +174,7 @@ describe('a damaged row', () => {
       expect(() => read(bad)).toThrow(expect.objectContaining(what));
       read(after);
       // Asked for by another revision than it has.
-      expect(() => made.read({ ...after, main: after.main + 1 })).toThrow('wrong checksum');
+      expect(() => made.read({ ...after, main: after.main + 1 })).toThrow(withReason('rowChecksumMismatch'));
     },
   );
 });

@@ -75,7 +75,7 @@ it.each([4, 6] as const)('a store of index layout %d is opened as it is', (layou
 it('a store of index layout 5 gets a new index', () => {
   const clock = new FakeClock();
   const disk = placeStored(clock, 5);
-  expect(loadCheckpoint(disk, dir).why).toBe('the index checkpoint has a different layout');
+  expect(loadCheckpoint(disk, dir).reason).toBe('checkpointLayoutUnknown');
   const backend = open(disk, clock);
   const model = modelOf(backend);
   expect(model.keys.size).toBe(16);

@@ -147,8 +147,13 @@ describe('nothing is left open', () => {
         file.close();
       }
       const names = disk.list(dir);
-      for (let i = 0; i < 2; i++)
-        expect(() => open(disk, clock)).toThrow(/missing|truncated|without a trailer|no revision log/);
+      const reason: unknown = expect.toBeOneOf([
+        'segmentMissing',
+        'segmentTruncated',
+        'segmentTrailerMissing',
+        'revisionLogMissing',
+      ]);
+      for (let i = 0; i < 2; i++) expect(() => open(disk, clock)).toThrow(expect.objectContaining({ reason }));
       expect([disk.held, disk.list(dir)]).toEqual([[], names]);
     },
   );

@@ -87,9 +87,10 @@ describe('a proxy', () => {
     expect(await status(new S3HttpClient({ ca: undefined, proxy: at('me:p%40ss@') }), plain.endpoint)).toBe(403);
     expect(await status(new S3HttpClient({ ca, proxy: at('me:p%40ss@') }), secure.endpoint)).toBe(403);
     expect(passed).toEqual([`PUT ${plain.endpoint}/bkt/a ${basic}`, `CONNECT 127.0.0.1:${secure.port} ${basic}`]);
-    expect(await status(new S3HttpClient({ ca, proxy: at() }), secure.endpoint)).toMatch(
-      /^the proxy .* refuses a connection to .* \(status 407\)$/,
-    );
+    const asked = { method: 'PUT', headers: {}, body: Buffer.from('x'), signal: AbortSignal.timeout(10_000) };
+    await expect(
+      new S3HttpClient({ ca, proxy: at() }).send(new URL(`${secure.endpoint}/bkt/a`), asked),
+    ).rejects.toThrow(withReason('proxyRefusedConnection', secure.port, 407));
     expect(await status(new S3HttpClient({ ca: undefined, proxy: at('a:b@') }), secure.endpoint)).toMatch(
       /certificate/,
     );
@@ -151,6 +152,6 @@ describe('a private authority', () => {
   });
 
   it('is missed when its file is not there', () => {
-    expect(() => loadTrustedCaCertificates(join(tmp.dir, 'none'), {})).toThrow('there are no certificates in');
+    expect(() => loadTrustedCaCertificates(join(tmp.dir, 'none'), {})).toThrow(withReason('caBundleEmpty'));
   });
 });

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { resolveS3Settings } from '../../../../../src/backup/storage/s3/s3-settings.ts';
 import { scratch } from '../../../../support/member.ts';
+import { withReason } from '../../../../support/error-reason.ts';
 
 const tmp = scratch();
 const files = { AWS_CONFIG_FILE: join(tmp.dir, 'config'), AWS_SHARED_CREDENTIALS_FILE: join(tmp.dir, 'credentials') };
@@ -80,7 +81,7 @@ describe('where a bucket is', () => {
 
   it('not below parts that a URL does away with', () => {
     for (const place of ['s3://bkt/..', 's3://bkt/x/../y', 's3://bkt/./x', 's3://bkt/x/./'])
-      expect(() => resolveS3Settings(place, '', keys), place).toThrow('has "." or ".." as a path segment');
+      expect(() => resolveS3Settings(place, '', keys), place).toThrow(withReason('dotSegmentInPrefix', place));
     expect(resolveS3Settings('s3://bkt/..x/.y', '', keys).prefix).toBe('..x/.y/');
   });
 
@@ -88,7 +89,7 @@ describe('where a bucket is', () => {
     for (const [place, prefix] of Object.entries({ 's3://bkt': '', 's3://bkt/': '', 's3://bkt/a/b//': 'a/b/' }))
       expect(resolveS3Settings(place, '', keys).prefix).toBe(prefix);
     for (const place of ['s3://', 's3:///x', 's3://../x', 's3://id:secret/x'])
-      expect(() => resolveS3Settings(place, '', keys), place).toThrow('names no bucket');
+      expect(() => resolveS3Settings(place, '', keys), place).toThrow(withReason('bucketNotSpecified'));
   });
 });
 
@@ -99,7 +100,7 @@ describe('who asks', () => {
   });
 
   it('is said by variables, else by the files of other programs', async () => {
-    expect(() => resolveS3Settings('s3://bkt', '', files)).toThrow('no credentials found');
+    expect(() => resolveS3Settings('s3://bkt', '', files)).toThrow(withReason('s3CredentialsNotFound'));
     expect(await loaded(resolveS3Settings('s3://bkt', '', { ...keys, AWS_SESSION_TOKEN: 't' }))).toMatchObject({
       accessKeyId: 'id',
       sessionToken: 't',
@@ -175,7 +176,7 @@ describe('who asks', () => {
     expect(() => from('[default]\nsso_session = s\n')).toThrow('credential_process');
     expect(() => from('', '', { AWS_WEB_IDENTITY_TOKEN_FILE: '/t' })).toThrow('AWS_ROLE_ARN');
     expect(() => from('', `[default]\n${static_}`, { AWS_ACCESS_KEY_ID: 'x' })).toThrow(
-      'set without AWS_SECRET_ACCESS_KEY',
+      withReason('s3SecretKeyMissing', 'AWS_SECRET_ACCESS_KEY'),
     );
     expect(await loaded(from('[default]\nsso_session = s\n', `[default]\n${static_}`))).toMatchObject({
       accessKeyId: 'a',

@@ -170,39 +170,36 @@ describe('a backup', () => {
 });
 
 describe('what the service says', () => {
-  it.each<readonly [string, Answer, string]>([
+  const saying = (message: string): Error => expect.objectContaining({ message });
+  it.each<readonly [string, Answer, Error]>([
     [
       'a refusal',
       {
         status: 403,
         body: '<Error><Code>AccessDenied</Code><Message>not &lt;you&gt; &amp; &#252;&#xfc;</Message></Error>',
       },
-      `${place}, a: AccessDenied (not <you> & üü)`,
+      saying(`${place}, a: AccessDenied (not <you> & üü)`),
     ],
-    ['a bare status', { status: 418 }, `${place}, a: status 418`],
+    ['a bare status', { status: 418 }, saying(`${place}, a: status 418`)],
     [
       'another region',
       { status: 301, headers: { 'x-amz-bucket-region': 'there' } },
-      `the bucket of ${place} is in the region there; set AWS_REGION=there`,
+      withReason('wrongRegion', place, 'AWS_REGION=there'),
     ],
     [
       'another address',
       { status: 301, headers: { location: 'https://s3.example.com/bkt/a' } },
-      `${place}, a: status 301; it redirects to https://s3.example.com: is that the endpoint?`,
+      withReason('s3Redirected', `${place}, a:`, 301, 'https://s3.example.com:'),
     ],
-    [
-      'a limit before the service',
-      { status: 413 },
-      `${place}, a: status 413; the service, or a proxy in front of it, must accept requests of 16 MiB`,
-    ],
+    ['a limit before the service', { status: 413 }, withReason('s3RequestTooLarge', `${place}, a:`, 413, '16 MiB')],
     [
       'the same region',
       { status: 400, body: '<Error><Code>Bad</Code><Region>here</Region></Error>' },
-      `${place}, a: Bad`,
+      saying(`${place}, a: Bad`),
     ],
-  ])('%s is told', async (_what, answer, text) => {
+  ])('%s is told', async (_what, answer, error) => {
     service.instead = () => answer;
-    expect(await failure(bucket().write('a', Buffer.alloc(1)))).toBe(text);
+    await expect(bucket().write('a', Buffer.alloc(1))).rejects.toThrow(error);
     expect(service.asked).toHaveLength(1);
   });
 
@@ -388,8 +385,8 @@ describe('errors that pass', () => {
 
   it('a file in an archive is none of them, and the way out is told', async () => {
     service.instead = () => ({ status: 403, body: errorOf('InvalidObjectState') });
-    expect(await failure(bucket().read('a'))).toMatch(
-      /InvalidObjectState; the object is in an archive storage class: .*restore-object/,
+    await expect(bucket().read('a')).rejects.toThrow(
+      withReason('s3ObjectArchived', 'InvalidObjectState', 'restore-object'),
     );
     expect(service.asked).toHaveLength(1);
   });

@@ -87,7 +87,7 @@ describe('an index that cannot be read any more', () => {
     const keys = 25_000;
     const { clock, disk, backend, lost } = await opened(keys);
     breakIndex(disk);
-    expect(() => found(backend, keys)).toThrow('the next start');
+    expect(() => found(backend, keys)).toThrow(expect.objectContaining({ code: 'index-lost' }));
     expect(lost).toHaveLength(1);
     expect(lost[0]?.code).toBe('index-lost');
     backend.abandon();
@@ -118,7 +118,7 @@ describe('an index that cannot be read any more', () => {
         backend.setConsistentIndex(main, 1);
       }
     };
-    expect(write).toThrow('the next start');
+    expect(write).toThrow(expect.objectContaining({ code: 'index-lost' }));
     expect(lost).toHaveLength(1);
     for (let i = 0; i < 50; i++) clock.step();
     const closed = backend.close();

@@ -8,6 +8,7 @@ import type { LogSegmentFile } from '../../../../../src/store/revlog/log-file.ts
 import { FakeClock } from '../../../../support/fake-clock.ts';
 import { kvBytes, open, settle } from '../harness.ts';
 import { type MadeLog, makeLog, type Row } from '../made-log.ts';
+import { withReason } from '../../../../support/error-reason.ts';
 
 type Options = RowScanOptions & { readonly lent?: boolean };
 
@@ -118,7 +119,8 @@ describe('a damaged row', () => {
     const { made, bad } = damaged();
     const scan = scanOf(made);
     for (let i = 0; i < 30; i++) scan.next();
-    for (let i = 0; i < 2; i++) expect(() => scan.next()).toThrow(`row ${textOf(bad[0] as Row)} with a wrong checksum`);
+    for (let i = 0; i < 2; i++)
+      expect(() => scan.next()).toThrow(withReason('rowChecksumMismatch', ` ${textOf(bad[0] as Row)} `));
     scan.close();
   });
 
