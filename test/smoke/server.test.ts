@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { etcdServerVersion } from '../../src/base/version.ts';
 import { connect, rpc } from '../../src/client/index.ts';
-import { command, freePorts, httpGet, oneMember, program, scratch } from '../support/member.ts';
+import { failureOf, jsonErrors } from '../support/error-reason.ts';
+import { command, freePorts, httpGet, oneMember, program, run, scratch } from '../support/member.ts';
 import { until } from '../support/wait.mjs';
 
 const [file = '', ...script] = command;
@@ -37,6 +38,14 @@ const refused = async (
 
 const lastMessage = (stderr: string): { level: string; msg: string; error: string } =>
   JSON.parse(stderr.trim().split('\n').at(-1)!) as { level: string; msg: string; error: string };
+
+it('reports the reason of an error from another bundle of the program', async () => {
+  const { dir, remove } = scratch();
+  const missing = join(dir, 'missing');
+  const ran = await run(file, [...script, jsonErrors, 'backup', 'list', '--from', missing]);
+  remove();
+  expect(failureOf(ran)).toMatchObject({ reason: 'backupLocationNotFound' });
+});
 
 describe('a start that cannot be', () => {
   const s = scratch();
