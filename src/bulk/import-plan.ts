@@ -67,7 +67,7 @@ export async function refuseDuplicateKeys(file: KeyValueFile): Promise<void> {
     if (before !== undefined)
       throw invalidInputError(
         `${file.name}:${line}: key ${quoteIfUnprintable(entry.key)} is already defined in line ${before}`,
-        'duplicateKey',
+        'duplicateKeyInInput',
       );
     if (seen.size === rememberedKeys)
       throw invalidInputError(`${file.name}: more than ${rememberedKeys} keys that are not in order: sort the file`);

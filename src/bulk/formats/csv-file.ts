@@ -175,7 +175,7 @@ async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: C
     first = undefined;
   }
   if (first !== undefined)
-    throw invalidInputError(`${name}:${first.number}: a quoted cell is not closed`, 'unclosedCell');
+    throw invalidInputError(`${name}:${first.number}: a quoted cell is not closed`, 'unclosedQuote');
 }
 
 /** @throws OperationError */

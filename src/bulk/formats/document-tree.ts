@@ -31,7 +31,7 @@ export class DocumentMap {
     if (before !== undefined)
       throw invalidInputError(
         `${file}:${field.line}: key ${quoteExcerpt(field.name)} is already defined in line ${before.line}`,
-        'duplicateKey',
+        'duplicateKeyInInput',
       );
     this.#fields.set(field.name, field);
   }

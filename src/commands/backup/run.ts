@@ -337,7 +337,8 @@ export const backupRunCommand: CommandSpec = {
     const everyMs = flags.duration('every');
     if (flags.given('every') && !(everyMs >= everyMinMs && everyMs <= everyMaxMs))
       throw badArgsError('--every must be at least 1s and at most 596h', 'flagOutOfRange');
-    if (flags.duration('silence') < heartbeatTimeoutMsMin) throw badArgsError('--silence must be at least 5s');
+    if (flags.duration('silence') < heartbeatTimeoutMsMin)
+      throw badArgsError('--silence must be at least 5s', 'flagOutOfRange');
     if (flags.duration('whole-every') < 0) throw badArgsError('--whole-every cannot be negative');
     const isService = flags.bool('continuous') || everyMs > 0;
     if (flags.given('listen-metrics-urls') && !isService)

@@ -31,7 +31,10 @@ async function check(
     const { sha256 } = await backups.hashBackupFile(file, (bytes) =>
       tool.progress?.({ what: 'verify', bytes, totalBytes: manifest.bytes }),
     );
-    if (sha256 !== manifest.sha256) throw new backups.BackupError('checksum mismatch: it is corrupt or was altered');
+    if (sha256 !== manifest.sha256)
+      throw new backups.BackupError('checksum mismatch: it is corrupt or was altered', undefined, {
+        reason: 'backupFileCorrupt',
+      });
     if (hidden) return 'its checksum is right; what is in it needs the key';
     const tracer = new backups.Fingerprinter();
     backup = await backups.attachFullBackup(storage, await keys.open(file, manifest), keys, last);
@@ -57,7 +60,11 @@ async function checkAge(inv: CommandInvocation, { backups, storage }: BackupCont
   for (const problem of catalogue.problems) writeStderr(`left out: ${problem}\n`);
   const manifests = catalogue.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
   if (manifests.length === 0)
-    throw new backups.BackupError(`no backup${clusterId && ` of the cluster ${clusterId}`} in ${storage.name}`);
+    throw new backups.BackupError(
+      `no backup${clusterId && ` of the cluster ${clusterId}`} in ${storage.name}`,
+      undefined,
+      { reason: 'noBackups' },
+    );
   const spans = await backups.findRecoveryWindows(storage, files, manifests);
   const nowMs = Date.now();
   const state = assessBackupFreshness(manifests, spans, nowMs + backups.clockSkewWarningMs);
@@ -157,7 +164,8 @@ export const backupVerifyCommand: CommandSpec = {
         manifests = catalogue.entries;
         bad = catalogue.problems.length;
         for (const problem of catalogue.problems) writeStdout(`${problem}\n`);
-        if (manifests.length === 0) throw new backups.BackupError(`no backup in ${storage.name}`);
+        if (manifests.length === 0)
+          throw new backups.BackupError(`no backup in ${storage.name}`, undefined, { reason: 'noBackups' });
         for await (const { isSound, text } of backups.verifyBackupChains(storage, files, manifests, Date.now())) {
           writeStdout(`${text}\n`);
           if (!isSound) bad++;
@@ -181,7 +189,7 @@ export const backupVerifyCommand: CommandSpec = {
       last.close();
       // Pruning removes old backups only when newer ones remain, so an empty location is an error.
       if (removed > 0 && (await backups.readBackupCatalog(storage)).entries.length === 0)
-        throw new backups.BackupError(`no backup is left in ${storage.name}`, undefined, { reason: 'noBackupsLeft' });
+        throw new backups.BackupError(`no backup is left in ${storage.name}`, undefined, { reason: 'noBackups' });
       return bad === 0 ? 0 : ExitCode.Error;
     }),
 };

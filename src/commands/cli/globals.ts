@@ -90,7 +90,7 @@ const tsetcdOnlyGlobalFlags: readonly FlagSpec[] = [
     type: 'string',
     default: 'text',
     value: 'FORMAT',
-    usage: 'format of errors: text, or json with a code and a hint',
+    usage: 'format of errors: text, or json with a reason and a hint',
     tsetcdOnly: true,
     complete: ['text', 'json'],
   },

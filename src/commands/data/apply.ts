@@ -95,7 +95,7 @@ async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKe
       throw new CommandError(
         ExitCode.InvalidInput,
         `${location}: ${quoteIfUnprintable(key)} stands in ${before.location} already`,
-        { reason: 'duplicateKey' },
+        { reason: 'duplicateKeyInInput' },
       );
   }
   return all;

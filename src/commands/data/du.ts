@@ -112,7 +112,7 @@ export const duCommand: CommandSpec = {
     const depth = inv.flags.int('depth');
     if (depth < 1) throw badArgsError('--depth must be at least 1', 'invalidDepth');
     if (inv.flags.bool('now') && inv.flags.bool('history'))
-      throw badArgsError('--now and --history cannot be used together');
+      throw badArgsError('--now and --history cannot be used together', 'conflictingFlags');
     const { format } = await inv.printer();
     if (format !== 'simple' && format !== 'json')
       throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);

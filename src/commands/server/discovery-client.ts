@@ -31,7 +31,7 @@ export async function discoveryClientOptions(discovery: TokenDiscoveryConfig): P
       keepaliveTimeoutMs: discovery.keepaliveTimeoutMs,
     };
   } catch (error) {
-    if (error instanceof OperationError) throw new BootstrapError(error.message);
+    if (error instanceof OperationError) throw new BootstrapError(error.message, { reason: error.reason });
     throw error;
   }
 }

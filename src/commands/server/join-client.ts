@@ -52,7 +52,7 @@ export async function joinClientOptions(
       failFast: true,
     };
   } catch (error) {
-    if (error instanceof OperationError) throw new JoinError(error.message);
+    if (error instanceof OperationError) throw new JoinError(error.message, { reason: error.reason });
     throw error;
   }
 }

@@ -528,7 +528,11 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
   }
   // etcd gives no details about invalid token options.
   else if (error instanceof AuthTokenOptionsError)
-    log.fatal('discovery failed', { error: 'auth: invalid auth options', reason: error.message });
+    log.fatal('discovery failed', {
+      error: 'auth: invalid auth options',
+      ...reasonField(error),
+      detail: error.message,
+    });
   else if (error instanceof BootstrapError || error instanceof DataInconsistencyError)
     log.fatal('discovery failed', { error, ...reasonField(error) });
   else if (
@@ -554,7 +558,7 @@ function startupFailure(log: HostLog, error: unknown, called: string): never {
     const taken = called === 'etcd' ? undefined : addressInUseMessage(error);
     log.fatal('discovery failed', {
       error: formatListenError(error),
-      ...(taken === undefined ? {} : { reason: taken }),
+      ...(taken === undefined ? {} : { reason: 'addressInUse', detail: taken }),
     });
     if (taken !== undefined && isatty(2)) process.stderr.write(`\n${taken}\n`);
   } else

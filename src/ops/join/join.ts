@@ -277,7 +277,7 @@ class ClusterJoiner {
         };
       return {
         key: 'learner',
-        reason: 'learnerLimitReached',
+        reason: 'tooManyLearners',
         what: `${learners.map((m) => m.name).join(', ')} is a learner, and there may be only ${maxLearners} (--max-learners): promote it with tsetcd member promote ${formatIdAsHex(learners[0]?.ID ?? 0n)}`,
         forMs: learnerMs,
       };

@@ -1,5 +1,5 @@
 /**
- * Startup checks that query the other members before raft starts. Each returns the reason to refuse the start, or
+ * Startup checks that query the other members before raft starts. Each returns a `StartRefusal`, or
  * undefined. With `--unsafe-skip-fencing`, no check refuses.
  */
 import { utf8Bytes } from '../../base/bytes.ts';
@@ -58,7 +58,7 @@ export async function checkEmptyStart(
         'To add a member, start it with a different --name, its own addresses, and --join',
     };
   return {
-    reason: serving === undefined ? 'dataLostWithoutLeader' : 'dataLost',
+    reason: serving === undefined ? 'memberDataMissingWithoutLeader' : 'memberDataMissing',
     message:
       `member ${id} has already been bootstrapped, but its data directory is empty: writes that it acknowledged could be lost. ` +
       (serving === undefined

@@ -26,7 +26,7 @@ export function fenceMember(options: FenceMemberOptions, member: Member, transpo
   const stopError = (): Error =>
     isNew
       ? refuseKnownMember(state)
-      : new UnusableDataError(rebootstrappedMessage(config.dataDir), { reason: 'clusterRebootstrapped' });
+      : new UnusableDataError(rebootstrappedMessage(config.dataDir), { reason: 'clusterBootstrappedAgain' });
   const past = isNew ? 'new' : hasServedIn(member.cluster.members(), state.memberId) ? 'served' : 'restored';
   // `past` is 'restored' for every existing member that has not served clients yet, including one that is merely
   // joining the cluster. Such a member needs the admission check only if it really was restored from a backup.

@@ -158,7 +158,7 @@ describe('the HTTP control', () => {
     await expect(failpointsFromEnv(env)).rejects.toThrow('EADDRINUSE');
     for (const none of [{}, { GOFAIL_HTTP: '' }])
       expect((await failpointsFromEnv(none)).hit('walBeforeSync')).toBeUndefined();
-    await expect(failpointsFromEnv({ GOFAIL_HTTP: 'example.org:1' })).rejects.toThrow(
+    await expect(failpointsFromEnv({ GOFAIL_HTTP: 'failpoints.invalid:1' })).rejects.toThrow(
       withReason('failpointAddressNotLoopback'),
     );
   });
@@ -166,7 +166,7 @@ describe('the HTTP control', () => {
   it('is for this machine alone', () => {
     expect(parseLoopbackAddress('127.0.0.1:22381')).toEqual({ host: '127.0.0.1', port: 22381 });
     expect(parseLoopbackAddress('[::1]:1')).toEqual({ host: '::1', port: 1 });
-    for (const bad of ['0.0.0.0:1', ':1', '10.0.0.1:1', 'example.org:1', '127.0.0.1'])
+    for (const bad of ['0.0.0.0:1', ':1', '10.0.0.1:1', 'failpoints.invalid:1', '127.0.0.1'])
       expect(() => parseLoopbackAddress(bad)).toThrow(withReason('failpointAddressNotLoopback'));
   });
 });

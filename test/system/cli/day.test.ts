@@ -275,7 +275,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect((await client.getOne('apply/port'))?.modRevision).toBe(modRevision);
     writeFileSync(join(folder, 'more/c.yaml'), 'apply/port: 1\n');
     expect(failureOf(await tsetcd([jsonErrors, 'apply', '-f', folder]))).toEqual(
-      exitsWith(3, 'duplicateKey', 'more/c.yaml:1: apply/port', 'a.yaml:1'),
+      exitsWith(3, 'duplicateKeyInInput', 'more/c.yaml:1: apply/port', 'a.yaml:1'),
     );
     expect(failureOf(await tsetcd([jsonErrors, 'apply', '-f', join(folder, 'more/b.env'), '--prune=apply/']))).toEqual(
       exitsWith(128, 'pruneOfAllKeys', 'apply/'),

@@ -28,7 +28,7 @@ it('a member does not mix its data with that of a cluster founded again, and can
 
   last.spawn();
   expect(await last.exit).toEqual({ code: 20, signal: null });
-  expect(last.log).toContain('"reason":"clusterRebootstrapped"');
+  expect(last.log).toContain('"reason":"clusterBootstrappedAgain"');
   expect(last.log).toContain(`tsetcd cluster rescue ${last.options.dataDir}`);
   const rescue = () =>
     run(process.execPath, [

@@ -276,17 +276,17 @@ describe('what is refused', () => {
     [
       'a name that comes twice on a line',
       '{"a":"1","a":"2"}\n',
-      withReason('duplicateKey', `${name}:1:`, '"a"', 'line 1'),
+      withReason('duplicateKeyInInput', `${name}:1:`, '"a"', 'line 1'),
     ],
     [
       'a value that comes twice on a line',
       '{"key":"a","value":"1","value":"2"}\n',
-      withReason('duplicateKey', '"value"', 'line 1'),
+      withReason('duplicateKeyInInput', '"value"', 'line 1'),
     ],
     [
       'a name that comes twice in YAML',
       'a: 1\nb: 1\na: 2\n',
-      withReason('duplicateKey', `${name}:3:`, '"a"', 'line 1'),
+      withReason('duplicateKeyInInput', `${name}:3:`, '"a"', 'line 1'),
     ],
     ['a pair with a remark', '{"key":"a","value":"1","about":"x"}\n', withReason('ambiguousRecord', '"about"', 3)],
     [
@@ -342,7 +342,7 @@ describe('what is refused', () => {
       'apiVersion: v1\nkind: Secret\ndata:\n  a: "?"\n',
       withReason('invalidBase64', `${name}:4:`, '"a"'),
     ],
-    ['a quote of a table that is not closed', 'key,value\na,"1\nb,2\n', withReason('unclosedCell', `${name}:2:`)],
+    ['a quote of a table that is not closed', 'key,value\na,"1\nb,2\n', withReason('unclosedQuote', `${name}:2:`)],
     [
       'a value of a table that would lose its end',
       'key,value\nhosts,a,b\n',

@@ -126,7 +126,7 @@ it('verify passes over what is removed while it reads, unless nothing is left', 
     stdout: `${second.name}: sound\n${first.name}: was removed meanwhile\n`,
   });
   goes = [second.name];
-  expect(await desk.failure(['backup', 'verify', from])).toEqual(exitsWith(1, 'noBackupsLeft', at('gone')));
+  expect(await desk.failure(['backup', 'verify', from])).toEqual(exitsWith(1, 'noBackups', at('gone')));
   opened.mockRestore();
 });
 

@@ -260,11 +260,11 @@ describe('import', () => {
   it('a key that comes twice is refused with both lines, in order or not', async () => {
     const twice = '{"key":"b","value":"1"}\n{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n';
     expect(await desk.failure(['import'], { stdin: twice })).toEqual(
-      exitsWith(3, 'duplicateKey', 'standard input:3:', 'key b', 'line 1'),
+      exitsWith(3, 'duplicateKeyInInput', 'standard input:3:', 'key b', 'line 1'),
     );
     const beside = '{"key":"b","value":"1"}\n{"key":"b","value":"2"}\n';
     expect(await desk.failure(['import'], { stdin: beside })).toEqual(
-      exitsWith(3, 'duplicateKey', 'standard input:2:', 'key b', 'line 1'),
+      exitsWith(3, 'duplicateKeyInInput', 'standard input:2:', 'key b', 'line 1'),
     );
     expect(await desk.ok(['import'], { stdin: lines({ b: '1', a: '1' }) })).toContain('created 2');
   });
@@ -357,7 +357,7 @@ describe('apply', () => {
     write({ 'a.yaml': 'k: v\n', 'b.yaml': 'k: w\n', 'c.txt': '' });
     const first = join(folder, 'a.yaml');
     expect(await desk.failure(['apply', '-f', folder])).toEqual(
-      exitsWith(3, 'duplicateKey', `${join(folder, 'b.yaml')}:1: k `, `${first}:1`),
+      exitsWith(3, 'duplicateKeyInInput', `${join(folder, 'b.yaml')}:1: k `, `${first}:1`),
     );
     expect(await desk.fails(['apply', '-f', first, '--prune=other/'])).toMatchObject({ code: 128 });
     expect(await desk.fails(['apply', '-f', first, 'more'])).toMatchObject({ code: 128 });

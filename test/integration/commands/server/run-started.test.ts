@@ -190,7 +190,7 @@ describe('a member that does not start', () => {
     address: '127.0.0.1',
     port: 2379,
   });
-  const reason = 'port 2379 of 127.0.0.1 is in use by another program: is a member already running?';
+  const detail = 'port 2379 of 127.0.0.1 is in use by another program: is a member already running?';
   const listen = 'listen tcp 127.0.0.1:2379: bind: address already in use';
   it.each<readonly [string, Error, number, readonly unknown[], string]>([
     [
@@ -200,7 +200,7 @@ describe('a member that does not start', () => {
       [expect.any(String), { event: 'joinFailed' }],
       '\nCannot join the cluster: no room\n',
     ],
-    ['tsetcd', taken, 1, ['discovery failed', { error: listen, reason }], `\n${reason}\n`],
+    ['tsetcd', taken, 1, ['discovery failed', { error: listen, reason: 'addressInUse', detail }], `\n${detail}\n`],
     ['etcd', taken, 1, ['discovery failed', { error: listen }], ''],
     ['tsetcd', new BootstrapError('x'), 1, ['discovery failed', {}], ''],
     ['tsetcd', new UnusableDataError('x'), 20, [expect.any(String), { event: 'dataDirRefused' }], ''],
@@ -230,7 +230,7 @@ describe('a member that does not start', () => {
 
   it('for its key files, its directory or its failpoints', async () => {
     await ran(['--auth-token=jwt,sign-method=RS256,pub-key=/nowhere/at/all,priv-key=/nowhere/at/all']);
-    const why = { error: 'auth: invalid auth options', reason: expect.stringContaining('/nowhere/at/all') as string };
+    const why = { error: 'auth: invalid auth options', detail: expect.stringContaining('/nowhere/at/all') as string };
     expect(fatal).toMatchObject([['discovery failed', why]]);
     dir = join(place.dir, 'n'.repeat(300));
     await ran();

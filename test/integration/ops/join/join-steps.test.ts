@@ -134,7 +134,7 @@ describe('a new member', () => {
     expect(await join()).toEqual(cluster());
     expect(told.slice(0, 2)).toEqual([
       { event: 'learnerDown', reason: mentioning('m2', `http://${nobody}`, 'tsetcd member remove ab') },
-      { event: 'learnerLimitReached', reason: mentioning('m2', 1, '--max-learners', 'tsetcd member promote ab') },
+      { event: 'tooManyLearners', reason: mentioning('m2', 1, '--max-learners', 'tsetcd member promote ab') },
     ]);
   });
 

@@ -104,7 +104,7 @@ describe('a member that joins', () => {
   it('is refused when the cluster knows it as started: it has forgotten what it promised', async () => {
     await expect(join({ members: [a, started], gone: started.peerUrls })).rejects.toThrow(
       withReason(
-        'dataLost',
+        'memberDataMissing',
         'member b has already been bootstrapped',
         'etcdctl member remove b; etcdctl member add b --peer-urls=http://10.0.0.2:2380',
       ),
@@ -116,7 +116,7 @@ describe('a member that joins', () => {
   it('is not told to remove members from a cluster without a leader, which cannot do that', async () => {
     const refused = join({ members: [a, started], gone: started.peerUrls, serves: false });
     await expect(refused).rejects.toThrow(
-      withReason('dataLostWithoutLeader', 'has already been bootstrapped', 'tsetcd cluster rescue'),
+      withReason('memberDataMissingWithoutLeader', 'has already been bootstrapped', 'tsetcd cluster rescue'),
     );
     await expect(refused).rejects.not.toThrow('member remove');
   });
@@ -164,7 +164,7 @@ describe('a member of a new cluster', () => {
     const asked: string[][] = [];
     const lost = { ...known, clientUrls: started.clientUrls };
     await expect(join({ members: [a, lost], gone: lost.peerUrls, asked }, [isNew])).rejects.toThrow(
-      withReason('dataLost', `member ${formatIdAsHex(own)} has already been bootstrapped`),
+      withReason('memberDataMissing', `member ${formatIdAsHex(own)} has already been bootstrapped`),
     );
     expect(asked).toEqual([['http://10.0.0.1:2380']]);
   });

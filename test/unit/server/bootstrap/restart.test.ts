@@ -237,12 +237,12 @@ describe('a start is refused', () => {
     [
       'when log and store tell of different terms',
       { store: (b) => members(b, 4, 1) },
-      withReason('walStoreMismatch', 'index 4', 'term 1', 2),
+      withReason('walStoreMismatch', 'index 4', 'term 1', 'and 2'),
     ],
     [
       'when they do so behind a snapshot',
       { snapshot: { index: 2, term: 1, confState: confStateOf(0xan) }, store: (b) => members(b, 4, 1) },
-      withReason('walStoreMismatch', 'index 4', 'term 1', 2),
+      withReason('walStoreMismatch', 'index 4', 'term 1', 'and 2'),
     ],
     [
       'when the store lags behind the snapshot',

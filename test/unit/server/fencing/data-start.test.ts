@@ -70,7 +70,7 @@ async function start(
 describe('a copy of the data of a member', () => {
   it('is refused while that member runs, at its old address or a new one', async () => {
     await expect(start({ running: { 'http://10.0.0.1:2380': 1n } })).rejects.toThrow(
-      withReason('dataDirCopied', 'member 1', 'http://10.0.0.1:2380', 'copy'),
+      withReason('dataDirCopied', 'member 1', 'http://10.0.0.1:2380', 'and copy '),
     );
     const moved = memberOf(1n, 'http://10.0.0.9:2380');
     await expect(start({ now: [moved, two], running: { 'http://10.0.0.9:2380': 1n } })).rejects.toThrow(

@@ -61,8 +61,8 @@ describe('the place in the log', () => {
   });
 
   it.each([
-    [5, 1, withReason('walStoreMismatch', 'index 5', 'term 1', 3)],
-    [5, 4, withReason('walStoreMismatch', 'index 5', 'term 4', 3)],
+    [5, 1, withReason('walStoreMismatch', 'index 5', 'term 1', 'and 3')],
+    [5, 4, withReason('walStoreMismatch', 'index 5', 'term 4', 'and 3')],
     [1, 1, withReason('storeBehindSnapshot', 'index 1', 2)],
     [9, 4, withReason('walBehindStore', 'index 8', '/e/member/snap/db', 9)],
   ])('index %i with term %i is refused', async (index, term, error) => {
