@@ -1,4 +1,4 @@
-// How test files are run. Which files belong to which tier: `scripts/test.mjs`.
+// How test files are run. `scripts/test.mjs` defines the tiers and their number of workers; a `maxWorkers` here would override it.
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
@@ -102,7 +102,6 @@ export default defineConfig({
     sequence: { sequencer: LongestFirst },
     // A busy machine may need this long for a condition to hold.
     expect: { poll: { timeout: 30_000 } },
-    maxWorkers: 2,
     testTimeout: 60_000,
     hookTimeout: 60_000,
     teardownTimeout: 10_000,

@@ -9,6 +9,8 @@ const tiers = {
   integration: ['test/integration/', 'test/conformance/', 'test/simulation/'],
   system: ['test/system/'],
 };
+/** More workers than the two cores of CI, since these tests spend much of their time waiting for sockets and processes. */
+const workersOfTier = { '--integration': 3, '--system': 4 };
 const slowestShown = 10;
 /** If more files than this fail, the failures are not flaky, and the files are not rerun. */
 const rerunFilesMax = 12;
@@ -17,8 +19,7 @@ const recentChunksMax = 1000;
 /** @param args  `--all`, `--unit`, `--integration`, `--system`, or parts of paths. Without any, the unit tier. */
 export async function runTests(args) {
   const filters = (args.length === 0 ? ['--unit'] : args).flatMap(selectFiles);
-  // Run system tests in parallel, since they spend much of their time waiting for other processes.
-  const files = await run(filters, args.join() === '--system' ? { maxWorkers: 5 } : {});
+  const files = await run(filters, { maxWorkers: workersOfTier[args.join()] ?? 2 });
   const reruns = await rerunFailedSystemTests(files);
 
   const slowest = [...files].sort(([, a], [, b]) => b.ms - a.ms).slice(0, slowestShown);
