@@ -126,6 +126,14 @@ test.each<[string, ConfState, ConfChangeV2]>([
   expect(result(state, c)).toBe(reason);
 });
 
+test('refuses a change that leaves an invalid configuration invalid', () => {
+  const voterAndLearner = { ...config(voters(1, 2)), learners: new Set([2n]) };
+  expect(applyChangeToConfig(voterAndLearner, change(auto, [add, 3]))).toMatchObject({
+    config: undefined,
+    reason: 'invalidMembershipConfig',
+  });
+});
+
 test('names a type of change that it does not know', () => {
   expect(applyChangeToConfig(config(voters(1)), change(auto, [7, 1])).refused).toEqual(mentioning(7));
 });
