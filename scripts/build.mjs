@@ -223,6 +223,11 @@ async function write(types) {
         path: `./lib/${path}.cjs`,
         external: true,
       }));
+      // Commander loads this module only to run subcommands as separate programs, which tsetcd never does. Loading it
+      // would slow down the start of every command.
+      b.onLoad({ filter: /[/\\]commander[/\\]lib[/\\]command\.js$/ }, ({ path }) => ({
+        contents: readFileSync(path, 'utf8').replace("require('node:child_process')", 'undefined'),
+      }));
       b.onResolve({ filter: /\/page\.html$/ }, () => ({ path: './lib/page.cjs', external: true }));
       b.onResolve({ filter: /^\./ }, ({ path, resolveDir }) => {
         const name = partOf.get(join(resolveDir, path));

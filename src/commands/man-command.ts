@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { isatty } from 'node:tty';
 import { CommandError, ExitCode } from './process/exit.ts';
 import { writeStdout } from './process/output.ts';
-import type { CommandSpec } from './cli/spec.ts';
+import { defineCommand } from './cli/spec.ts';
 
-export const manCommand: CommandSpec = {
+export const manCommand = defineCommand({
   name: 'man',
   args: '[command...]',
   group: 'Utility commands',
@@ -38,4 +38,4 @@ export const manCommand: CommandSpec = {
       isatty(1) && spawnSync('man', ['-l', '-'], { input: text, stdio: ['pipe', 'inherit', 'inherit'] }).status === 0;
     if (!shown) writeStdout(text);
   },
-};
+});

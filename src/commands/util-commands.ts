@@ -1,6 +1,6 @@
 /** The commands and flags of `tsetcd util`, the equivalent of etcdutl. */
 import { resolve, sep } from 'node:path';
-import type { CommandSpec, FlagSpec } from './cli/spec.ts';
+import { type CommandSpec, type FlagSpec, defineCommand } from './cli/spec.ts';
 import { completeWordCommand, completionCommand } from './tools/completion.ts';
 import { helpCommandSpec } from './tools/help.ts';
 import { versionCommand } from './tools/version.ts';
@@ -8,7 +8,7 @@ import { writeStderr, writeStdout } from './process/output.ts';
 import { checkToolOutputFormat, printOfflineToolResult, runOfflineTool, skipCorruptFlag } from './util/run-tool.ts';
 import { etcdutlSnapshotCommand } from './util/snapshot.ts';
 
-export const etcdutlGlobalFlags: readonly FlagSpec[] = [
+export const etcdutlGlobalFlags = [
   {
     name: 'timeout',
     type: 'duration',
@@ -24,24 +24,24 @@ export const etcdutlGlobalFlags: readonly FlagSpec[] = [
     usage: 'output format: fields, json, protobuf, simple or table',
     complete: ['simple', 'json', 'fields', 'table'],
   },
-];
+] as const satisfies readonly FlagSpec[];
 
-const dataDir: FlagSpec = {
+const dataDir = {
   name: 'data-dir',
   type: 'string',
   value: 'DIR',
   usage: 'data directory of a stopped member',
   complete: 'files',
-};
-const walDir: FlagSpec = {
+} as const satisfies FlagSpec;
+const walDir = {
   name: 'wal-dir',
   type: 'string',
   value: 'DIR',
   usage: 'its WAL directory, if it is outside the data directory',
   complete: 'files',
-};
+} as const satisfies FlagSpec;
 
-const defrag: CommandSpec = {
+const defrag = defineCommand({
   name: 'defrag',
   args: '',
   summary: 'Defragment a data directory',
@@ -58,9 +58,9 @@ const defrag: CommandSpec = {
   async run(inv) {
     await runOfflineTool(inv, (offline, tool) => offline.defragDataDir(tool, inv.flags.string('data-dir')));
   },
-};
+});
 
-const hashkv: CommandSpec = {
+const hashkv = defineCommand({
   name: 'hashkv',
   args: '<filename>',
   summary: 'Show the key-value hash of a database file',
@@ -91,9 +91,9 @@ const hashkv: CommandSpec = {
       header: ['hash', 'hash revision', 'compact revision'],
     });
   },
-};
+});
 
-const migrate: CommandSpec = {
+const migrate = defineCommand({
   name: 'migrate',
   args: '',
   summary: 'Migrate a data directory to another storage version',
@@ -120,16 +120,16 @@ const migrate: CommandSpec = {
       }),
     );
   },
-};
+});
 
-const wholeCluster: FlagSpec = {
+const wholeCluster = {
   name: 'whole-cluster',
   type: 'bool',
   usage: 'confirm that all members of a cluster older than 3.6 are stopped and migrated together',
-};
+} as const satisfies FlagSpec;
 
 function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary: string, about: string): CommandSpec {
-  return {
+  return defineCommand({
     name,
     args: '',
     tsetcdOnly: true,
@@ -179,7 +179,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
           `${flags.string('to')} is inside the old data directory: move it elsewhere before you start the member, or deleting the old directory will delete the new one too\n`,
         );
     },
-  };
+  });
 }
 
 export const etcdutlRootCommand: CommandSpec = {

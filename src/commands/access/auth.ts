@@ -3,7 +3,7 @@ import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 
 function requireNoArguments(name: string, args: readonly string[]): void {
   if (args.length > 0) throw badArgsError(`auth ${name} command does not accept any arguments`);
@@ -15,7 +15,7 @@ export const authCommand: CommandSpec = {
   summary: 'Enable or disable authentication',
   about: ['With authentication enabled, every request needs a user who has permission for its keys.'],
   commands: [
-    {
+    defineCommand({
       name: 'disable',
       args: '',
       summary: 'Disable authentication',
@@ -37,8 +37,8 @@ export const authCommand: CommandSpec = {
         await inv.call(Auth.authDisable, {});
         writeStdout('Authentication Disabled\n');
       },
-    },
-    {
+    }),
+    defineCommand({
       name: 'enable',
       args: '',
       summary: 'Enable authentication',
@@ -62,7 +62,7 @@ export const authCommand: CommandSpec = {
         }
         writeStdout('Authentication Enabled\n');
       },
-    },
+    }),
     {
       name: 'status',
       args: '',

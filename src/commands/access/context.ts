@@ -7,7 +7,7 @@ import {
   readContexts,
 } from '../cli/contexts.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 
@@ -52,7 +52,7 @@ function givenFlags(inv: CommandInvocation): Map<string, string> {
   return kept;
 }
 
-const add: CommandSpec = {
+const add = defineCommand({
   name: 'add',
   args: '<name>',
   summary: 'Save connection settings as a context',
@@ -88,7 +88,7 @@ const add: CommandSpec = {
     await forget(inv, name);
     if (before.current === undefined) writeStderr(`context ${name} is in use\n`);
   },
-};
+});
 
 const use: CommandSpec = {
   name: 'use',

@@ -5,7 +5,7 @@ import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/con
 import { badArgsError } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
-import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
+import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 
@@ -15,14 +15,14 @@ const types: Readonly<Record<string, PermissionType>> = {
   READWRITE: PermissionType.READWRITE,
 };
 
-const spanFlags: readonly FlagSpec[] = [
+const spanFlags = [
   { name: 'from-key', type: 'bool', usage: 'all keys greater than or equal to the given key, in byte order' },
   { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
-];
+] as const satisfies readonly FlagSpec[];
 
 /** The key range of a permission. @throws CommandError */
 function permissionRange(
-  flags: ParsedFlags,
+  flags: ParsedFlags<FlagsOf<typeof spanFlags>>,
   keyText: string,
   endText: string | undefined,
 ): { key: Uint8Array; rangeEnd: Uint8Array } {
@@ -47,7 +47,7 @@ function formatPermissionRange(key: string, { rangeEnd }: { readonly rangeEnd: U
   return `range [${key}, ${isUnboundedRangeEnd(rangeEnd) ? '<open ended>' : `${Buffer.from(rangeEnd).toString('utf8')})`}`;
 }
 
-const add: CommandSpec = {
+const add = defineCommand({
   name: 'add',
   args: '<role>',
   summary: 'Create a role',
@@ -65,9 +65,9 @@ const add: CommandSpec = {
       responseWithMessage(`Role ${role} created`, await inv.call(Auth.roleAdd, { name: role }), 'AuthRoleAddResponse'),
     );
   },
-};
+});
 
-const remove: CommandSpec = {
+const remove = defineCommand({
   name: 'delete',
   args: '<role>',
   summary: 'Delete a role',
@@ -90,7 +90,7 @@ const remove: CommandSpec = {
       responseWithMessage(`Role ${role} deleted`, await inv.call(Auth.roleDelete, { role }), 'AuthRoleDeleteResponse'),
     );
   },
-};
+});
 
 const get: CommandSpec = {
   name: 'get',
@@ -123,7 +123,7 @@ const list: CommandSpec = {
   },
 };
 
-const grant: CommandSpec = {
+const grant = defineCommand({
   name: 'grant-permission',
   args: '<role> <read|write|readwrite> <key> [endkey]',
   summary: 'Grant a permission to a role',
@@ -146,9 +146,9 @@ const grant: CommandSpec = {
     const response = await inv.call(Auth.roleGrantPermission, { name: role, perm: { permType, ...range } });
     inv.print('authChange', responseWithMessage(`Role ${role} updated`, response, 'AuthRoleGrantPermissionResponse'));
   },
-};
+});
 
-const revoke: CommandSpec = {
+const revoke = defineCommand({
   name: 'revoke-permission',
   args: '<role> <key> [endkey]',
   summary: 'Revoke a permission from a role',
@@ -176,7 +176,7 @@ const revoke: CommandSpec = {
       ),
     );
   },
-};
+});
 
 export const roleCommand: CommandSpec = {
   name: 'role',

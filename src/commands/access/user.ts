@@ -4,14 +4,14 @@ import { badArgsError } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import { stdin, writeStdout } from '../process/output.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 
 /**
  * Asks for the new password twice on the terminal, or reads one word of standard input.
  * @throws CommandError when the two differ
  */
-async function promptNewPassword(flags: ParsedFlags, user: string): Promise<string> {
+async function promptNewPassword(flags: ParsedFlags<{ interactive: 'bool' }>, user: string): Promise<string> {
   // Stop at the line end, since the terminal or pipe may stay open.
   if (!flags.bool('interactive')) return /^\s*(\S*)/.exec(stdin.next() ?? stdin.rest())?.[1] ?? '';
   const { askPassword } = await import('../process/password.ts');
@@ -29,7 +29,7 @@ const interactive = {
   usage: 'prompt for the password; if false, read it from standard input',
 } as const;
 
-const add: CommandSpec = {
+const add = defineCommand({
   name: 'add',
   args: '<name or name:password>',
   summary: 'Create a user',
@@ -73,9 +73,9 @@ const add: CommandSpec = {
     const response = await inv.call(Auth.userAdd, { name: user, password, options: { noPassword } });
     inv.print('authChange', responseWithMessage(`User ${user} created`, response, 'AuthUserAddResponse'));
   },
-};
+});
 
-const remove: CommandSpec = {
+const remove = defineCommand({
   name: 'delete',
   args: '<user>',
   summary: 'Delete a user',
@@ -102,9 +102,9 @@ const remove: CommandSpec = {
       ),
     );
   },
-};
+});
 
-const get: CommandSpec = {
+const get = defineCommand({
   name: 'get',
   args: '<user>',
   summary: 'Show the roles of a user',
@@ -128,7 +128,7 @@ const get: CommandSpec = {
       inv.print('roleGet', { role, response: await inv.call(Auth.roleGet, { role }) });
     }
   },
-};
+});
 
 const list: CommandSpec = {
   name: 'list',
@@ -145,7 +145,7 @@ const list: CommandSpec = {
   },
 };
 
-const passwd: CommandSpec = {
+const passwd = defineCommand({
   name: 'passwd',
   args: '<user>',
   summary: 'Change the password of a user',
@@ -163,9 +163,9 @@ const passwd: CommandSpec = {
     const response = await inv.call(Auth.userChangePassword, { name: user, password });
     inv.print('authChange', responseWithMessage('Password updated', response, 'AuthUserChangePasswordResponse'));
   },
-};
+});
 
-const grantRole: CommandSpec = {
+const grantRole = defineCommand({
   name: 'grant-role',
   args: '<user> <role>',
   summary: 'Grant a role to a user',
@@ -187,9 +187,9 @@ const grantRole: CommandSpec = {
       responseWithMessage(`Role ${role} is granted to user ${user}`, response, 'AuthUserGrantRoleResponse'),
     );
   },
-};
+});
 
-const revokeRole: CommandSpec = {
+const revokeRole = defineCommand({
   name: 'revoke-role',
   args: '<user> <role>',
   summary: 'Revoke a role from a user',
@@ -211,7 +211,7 @@ const revokeRole: CommandSpec = {
       responseWithMessage(`Role ${role} is revoked from user ${user}`, response, 'AuthUserRevokeRoleResponse'),
     );
   },
-};
+});
 
 export const userCommand: CommandSpec = {
   name: 'user',

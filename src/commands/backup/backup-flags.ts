@@ -4,5 +4,5 @@ import { decryptFlags } from './key-flags.ts';
 import { clusterIdFlag, backupSourceFlags } from './open-storage.ts';
 
 /** Returns a command's own flags plus the flags for reading backups, sorted by name. */
-export const withBackupFlags = (own: readonly FlagSpec[]): FlagSpec[] =>
+export const withBackupFlags = <const Own extends readonly FlagSpec[]>(own: Own) =>
   sortFlagsByName([...decryptFlags, ...backupSourceFlags, clusterIdFlag, ...own]);

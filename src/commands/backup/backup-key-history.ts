@@ -10,10 +10,10 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { BackupError } from '../../backup/backup-error.ts';
 import type { Manifest } from '../../backup/catalog.ts';
-import { loadDecryptionKeyRing } from './key-flags.ts';
+import { loadDecryptionKeyRing, type DecryptFlags } from './key-flags.ts';
 import { FullBackupCache, openBackup } from '../../backup/differential/backup-file.ts';
 import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
-import { type BackupContext, withStorage } from './open-storage.ts';
+import { type BackupContext, withStorage, type StorageFlags } from './open-storage.ts';
 import { findDivergedBackup } from '../../backup/restore/restore-advice.ts';
 import { planRestore, RestoreGraph } from '../../backup/restore/restore-planner.ts';
 import { backupHistoryId } from '../../backup/lineage/fingerprint.ts';
@@ -35,7 +35,10 @@ export interface BackupKeyHistory {
 }
 
 /** @throws CommandError */
-export function readKeyHistoryFromBackups(inv: CommandInvocation, key: Uint8Array): Promise<BackupKeyHistory> {
+export function readKeyHistoryFromBackups(
+  inv: CommandInvocation<StorageFlags & DecryptFlags & { backup: 'string'; 'cluster-id': 'string' }>,
+  key: Uint8Array,
+): Promise<BackupKeyHistory> {
   return withStorage(inv, 'from', async (all) => {
     const { backups, storage, quiet } = all;
     const files = await storage.list();

@@ -11,7 +11,7 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
-import { toBackupCommandError, withStorage } from './open-storage.ts';
+import { toBackupCommandError, withStorage, type StorageFlags } from './open-storage.ts';
 import { record, type RecorderOptions } from '../../backup/continuous/recorder.ts';
 
 /**
@@ -31,7 +31,7 @@ const hedgeDelayMs = 1000;
  * @returns whether all changes that the cluster acknowledged before the stop were saved to the backup location
  */
 export async function runContinuousBackup(
-  inv: CommandInvocation,
+  inv: CommandInvocation<StorageFlags>,
   options: Omit<RecorderOptions, 'log'>,
 ): Promise<boolean> {
   collectGarbageOnGrowthOnly();

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { decodeTextWithBom } from '../../base/text/file-text.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { FlagSpec } from '../cli/spec.ts';
+import type { FlagSpec, FlagsOf } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import type { BackupSecretKey } from '../../backup/crypto/encrypted-file.ts';
@@ -16,8 +16,9 @@ import {
 } from '../../backup/crypto/secret-file.ts';
 import type { BackupToolsModule } from '../../backup/storage-context.ts';
 import { shellCommand } from '../../host/platform/commands.ts';
+import type { AnyFlags } from '../cli/command-tree.ts';
 
-const secretFlags: readonly FlagSpec[] = [
+const secretFlags = [
   {
     name: 'encryption-key-command',
     type: 'string',
@@ -38,10 +39,10 @@ const secretFlags: readonly FlagSpec[] = [
     usage: 'file that contains the passphrase, for backups encrypted with age',
     complete: 'files',
   },
-];
+] as const satisfies readonly FlagSpec[];
 
 /** The encryption flags of the command that makes backups. */
-export const encryptFlags: readonly FlagSpec[] = [
+export const encryptFlags = [
   ...secretFlags,
   {
     name: 'recipient',
@@ -56,10 +57,11 @@ export const encryptFlags: readonly FlagSpec[] = [
     usage: 'file of age public keys, one per line',
     complete: 'files',
   },
-];
+] as const satisfies readonly FlagSpec[];
+export type EncryptFlags = FlagsOf<typeof encryptFlags>;
 
 /** The decryption flags of commands that read backups. */
-export const decryptFlags: readonly FlagSpec[] = [
+export const decryptFlags = [
   { name: 'allow-unencrypted', type: 'bool', usage: 'accept an unencrypted backup even though a key is given' },
   ...secretFlags,
   {
@@ -69,7 +71,8 @@ export const decryptFlags: readonly FlagSpec[] = [
     usage: 'file of age identities (secret keys), as written by age-keygen',
     complete: 'files',
   },
-];
+] as const satisfies readonly FlagSpec[];
+export type DecryptFlags = FlagsOf<typeof decryptFlags>;
 
 const keyCommandMs = 60_000;
 const keyCommandBytesMax = 64 * 1024;
@@ -101,7 +104,11 @@ function runKeyCommand(command: string): Buffer {
 }
 
 /** The lines of a recipients or identities file, without comments. */
-function keyLines(inv: CommandInvocation, flag: string, { isAgeText }: BackupToolsModule): string[] {
+function keyLines(
+  inv: CommandInvocation<Partial<EncryptFlags & DecryptFlags>>,
+  flag: 'recipients-file' | 'identity-file',
+  { isAgeText }: BackupToolsModule,
+): string[] {
   const file = inv.flags.string(flag);
   if (file === '') return [];
   const text = decodeTextWithBom(readKeyFile(file));
@@ -118,13 +125,13 @@ function keyLines(inv: CommandInvocation, flag: string, { isAgeText }: BackupToo
   return lines;
 }
 
-function refuseEmpty(inv: CommandInvocation, flags: readonly FlagSpec[]): void {
+function refuseEmpty(inv: CommandInvocation<AnyFlags>, flags: readonly FlagSpec[]): void {
   for (const { name, type } of flags)
     if (type === 'string' && inv.flags.given(name) && inv.flags.string(name) === '')
       throw badArgsError(`--${name} is empty`);
 }
 
-function readKeyBytes(inv: CommandInvocation): Buffer | undefined {
+function readKeyBytes(inv: CommandInvocation<FlagsOf<typeof secretFlags>>): Buffer | undefined {
   const file = inv.flags.string('encryption-key-file');
   const command = inv.flags.string('encryption-key-command');
   if (file !== '' && command !== '')
@@ -139,7 +146,7 @@ function readKeyBytes(inv: CommandInvocation): Buffer | undefined {
  * @throws BackupError if none of them is a valid key
  */
 function keysForReading(
-  inv: CommandInvocation,
+  inv: CommandInvocation<FlagsOf<typeof secretFlags>>,
   { BackupSecretKey, BackupError }: BackupToolsModule,
 ): BackupSecretKey[] {
   const bytes = readKeyBytes(inv);
@@ -154,7 +161,7 @@ function keysForReading(
   });
 }
 
-function passphraseForWriting(inv: CommandInvocation): string | undefined {
+function passphraseForWriting(inv: CommandInvocation<FlagsOf<typeof secretFlags>>): string | undefined {
   const file = inv.flags.string('passphrase-file');
   if (file === '') return undefined;
   const text = parsePassphrase(readKeyFile(file));
@@ -171,7 +178,7 @@ function passphraseForWriting(inv: CommandInvocation): string | undefined {
  * Returns the passphrases to try for decryption: the given one, then the variants that earlier releases may have used,
  * such as the same text with a byte order mark.
  */
-function passphrasesForReading(inv: CommandInvocation): string[] {
+function passphrasesForReading(inv: CommandInvocation<FlagsOf<typeof secretFlags>>): string[] {
   const file = inv.flags.string('passphrase-file');
   if (file === '') return [];
   const candidates = passphraseCandidates(readKeyFile(file));
@@ -201,7 +208,7 @@ async function withKeyErrorAdvice<T>({ BackupError }: BackupToolsModule, read: (
 
 /** Returns the encryption for new backups; undefined if no key is given. @throws CommandError */
 export function loadBackupEncryption(
-  inv: CommandInvocation,
+  inv: CommandInvocation<EncryptFlags & { continuous: 'bool'; 'whole-every': 'duration' }>,
   backups: BackupToolsModule,
 ): Promise<BackupEncryption | undefined> {
   return withKeyErrorAdvice(backups, async () => {
@@ -241,7 +248,10 @@ export function loadBackupEncryption(
 }
 
 /** Returns the keys for reading backups. @throws CommandError */
-export function loadDecryptionKeyRing(inv: CommandInvocation, backups: BackupToolsModule): Promise<DecryptionKeyRing> {
+export function loadDecryptionKeyRing(
+  inv: CommandInvocation<DecryptFlags>,
+  backups: BackupToolsModule,
+): Promise<DecryptionKeyRing> {
   return withKeyErrorAdvice(backups, async () => {
     refuseEmpty(inv, decryptFlags);
     const [key, ...legacyKeys] = keysForReading(inv, backups);

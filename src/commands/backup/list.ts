@@ -1,4 +1,4 @@
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { backupSourceFlags, withStorage } from './open-storage.ts';
@@ -9,7 +9,7 @@ import {
   parseBackupOutputFormat,
 } from './print.ts';
 
-export const backupListCommand: CommandSpec = {
+export const backupListCommand = defineCommand({
   name: 'list',
   summary: 'List the backups in a backup location',
   about: [
@@ -43,4 +43,4 @@ export const backupListCommand: CommandSpec = {
       return entries.length === 0 && problems.length > 0 ? ExitCode.Error : 0;
     });
   },
-};
+});

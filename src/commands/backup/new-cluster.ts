@@ -4,8 +4,9 @@ import { humanBytes } from '../../base/text/human-bytes.ts';
 import { defaultQuotaBytes } from '../../server/apply/quota.ts';
 import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
-import { parseRestoreMemberFlags, restoreMemberFlags } from '../util/snapshot.ts';
+import { parseRestoreMemberFlags, restoreMemberFlags, type RestoreMemberFlags } from '../util/snapshot.ts';
 import { quoteShellWord } from '../../ops/doctor/remedy-command.ts';
+import type { AnyFlags } from '../cli/command-tree.ts';
 
 /** The data from which the new cluster starts. */
 export interface RestoredClusterOrigin {
@@ -36,7 +37,7 @@ export const restoredMemberFlags = restoreMemberFlags.map((flag) =>
  * would diverge permanently, and a still-running member of the old cluster would bring back old data.
  */
 export function parseRestoredMember(
-  flags: ParsedFlags,
+  flags: ParsedFlags<RestoreMemberFlags>,
   { name, revision }: RestoredClusterOrigin,
 ): RestoredMemberOptions {
   const member = parseRestoreMemberFlags(flags);
@@ -59,7 +60,7 @@ export function peerUrlsOfOtherMembers({ name: own, initialCluster }: RestoredMe
  * @param repeated  names of the flags to repeat if they were given
  */
 export function adviseOnRestoringPeers(
-  flags: ParsedFlags,
+  flags: ParsedFlags<AnyFlags>,
   member: RestoredMemberOptions,
   selection: readonly string[],
   repeated: readonly string[],

@@ -2,7 +2,7 @@
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
-import type { FlagSpec } from '../cli/spec.ts';
+import type { FlagSpec, FlagsOf } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import type * as offlineTools from '../util/offline.ts';
@@ -14,15 +14,15 @@ import { createReporter } from '../cluster/engine-access.ts';
 
 type OfflineToolsModule = typeof offlineTools;
 
-const s3Endpoint: FlagSpec = {
+const s3Endpoint = {
   name: 's3-endpoint',
   type: 'string',
   value: 'URL',
   usage: 'URL of an S3-compatible service other than Amazon S3 (also AWS_ENDPOINT_URL)',
-};
+} as const satisfies FlagSpec;
 
 /** The flags that select the backup location to read from. `backupDestinationFlags` select the one to write to. */
-export const backupSourceFlags: readonly FlagSpec[] = [
+export const backupSourceFlags = [
   {
     name: 'from',
     type: 'string',
@@ -31,8 +31,8 @@ export const backupSourceFlags: readonly FlagSpec[] = [
     complete: 'files',
   },
   s3Endpoint,
-];
-export const backupDestinationFlags: readonly FlagSpec[] = [
+] as const satisfies readonly FlagSpec[];
+export const backupDestinationFlags = [
   {
     name: 'to',
     type: 'string',
@@ -41,17 +41,19 @@ export const backupDestinationFlags: readonly FlagSpec[] = [
     complete: 'files',
   },
   s3Endpoint,
-];
+] as const satisfies readonly FlagSpec[];
 
-export const clusterIdFlag: FlagSpec = {
+export type StorageFlags = FlagsOf<[typeof s3Endpoint]> & { from?: 'string'; to?: 'string'; 'data-dir'?: 'string' };
+
+export const clusterIdFlag = {
   name: 'cluster-id',
   type: 'string',
   value: 'ID',
   usage: 'use only backups of this cluster, if the location holds several clusters',
-};
+} as const satisfies FlagSpec;
 
 /** The flags that select which backup or revision to read, for commands that read a single backup. */
-export const backupSelectionFlags: readonly FlagSpec[] = [
+export const backupSelectionFlags = [
   {
     name: 'at',
     type: 'string',
@@ -61,7 +63,8 @@ export const backupSelectionFlags: readonly FlagSpec[] = [
   { name: 'backup', type: 'string', value: 'NAME', usage: 'this one' },
   clusterIdFlag,
   { name: 'revision', type: 'int', usage: 'the state at this revision' },
-];
+] as const satisfies readonly FlagSpec[];
+export type BackupSelectionFlags = FlagsOf<typeof backupSelectionFlags>;
 
 export interface BackupContext extends StorageContext {
   readonly offline: OfflineToolsModule;
@@ -123,7 +126,7 @@ export function toBackupCommandError(
 
 /** @param flag  name of the flag that gives the backup location */
 export async function withStorage<T>(
-  inv: CommandInvocation,
+  inv: CommandInvocation<StorageFlags>,
   flag: 'to' | 'from',
   work: (opened: BackupContext) => Promise<T>,
   { make = false, stop }: { readonly make?: boolean; readonly stop?: AbortSignal } = {},
@@ -162,7 +165,7 @@ export async function withStorage<T>(
 }
 
 /** Value of `--at` in ms; undefined if not given. */
-export async function parseAtFlagMs(inv: CommandInvocation): Promise<number | undefined> {
+export async function parseAtFlagMs(inv: CommandInvocation<{ at: 'string' }>): Promise<number | undefined> {
   if (!inv.flags.given('at')) return undefined;
   const { parsePastTime } = await import('../cli/time-flag.ts');
   return parsePastTime(inv.flags.string('at')).epochMs;

@@ -1,4 +1,4 @@
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
@@ -6,7 +6,7 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import { backupSourceFlags, withStorage } from './open-storage.ts';
 import { findExpiredFiles, removeExpiredFiles } from '../../backup/retention/prune.ts';
 
-export const pruneCommand: CommandSpec = {
+export const pruneCommand = defineCommand({
   name: 'prune',
   summary: 'Remove old backups',
   about: [
@@ -56,4 +56,4 @@ export const pruneCommand: CommandSpec = {
       writeStdout(`removed ${pluralizeCount(removed, 'backup')}\n`);
       return failed === 0 ? 0 : ExitCode.Error;
     }),
-};
+});

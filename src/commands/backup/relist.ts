@@ -1,11 +1,11 @@
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
 import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
 import { backupSourceFlags, withStorage } from './open-storage.ts';
 
-export const backupRelistCommand: CommandSpec = {
+export const backupRelistCommand = defineCommand({
   name: 'relist',
   args: '[name ...]',
   summary: 'Rebuild missing backup manifests',
@@ -64,4 +64,4 @@ export const backupRelistCommand: CommandSpec = {
       if (lone.length === 0) writeStderr('every backup has a manifest\n');
       return failed === 0 ? 0 : ExitCode.Error;
     }),
-};
+});

@@ -1,17 +1,17 @@
 import type { RestoreSelection } from '../../backup/restore/restore-point.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { badArgsError } from '../process/exit.ts';
-import { loadDecryptionKeyRing } from './key-flags.ts';
-import { type BackupContext, parseAtFlagMs } from './open-storage.ts';
+import { loadDecryptionKeyRing, type DecryptFlags } from './key-flags.ts';
+import { type BackupContext, parseAtFlagMs, type BackupSelectionFlags } from './open-storage.ts';
 
 /** Reads `backupSelectionFlags` and the keys. @throws CommandError */
 export async function parseRestoreSelection(
-  inv: CommandInvocation,
+  inv: CommandInvocation<BackupSelectionFlags & DecryptFlags>,
   { backups }: BackupContext,
 ): Promise<RestoreSelection> {
   const { flags } = inv;
   const keys = await loadDecryptionKeyRing(inv, backups);
-  for (const other of ['revision', 'backup'])
+  for (const other of ['revision', 'backup'] as const)
     if (flags.given('at') && flags.given(other))
       throw badArgsError(`--at and --${other} cannot be given together`, 'conflictingFlags');
   const revision = flags.given('revision') ? flags.int('revision') : undefined;

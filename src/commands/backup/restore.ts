@@ -1,5 +1,5 @@
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
+import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
@@ -22,15 +22,15 @@ import { parseRestoreSelection } from './restore-selection.ts';
 
 const copyBytes = 1024 * 1024;
 
-const compactFlag: FlagSpec = {
+const compactFlag = {
   name: 'compact-revision',
   type: 'uint',
   usage: 'omit history before this revision; by default, what the cluster had compacted by then; 0 keeps all history',
-};
+} as const satisfies FlagSpec;
 
 /** Compacts the history as the flags request. `compacted` is 0 if nothing is compacted. */
 async function compact(
-  { flags }: CommandInvocation,
+  { flags }: CommandInvocation<FlagsOf<[typeof compactFlag]> & { 'mark-compacted'?: 'bool' }>,
   selected: VerifiedRestorePoint,
 ): Promise<Pick<VerifiedRestorePoint, 'content' | 'compacted'>> {
   const { revision } = selected;
@@ -49,7 +49,7 @@ async function compact(
   return { content, compacted };
 }
 
-export const backupRestoreCommand: CommandSpec = {
+export const backupRestoreCommand = defineCommand({
   name: 'restore',
   summary: 'Restore a backup to a new data directory',
   about: [
@@ -126,9 +126,9 @@ export const backupRestoreCommand: CommandSpec = {
       await withVerifiedRestorePoint(await parseRestoreSelection(inv, all), all, write, prepare);
       return 0;
     }),
-};
+});
 
-export const backupFetchCommand: CommandSpec = {
+export const backupFetchCommand = defineCommand({
   name: 'fetch',
   args: '<filename>',
   summary: 'Write a backup as a snapshot file',
@@ -186,4 +186,4 @@ export const backupFetchCommand: CommandSpec = {
       }
       return 0;
     }),
-};
+});

@@ -1,5 +1,5 @@
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { badArgsError, CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
@@ -63,7 +63,7 @@ interface RunOptions {
  * @throws PruneFailedError if only the removal failed
  */
 async function backUpOnce(
-  inv: CommandInvocation,
+  inv: CommandInvocation<RunFlags>,
   { key, rules, stop, fullEveryMs, make, line, made }: RunOptions,
 ): Promise<void> {
   const format = await parseBackupOutputFormat(inv);
@@ -176,7 +176,7 @@ async function backUpOnce(
 
 /** Makes a backup every `everyMs` until `options.stop` fires. A failed backup is reported and retried. */
 async function backUpPeriodically(
-  inv: CommandInvocation,
+  inv: CommandInvocation<RunFlags>,
   everyMs: number,
   options: RunOptions,
   status: BackupJobStatus,
@@ -210,7 +210,7 @@ async function backUpPeriodically(
 
 /** Backs up every change, with periodic base backups. @returns whether all changes were stored at shutdown */
 async function backUpContinuously(
-  inv: CommandInvocation,
+  inv: CommandInvocation<RunFlags>,
   everyMs: number,
   options: RunOptions,
   status: BackupJobStatus,
@@ -249,7 +249,7 @@ async function backUpContinuously(
 }
 
 /** Runs periodic or continuous backups until `options.stop` fires. @returns the exit code */
-async function runAsService(inv: CommandInvocation, options: RunOptions): Promise<number> {
+async function runAsService(inv: CommandInvocation<RunFlags>, options: RunOptions): Promise<number> {
   const [{ checkBackupServiceSettings }, { BackupJobStatus }, { serveBackupMetrics }, { RealClock }] =
     await Promise.all([
       import('./preflight.ts'),
@@ -271,7 +271,46 @@ async function runAsService(inv: CommandInvocation, options: RunOptions): Promis
   }
 }
 
-export const backupRunCommand: CommandSpec = {
+const runFlags = sortFlagsByName([
+  ...encryptFlags,
+  ...backupDestinationFlags,
+  { name: 'continuous', type: 'bool', usage: 'keep running and record every change, for point-in-time recovery' },
+  {
+    name: 'every',
+    type: 'duration',
+    value: 'TIME',
+    usage: 'keep running and take a backup at this interval, such as 1h; the default with --continuous is 24h',
+  },
+  {
+    name: 'keep',
+    type: 'strings',
+    value: 'LIST',
+    usage: 'retention policy, such as 24h,7d,4w; by default all backups are kept',
+  },
+  {
+    name: 'listen-metrics-urls',
+    type: 'strings',
+    value: 'URLS',
+    usage: 'with --every or --continuous: serve /metrics, /readyz and /livez here, such as http://127.0.0.1:2382',
+  },
+  {
+    name: 'silence',
+    type: 'duration',
+    default: '10m',
+    usage:
+      'delete an unfinished backup after this long without a heartbeat; use the same value for all jobs of a location',
+  },
+  {
+    name: 'whole-every',
+    type: 'duration',
+    value: 'TIME',
+    usage:
+      'take a full backup at this interval, such as 24h, and differential backups in between (tsetcd members only)',
+  },
+]);
+type RunFlags = FlagsOf<typeof runFlags>;
+
+export const backupRunCommand = defineCommand({
   name: 'run',
   summary: 'Take a backup: once, on a schedule or continuously',
   about: [
@@ -293,43 +332,7 @@ export const backupRunCommand: CommandSpec = {
       about: 'encrypted to an age public key',
     },
   ],
-  flags: sortFlagsByName([
-    ...encryptFlags,
-    ...backupDestinationFlags,
-    { name: 'continuous', type: 'bool', usage: 'keep running and record every change, for point-in-time recovery' },
-    {
-      name: 'every',
-      type: 'duration',
-      value: 'TIME',
-      usage: 'keep running and take a backup at this interval, such as 1h; the default with --continuous is 24h',
-    },
-    {
-      name: 'keep',
-      type: 'strings',
-      value: 'LIST',
-      usage: 'retention policy, such as 24h,7d,4w; by default all backups are kept',
-    },
-    {
-      name: 'listen-metrics-urls',
-      type: 'strings',
-      value: 'URLS',
-      usage: 'with --every or --continuous: serve /metrics, /readyz and /livez here, such as http://127.0.0.1:2382',
-    },
-    {
-      name: 'silence',
-      type: 'duration',
-      default: '10m',
-      usage:
-        'delete an unfinished backup after this long without a heartbeat; use the same value for all jobs of a location',
-    },
-    {
-      name: 'whole-every',
-      type: 'duration',
-      value: 'TIME',
-      usage:
-        'take a full backup at this interval, such as 24h, and differential backups in between (tsetcd members only)',
-    },
-  ]),
+  flags: runFlags,
   required: ['to'],
   async run(inv) {
     const { flags } = inv;
@@ -362,4 +365,4 @@ export const backupRunCommand: CommandSpec = {
     });
     return 0;
   },
-};
+});

@@ -4,7 +4,7 @@ import { compareBytes, hasPrefix } from '../../base/bytes.ts';
 import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../../bulk/export-records.ts';
 import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { outputFlags } from '../cli/output-flags.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
@@ -31,7 +31,7 @@ function readKeyValues(content: StoreContent, prefix: Uint8Array): KeyValue[] {
   return [...pairs.values()].sort((a, b) => compareBytes(a.key, b.key));
 }
 
-export const backupShowCommand: CommandSpec = {
+export const backupShowCommand = defineCommand({
   name: 'show',
   args: '[prefix]',
   summary: 'Show the keys in a backup',
@@ -72,7 +72,7 @@ export const backupShowCommand: CommandSpec = {
       });
       return 0;
     }),
-};
+});
 
 /** Ids and TTLs of all leases. */
 function* readLeaseTtls(content: StoreContent): Generator<[bigint, number], void> {

@@ -1,7 +1,7 @@
 import { formatDuration } from '../../base/duration.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
+import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { badArgsError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
@@ -52,7 +52,7 @@ async function check(
  * Checks the age of the backups against `--max-age`. Reads only manifests and the state of continuous backups, not the
  * backed-up data.
  */
-async function checkAge(inv: CommandInvocation, { backups, storage }: BackupContext): Promise<boolean> {
+async function checkAge(inv: CommandInvocation<VerifyFlags>, { backups, storage }: BackupContext): Promise<boolean> {
   const { describeBackupFreshness, assessBackupFreshness } = await import('../../backup/freshness.ts');
   const clusterId = inv.flags.string('cluster-id');
   const files = await storage.list();
@@ -80,7 +80,7 @@ async function checkAge(inv: CommandInvocation, { backups, storage }: BackupCont
   return isOk;
 }
 
-async function checkRestore(inv: CommandInvocation, all: BackupContext): Promise<void> {
+async function checkRestore(inv: CommandInvocation<VerifyFlags>, all: BackupContext): Promise<void> {
   const { runTestRestore } = await import('../../backup/restore/test-restore.ts');
   const { backup, revision, bytes, durationMs } = await runTestRestore(await parseRestoreSelection(inv, all), all, {
     quotaBytes: inv.flags.int('quota-backend-bytes'),
@@ -91,13 +91,13 @@ async function checkRestore(inv: CommandInvocation, all: BackupContext): Promise
   );
 }
 
-const quotaFlag: FlagSpec = {
+const quotaFlag = {
   name: 'quota-backend-bytes',
   type: 'uint',
   usage: "with --restore: the test member's quota; by default that of the cluster that was backed up",
-};
+} as const satisfies FlagSpec;
 
-function checkUsage({ flags, args }: CommandInvocation): void {
+function checkUsage({ flags, args }: CommandInvocation<VerifyFlags>): void {
   const [hasAge, isRehearsal] = [flags.given('max-age'), flags.bool('restore')];
   if (hasAge && flags.duration('max-age') <= 0) throw badArgsError('--max-age must be positive, such as 10m');
   if (args.length > 0 && (hasAge || isRehearsal))
@@ -109,7 +109,26 @@ function checkUsage({ flags, args }: CommandInvocation): void {
       throw badArgsError(`--${name} requires --restore`);
 }
 
-export const backupVerifyCommand: CommandSpec = {
+const verifyFlags = sortFlagsByName([
+  ...decryptFlags,
+  ...backupSourceFlags,
+  ...backupSelectionFlags,
+  quotaFlag,
+  {
+    name: 'max-age',
+    type: 'duration',
+    value: 'TIME',
+    usage: 'check only that the newest restorable state is at most this old, such as 10m',
+  },
+  {
+    name: 'restore',
+    type: 'bool',
+    usage: 'test a restore: restore to a temporary directory, start a member and write to it',
+  },
+]);
+type VerifyFlags = FlagsOf<typeof verifyFlags>;
+
+export const backupVerifyCommand = defineCommand({
   name: 'verify',
   args: '[name ...]',
   summary: 'Check that backups are intact, recent and restorable',
@@ -124,23 +143,7 @@ export const backupVerifyCommand: CommandSpec = {
     { command: 'backup verify --from=/mnt/backups --max-age=10m', about: 'a cheap check for cron and monitoring' },
     { command: 'backup verify --from=/mnt/backups --restore', about: 'test a restore' },
   ],
-  flags: sortFlagsByName([
-    ...decryptFlags,
-    ...backupSourceFlags,
-    ...backupSelectionFlags,
-    quotaFlag,
-    {
-      name: 'max-age',
-      type: 'duration',
-      value: 'TIME',
-      usage: 'check only that the newest restorable state is at most this old, such as 10m',
-    },
-    {
-      name: 'restore',
-      type: 'bool',
-      usage: 'test a restore: restore to a temporary directory, start a member and write to it',
-    },
-  ]),
+  flags: verifyFlags,
   required: ['from'],
   run: (inv) =>
     withStorage(inv, 'from', async (all) => {
@@ -192,4 +195,4 @@ export const backupVerifyCommand: CommandSpec = {
         throw new backups.BackupError(`no backup is left in ${storage.name}`, undefined, { reason: 'noBackups' });
       return bad === 0 ? 0 : ExitCode.Error;
     }),
-};
+});

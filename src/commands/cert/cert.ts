@@ -1,32 +1,33 @@
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
-import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
+import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import type * as certificates from '../../ops/certificates.ts';
 
 type Certificates = typeof certificates;
 
-const dirFlag: FlagSpec = {
+const dirFlag = {
   name: 'dir',
   type: 'string',
   default: 'pki',
   value: 'DIR',
   usage: 'directory of the CA files and of the issued certificates',
   complete: 'files',
-};
-const forceFlag: FlagSpec = { name: 'force', type: 'bool', usage: 'overwrite existing files' };
+} as const satisfies FlagSpec;
+const forceFlag = { name: 'force', type: 'bool', usage: 'overwrite existing files' } as const satisfies FlagSpec;
 const purposes = ['member', 'client', 'server'] as const;
-const forFlag: FlagSpec = {
+const forFlag = {
   name: 'for',
   type: 'string',
   default: 'member',
   value: 'USE',
   usage: 'certificate usage: member (server and client), client or server',
   complete: purposes,
-};
-const hostFlag = (usage: string): FlagSpec => ({ name: 'host', type: 'strings', value: 'LIST', usage });
+} as const satisfies FlagSpec;
+const hostFlag = (usage: string) =>
+  ({ name: 'host', type: 'strings', value: 'LIST', usage }) as const satisfies FlagSpec;
 
-function parsePurpose(inv: CommandInvocation): (typeof purposes)[number] {
+function parsePurpose(inv: CommandInvocation<FlagsOf<[typeof forFlag]>>): (typeof purposes)[number] {
   const text = inv.flags.string('for');
   const found = purposes.find((p) => p === text);
   if (found === undefined)
@@ -53,7 +54,7 @@ async function withCertificates<T>(work: (c: Certificates) => Promise<T> | T): P
   }
 }
 
-const init: CommandSpec = {
+const init = defineCommand({
   name: 'init',
   args: '',
   summary: 'Create a certificate authority (CA)',
@@ -87,9 +88,9 @@ const init: CommandSpec = {
     );
     reportIssued(format, made);
   },
-};
+});
 
-const issue: CommandSpec = {
+const issue = defineCommand({
   name: 'issue',
   args: '<name>',
   summary: 'Issue a certificate',
@@ -134,7 +135,7 @@ const issue: CommandSpec = {
     );
     reportIssued(format, made);
   },
-};
+});
 
 function reportIssued(format: 'simple' | 'json', made: { certFile: string; keyFile: string; notAfter: Date }): void {
   if (format === 'json')
@@ -144,7 +145,7 @@ function reportIssued(format: 'simple' | 'json', made: { certFile: string; keyFi
   else writeStdout(`${made.certFile}\n${made.keyFile}\nvalid until ${made.notAfter.toISOString().slice(0, 10)}\n`);
 }
 
-const check: CommandSpec = {
+const check = defineCommand({
   name: 'check',
   args: '<certificate> [key]',
   summary: 'Check a certificate for problems',
@@ -204,7 +205,7 @@ const check: CommandSpec = {
     }
     return works ? 0 : 1;
   },
-};
+});
 
 export const certCommand: CommandSpec = {
   name: 'cert',

@@ -33,7 +33,8 @@ export async function clientOptionsFromFlags(flags: ParsedFlags, gatherMs?: numb
   const login = await resolveLogin(flags);
   if (endpoints.length === 0 || (endpoints.length === 1 && endpoints[0] === ''))
     throw new CommandError(ExitCode.BadConnection, 'etcdclient: no available endpoints');
-  const given = (name: string): number | undefined => (flags.int(name) > 0 ? flags.int(name) : undefined);
+  const given = (name: 'max-recv-bytes' | 'max-request-bytes'): number | undefined =>
+    flags.int(name) > 0 ? flags.int(name) : undefined;
   return {
     endpoints: endpoints.map((e) => (e === '' ? unresolvableEndpoint : e)),
     ...login,
@@ -58,7 +59,7 @@ export async function resolveEndpoints(flags: ParsedFlags): Promise<string[]> {
   return flags.strings('endpoints').map((e) => e.trim());
 }
 
-function fileFlag(flags: ParsedFlags, name: string): string {
+function fileFlag(flags: ParsedFlags, name: 'cacert' | 'cert' | 'key'): string {
   const value = flags.string(name);
   if (value === '' && flags.given(name)) throw badArgsError(`empty string is passed to --${name} option`);
   return value;

@@ -23,6 +23,19 @@ export interface FlagSpec {
   readonly complete?: readonly string[] | ServerCompletionKind;
 }
 
+/** The names and types of declared flags, such as `{ prefix: 'bool', rev: 'int' }`. Declare the flags `as const`. */
+export type FlagsOf<Specs extends readonly FlagSpec[]> = {
+  readonly [Spec in Specs[number] as Spec['name']]: Spec['type'];
+};
+
+/** The flags of a command that is not known at compile time. Only for code that iterates over declarations. */
+export type AnyFlags = Readonly<Record<string, FlagType>>;
+
+/** The names of those `Flags` that have the given type. */
+export type FlagName<Flags, Type extends FlagType = FlagType> = {
+  [Name in keyof Flags & string]: [Flags[Name] & Type] extends [never] ? never : Name;
+}[keyof Flags & string];
+
 /** Kinds of values that completion reads from a server. */
 export type ServerCompletionKind = 'keys' | 'members' | 'users' | 'roles' | 'leases' | 'files' | 'contexts';
 

@@ -9,7 +9,7 @@ import { CommandError, ExitCode } from '../process/exit.ts';
 import { protectedContextForEndpoints, protectedContextForFlags, readContexts } from './contexts.ts';
 import type { CommandInvocation } from './invocation.ts';
 import { writeStderr, stdin, writeStdout } from '../process/output.ts';
-import type { FlagSpec } from './spec.ts';
+import type { FlagSpec, FlagsOf } from './spec.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 
 /**
@@ -17,7 +17,7 @@ import type { ActionPreview } from '../../ops/action-preview.ts';
  * `confirmWithPreview` before it acts; `test/integration/commands/protected.test.ts` runs the examples of all commands
  * to find those that do not.
  */
-export const confirmationFlags: readonly FlagSpec[] = [
+export const confirmationFlags = [
   { name: 'dry-run', type: 'bool', usage: 'show what would happen, without changing anything', tsetcdOnly: true },
   {
     name: 'confirm',
@@ -26,7 +26,8 @@ export const confirmationFlags: readonly FlagSpec[] = [
     tsetcdOnly: true,
   },
   { name: 'yes', type: 'bool', usage: 'do not ask for confirmation, even in a protected context', tsetcdOnly: true },
-];
+] as const satisfies readonly FlagSpec[];
+export type ConfirmationFlags = FlagsOf<typeof confirmationFlags>;
 
 export interface ConfirmationOptions {
   readonly weight?: ConfirmationLevel;
@@ -75,7 +76,7 @@ async function findProtectedByMemberUrls(inv: CommandInvocation): Promise<string
  * @throws CommandError if the cluster is protected and the session is not interactive
  */
 export async function requiredConfirmationPrompt(
-  inv: CommandInvocation,
+  inv: CommandInvocation<ConfirmationFlags>,
   { weight = 'usual', at, offline = false }: ConfirmationOptions = {},
 ): Promise<string | undefined> {
   inv.readEnvironment();
@@ -104,7 +105,7 @@ export async function requiredConfirmationPrompt(
  * @returns true if the command should make the change; false for a dry run, or if the user declines
  */
 export async function confirmWithPreview(
-  inv: CommandInvocation,
+  inv: CommandInvocation<ConfirmationFlags>,
   preview: () => Promise<ActionPreview>,
   about: ConfirmationOptions = {},
 ): Promise<boolean> {
@@ -122,7 +123,7 @@ export async function confirmWithPreview(
 }
 
 /** `confirmWithPreview` for a command whose arguments already describe the change. */
-export const confirmAction = (inv: CommandInvocation, action: string): Promise<boolean> =>
+export const confirmAction = (inv: CommandInvocation<ConfirmationFlags>, action: string): Promise<boolean> =>
   confirmWithPreview(inv, () => Promise.resolve({ action }));
 
 /** Prompts on the terminal; resolves with true only for an explicit yes. Connections are kept alive while waiting. */

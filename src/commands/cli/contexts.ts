@@ -9,8 +9,9 @@ import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
-import { FlagError, ParsedFlags } from './flags.ts';
-import type { FlagSpec } from './command-tree.ts';
+import { FlagError } from './flag-errors.ts';
+import { ParsedFlags } from './flags.ts';
+import type { FlagSpec, AnyFlags } from './command-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { isDeletePendingError, permissionBits } from '../../host/platform/file-system.ts';
 import { userDirectory } from '../../host/platform/paths.ts';
@@ -259,7 +260,7 @@ function parseContextFlags(context: CliContext, globals: readonly FlagSpec[]): P
  * @throws CommandError
  */
 export function applyContextToFlags(
-  flags: ParsedFlags,
+  flags: ParsedFlags<AnyFlags>,
   globals: readonly FlagSpec[],
   env: NodeJS.ProcessEnv,
   say: (line: string) => void,
@@ -273,7 +274,7 @@ export function applyContextToFlags(
   const context = all.get(name);
   if (context === undefined)
     throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``, 'unknownContext');
-  const settings = parseContextFlags(context, globals);
+  const settings: ParsedFlags<AnyFlags> = parseContextFlags(context, globals);
   const replaced = [...context.flags.keys()].filter(
     (flag) => flags.given(flag) && flags.typed(flag) !== settings.typed(flag),
   );

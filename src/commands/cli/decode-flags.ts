@@ -7,9 +7,9 @@ import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr } from '../process/output.ts';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import type { ParsedFlags } from './flags.ts';
-import type { FlagSpec } from './command-tree.ts';
+import type { FlagSpec, FlagsOf } from './command-tree.ts';
 
-export const decodeFlags: readonly FlagSpec[] = [
+export const decodeFlags = [
   {
     name: 'decode',
     type: 'string',
@@ -33,10 +33,13 @@ export const decodeFlags: readonly FlagSpec[] = [
     usage: 'message type in the .proto file, if it defines several',
     tsetcdOnly: true,
   },
-];
+] as const satisfies readonly FlagSpec[];
+export type DecodeFlags = FlagsOf<typeof decodeFlags>;
 
 /** The decoder selected by the flags; undefined without one. @throws CommandError */
-export async function valueDecoderFromFlags(flags: ParsedFlags): Promise<ValueDecoder | undefined> {
+export async function valueDecoderFromFlags(
+  flags: ParsedFlags<Partial<DecodeFlags>>,
+): Promise<ValueDecoder | undefined> {
   if (!decodeFlags.some(({ name }) => flags.given(name))) return undefined;
   const file = flags.string('proto-file');
   const form = flags.string('decode') || 'proto';
@@ -62,7 +65,7 @@ export async function valueDecoderFromFlags(flags: ParsedFlags): Promise<ValueDe
  * undefined so that the value is shown unchanged. It prints a hint at the first such value.
  */
 export async function displayDecoderFromFlags(
-  flags: ParsedFlags,
+  flags: ParsedFlags<Partial<DecodeFlags>>,
 ): Promise<((value: Uint8Array) => DecodedValue | undefined) | undefined> {
   const decode = await valueDecoderFromFlags(flags);
   if (decode === undefined) return undefined;

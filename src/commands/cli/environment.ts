@@ -1,8 +1,9 @@
 /** Reads the `ETCDCTL_*` variables. Each global flag has one; setting both the flag and its variable is an error. */
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { FlagError, type ParsedFlags } from './flags.ts';
+import { FlagError } from './flag-errors.ts';
+import type { ParsedFlags } from './flags.ts';
 import { formatToolLogLine } from '../process/log-line.ts';
-import type { FlagSpec } from './command-tree.ts';
+import type { FlagSpec, AnyFlags } from './command-tree.ts';
 
 export function envVariableForFlag(flag: string): string {
   return `ETCDCTL_${flag.toUpperCase().replaceAll('-', '_')}`;
@@ -16,7 +17,7 @@ const nonFlagVariables = new Set(['ETCDCTL_WATCH_KEY', 'ETCDCTL_WATCH_RANGE_END'
  * @throws CommandError when a flag and its variable are both given, even with the same value
  */
 export function applyEnvironmentToFlags(
-  flags: ParsedFlags,
+  flags: ParsedFlags<AnyFlags>,
   inherited: readonly FlagSpec[],
   env: NodeJS.ProcessEnv,
   warn: (line: string) => void,

@@ -9,22 +9,10 @@ import {
   parseUint64,
 } from '../../base/text/go-numbers.ts';
 import { quote } from '../../base/text/quote.ts';
-import type { FlagSpec, FlagType } from './command-tree.ts';
-
-/** An invalid command line. */
-export class FlagError extends Error {}
-
-export class UnknownFlagError extends FlagError {
-  readonly flag: string;
-
-  constructor(flag: string) {
-    super(`unknown flag: --${flag}`);
-    this.flag = flag;
-  }
-}
-
-/** `--help` or `-h` was given, and the command has no flag of that name. */
-export class HelpRequested extends Error {}
+import type { FlagSpec, FlagType, FlagName } from './command-tree.ts';
+import { FlagError, HelpRequested } from './flag-errors.ts';
+import { FlagParser } from './flag-parser.ts';
+import type { GlobalFlags } from './globals.ts';
 
 type Value = boolean | string | readonly string[] | bigint | number;
 
@@ -86,9 +74,10 @@ export interface AppliedContext {
 }
 
 /** The values of a command's flags: the given ones, otherwise defaults. */
-export class ParsedFlags {
+export class ParsedFlags<out Flags = GlobalFlags> {
+  /** Exists only at compile time, so that a function cannot be given fewer flags than it reads. */
+  declare readonly declared: Flags;
   readonly specs: ReadonlyMap<string, FlagSpec>;
-  readonly #short = new Map<string, FlagSpec>();
   readonly #values = new Map<string, Value>();
   readonly #changed = new Set<string>();
   readonly #typed = new Map<string, string>();
@@ -96,18 +85,13 @@ export class ParsedFlags {
   readonly args: string[] = [];
   /** The number of arguments before `--`; -1 without it. */
   argsBeforeDash = -1;
-  /** The position in `argv` of the word that was parsed last. After a `FlagError`, that is the invalid flag. */
+  /** After a `FlagError`, the position of the invalid flag in `argv`. */
   lastWordIndex = -1;
   /** The context (a saved set of connection flags) that supplied some of the values, if any. */
   context: AppliedContext | undefined;
 
   constructor(specs: Iterable<FlagSpec>) {
-    const byName = new Map<string, FlagSpec>();
-    for (const spec of specs) {
-      byName.set(spec.name, spec);
-      if (spec.short !== undefined) this.#short.set(spec.short, spec);
-    }
-    this.specs = byName;
+    this.specs = new Map([...specs].map((spec) => [spec.name, spec]));
   }
 
   /** Whether the flag may be given without a value. */
@@ -117,53 +101,17 @@ export class ParsedFlags {
 
   /** @throws FlagError, HelpRequested */
   parse(argv: readonly string[]): void {
-    const rest = [...argv];
-    for (let s = rest.shift(); s !== undefined; s = rest.shift()) {
-      this.lastWordIndex = argv.length - rest.length - 1;
-      if (s.length < 2 || !s.startsWith('-')) this.args.push(s);
-      else if (s === '--') {
+    const parser = new FlagParser(argv, this.specs, (spec, text) => this.set(spec, text));
+    try {
+      const afterDash = parser.parse((arg) => this.args.push(arg));
+      if (afterDash !== undefined) {
         this.argsBeforeDash = this.args.length;
-        this.args.push(...rest);
-        break;
-      } else if (s.startsWith('--')) this.#parseLongFlag(s, rest);
-      else this.#parseShortFlags(s.slice(1), rest);
-    }
-    if (this.given('help') && this.bool('help')) throw new HelpRequested();
-  }
-
-  #parseLongFlag(s: string, rest: string[]): void {
-    const body = s.slice(2);
-    if (body.startsWith('-') || body.startsWith('=')) throw new FlagError(`bad flag syntax: ${s}`);
-    const cut = body.indexOf('=');
-    const name = cut < 0 ? body : body.slice(0, cut);
-    const spec = this.specs.get(name);
-    if (spec === undefined) throw name === 'help' ? new HelpRequested() : new UnknownFlagError(name);
-    if (cut >= 0) this.set(spec, body.slice(cut + 1));
-    else if (ParsedFlags.takesNoValue(spec)) this.set(spec, 'true');
-    else {
-      const value = rest.shift();
-      if (value === undefined) throw new FlagError(`flag needs an argument: ${s}`);
-      this.set(spec, value);
-    }
-  }
-
-  #parseShortFlags(letters: string, rest: string[]): void {
-    for (let left = letters; left !== '';) {
-      const letter = left.charAt(0);
-      const spec = this.#short.get(letter);
-      if (spec === undefined)
-        throw letter === 'h' ? new HelpRequested() : new FlagError(`unknown shorthand flag: '${letter}' in -${left}`);
-      if (left.length > 2 && left.charAt(1) === '=') return this.set(spec, left.slice(2));
-      if (ParsedFlags.takesNoValue(spec)) {
-        this.set(spec, 'true');
-        left = left.slice(1);
-        continue;
+        this.args.push(...afterDash);
       }
-      if (left.length > 1) return this.set(spec, left.slice(1));
-      const value = rest.shift();
-      if (value === undefined) throw new FlagError(`flag needs an argument: '${letter}' in -${left}`);
-      return this.set(spec, value);
+    } finally {
+      this.lastWordIndex = parser.wordIndex;
     }
+    if (this.#values.get('help') === true) throw new HelpRequested();
   }
 
   /** Parses and sets a flag's value. @throws FlagError */
@@ -178,16 +126,16 @@ export class ParsedFlags {
     }
     // Repeating a list flag appends to the list.
     if (spec.type === 'strings' && this.#changed.has(spec.name))
-      value = [...this.strings(spec.name), ...(value as string[])];
+      value = [...(this.#get(spec.name) as string[]), ...(value as string[])];
     this.#values.set(spec.name, value);
     this.#changed.add(spec.name);
     this.#typed.set(spec.name, spec.type === 'strings' ? (value as string[]).join(',') : text);
   }
 
   /** Copies a flag's value from another set, if it was given there. */
-  take(name: string, from: ParsedFlags): void {
+  take(name: string, from: ParsedFlags<object>): void {
     const value = from.#values.get(name);
-    if (!from.given(name) || value === undefined) return;
+    if (!from.#changed.has(name) || value === undefined) return;
     this.#values.set(name, value);
     this.#changed.add(name);
   }
@@ -197,12 +145,12 @@ export class ParsedFlags {
   }
 
   /** Whether the flag was given on the command line or by its variable. */
-  given(name: string): boolean {
+  given<F>(this: ParsedFlags<F>, name: FlagName<F>): boolean {
     return this.#changed.has(name);
   }
 
   /** The value as it was typed. */
-  typed(name: string): string {
+  typed<F>(this: ParsedFlags<F>, name: FlagName<F>): string {
     return this.#typed.get(name) ?? '';
   }
 
@@ -216,29 +164,29 @@ export class ParsedFlags {
     return value;
   }
 
-  bool(name: string): boolean {
+  bool<F>(this: ParsedFlags<F>, name: FlagName<F, 'bool'>): boolean {
     return this.specs.has(name) && this.#get(name) === true;
   }
 
-  string(name: string): string {
+  string<F>(this: ParsedFlags<F>, name: FlagName<F, 'string'>): string {
     return this.#get(name) as string;
   }
 
-  strings(name: string): readonly string[] {
+  strings<F>(this: ParsedFlags<F>, name: FlagName<F, 'strings'>): readonly string[] {
     return this.#get(name) as readonly string[];
   }
 
-  bigint(name: string): bigint {
+  bigint<F>(this: ParsedFlags<F>, name: FlagName<F, 'int' | 'uint' | 'seconds'>): bigint {
     return this.#get(name) as bigint;
   }
 
   /** An int or uint as a number, clamped to the safe integer range. */
-  int(name: string): number {
+  int<F>(this: ParsedFlags<F>, name: FlagName<F, 'int' | 'uint' | 'seconds'>): number {
     return counter(this.#get(name) as bigint);
   }
 
   /** A duration in milliseconds. */
-  duration(name: string): number {
+  duration<F>(this: ParsedFlags<F>, name: FlagName<F, 'duration'>): number {
     return this.#get(name) as number;
   }
 }

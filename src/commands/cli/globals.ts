@@ -1,7 +1,7 @@
 /** The global flags of all client commands. */
-import type { FlagSpec } from './spec.ts';
+import type { FlagsOf, FlagSpec } from './command-tree.ts';
 
-export const globalFlags: readonly FlagSpec[] = [
+export const globalFlags = [
   {
     name: 'auth-jwt-token',
     type: 'string',
@@ -70,13 +70,13 @@ export const globalFlags: readonly FlagSpec[] = [
     usage: 'output format: fields, json, protobuf, simple or table',
     complete: ['simple', 'json', 'fields', 'table', 'protobuf'],
   },
-];
+] as const satisfies readonly FlagSpec[];
 
 /** All output formats, including those that etcdctl does not have. */
 const allOutputFormats = ['simple', 'json', 'fields', 'table', 'protobuf', 'csv', 'grid', 'jsonl', 'yaml'];
 
 /** Flags that only tsetcd has; rejected when invoked as etcdctl or etcdutl. */
-const tsetcdOnlyGlobalFlags: readonly FlagSpec[] = [
+const tsetcdOnlyGlobalFlags = [
   {
     name: 'context',
     type: 'string',
@@ -125,10 +125,12 @@ const tsetcdOnlyGlobalFlags: readonly FlagSpec[] = [
       'in JSON, print keys and values as text if they are valid UTF-8; others also get a field such as value_base64',
     tsetcdOnly: true,
   },
-];
+] as const satisfies readonly FlagSpec[];
+
+export type GlobalFlags = FlagsOf<typeof globalFlags> & FlagsOf<typeof tsetcdOnlyGlobalFlags>;
 
 /** All global flags of tsetcd. */
-export const allGlobalFlags: readonly FlagSpec[] = [
+export const allGlobalFlags = [
   ...globalFlags.map((flag) =>
     flag.name === 'write-out'
       ? {
@@ -139,14 +141,14 @@ export const allGlobalFlags: readonly FlagSpec[] = [
       : flag,
   ),
   ...tsetcdOnlyGlobalFlags,
-];
+] as const satisfies readonly FlagSpec[];
 
 /** `--consistency`, for commands that read. */
-export const consistencyFlag: FlagSpec = {
+export const consistencyFlag = {
   name: 'consistency',
   type: 'string',
   default: 'l',
   value: 'l|s',
   usage: 'l: linearizable; s: serializable, served by one member and possibly stale',
   complete: ['l', 's'],
-};
+} as const satisfies FlagSpec;

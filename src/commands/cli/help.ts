@@ -39,10 +39,7 @@ class TreeHelp extends Help {
   }
 }
 
-/**
- * Converts commands to commander's format: names, arguments, flags and summaries. Commander does
- * not parse the command line.
- */
+/** Converts commands to commander's format: names, arguments, flags and summaries. */
 export function toCommanderCommand(program: Pick<CliProgram, 'name'>, spec: CommandSpec, name: string): Command {
   const command = new Command(name)
     .summary(spec.summary)

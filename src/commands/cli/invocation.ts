@@ -18,8 +18,9 @@ import type { ParsedFlags } from './flags.ts';
 import { badArgsError } from '../process/exit.ts';
 import { writeStderr } from '../process/output.ts';
 import { printWithPager, resolvePagerCommand } from '../process/pager.ts';
-import type { FlagSpec, CommandNode, CommandNodePath } from './command-tree.ts';
+import type { FlagSpec, CommandNode, CommandNodePath, AnyFlags } from './command-tree.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
+import type { GlobalFlags } from './globals.ts';
 
 export interface CliProgram {
   /** The name by which the program was called: `tsetcd` or `etcdctl`. */
@@ -53,10 +54,13 @@ const connectionFlags: readonly (readonly string[])[] = [
   ['context'],
 ];
 
-export class CommandInvocation {
+/** `Flags` are the flags that may be read besides the global ones; see `FlagsOf`. */
+export class CommandInvocation<Flags = object> {
   readonly program: CliProgram;
   readonly path: CommandNodePath<CommandInvocation>;
-  readonly flags: ParsedFlags;
+  readonly flags: ParsedFlags<GlobalFlags & Flags>;
+  /** The same flags, for the code here that serves all commands. */
+  readonly #flags: ParsedFlags<GlobalFlags & AnyFlags>;
   /** Positional arguments. */
   readonly args: readonly string[];
   #settled = false;
@@ -65,12 +69,13 @@ export class CommandInvocation {
   #client: Client | undefined;
   #printer: Printer | undefined;
 
-  constructor(program: CliProgram, path: CommandNodePath<CommandInvocation>, flags: ParsedFlags) {
+  constructor(program: CliProgram, path: CommandNodePath<CommandInvocation>, flags: ParsedFlags<GlobalFlags & Flags>) {
     this.program = program;
     this.path = path;
     this.flags = flags;
+    this.#flags = flags as ParsedFlags;
     this.args = flags.args;
-    this.#own = [...flags.specs.keys()].filter((name) => flags.given(name));
+    this.#own = [...flags.specs.keys()].filter((name) => this.#flags.given(name));
   }
 
   get programName(): string {
@@ -99,24 +104,24 @@ export class CommandInvocation {
     const { env } = this.program;
     const shell = this.#shell;
     if (shell === undefined) {
-      applyEnvironmentToFlags(this.flags, inherited, env, writeStderr);
+      applyEnvironmentToFlags(this.#flags, inherited, env, writeStderr);
       this.#applyContext();
     } else {
       // Read only the variables for the parent commands' flags. The shell has already read those for the global flags,
       // and reported any problems.
       const variables = group.map((spec) => envVariableForFlag(spec.name));
       applyEnvironmentToFlags(
-        this.flags,
+        this.#flags,
         group,
         Object.fromEntries(variables.map((name) => [name, env[name]])),
         writeStderr,
       );
       this.#inherit(shell.flags);
     }
-    if (this.flags.bool('debug'))
+    if (this.#flags.bool('debug'))
       for (const spec of [...inherited].sort((a, b) => (a.name < b.name ? -1 : 1)))
         writeStderr(
-          `${envVariableForFlag(spec.name)}=${spec.type === 'strings' ? `[${this.flags.strings(spec.name).join(' ')}]` : this.#flagText(spec)}\n`,
+          `${envVariableForFlag(spec.name)}=${spec.type === 'strings' ? `[${this.#flags.strings(spec.name).join(' ')}]` : this.#flagText(spec)}\n`,
         );
   }
 
@@ -129,11 +134,11 @@ export class CommandInvocation {
   }
 
   #applyContext(): void {
-    if (!this.flags.has('context')) return;
+    if (!this.#flags.has('context')) return;
     // Warn when flags or variables override a context's settings. If the context was selected by name, always warn. If
     // it is just the default context, warn only on a terminal, since many scripts are unaware of contexts.
-    const named = this.flags.given('context') || (this.program.env['TSETCD_CONTEXT'] ?? '') !== '';
-    applyContextToFlags(this.flags, this.program.globals, this.program.env, (line) => {
+    const named = this.#flags.given('context') || (this.program.env['TSETCD_CONTEXT'] ?? '') !== '';
+    applyContextToFlags(this.#flags, this.program.globals, this.program.env, (line) => {
       if (named || process.stderr.isTTY === true) writeStderr(line);
     });
   }
@@ -142,25 +147,25 @@ export class CommandInvocation {
   #inherit(from: ParsedFlags): void {
     for (const { name } of this.program.globals) {
       const together = connectionFlags.find((row) => row.includes(name)) ?? [name];
-      if (!this.#own.some((given) => together.includes(given))) this.flags.take(name, from);
+      if (!this.#own.some((given) => together.includes(given))) this.#flags.take(name, from);
     }
-    if (!this.#own.includes('endpoints')) this.flags.context = from.context;
+    if (!this.#own.includes('endpoints')) this.#flags.context = from.context;
   }
 
   #flagText(spec: FlagSpec): string {
     switch (spec.type) {
       case 'bool':
-        return String(this.flags.bool(spec.name));
+        return String(this.#flags.bool(spec.name));
       case 'int':
       case 'uint':
       case 'seconds':
-        return String(this.flags.bigint(spec.name));
+        return String(this.#flags.bigint(spec.name));
       case 'duration':
-        return `${this.flags.duration(spec.name)}ms`;
+        return `${this.#flags.duration(spec.name)}ms`;
       case 'strings':
-        return this.flags.strings(spec.name).join(',');
+        return this.#flags.strings(spec.name).join(',');
       case 'string':
-        return spec.name === 'password' ? '***' : this.flags.string(spec.name);
+        return spec.name === 'password' ? '***' : this.#flags.string(spec.name);
     }
   }
 
@@ -183,7 +188,7 @@ export class CommandInvocation {
         await this.printer();
         return (this.#client = shell.client);
       }
-      const options = await clientOptionsFromFlags(this.flags);
+      const options = await clientOptionsFromFlags(this.#flags);
       // Check the output format before anything is sent.
       await this.printer();
       this.#client = await this.within(new Client(options));
@@ -194,7 +199,7 @@ export class CommandInvocation {
 
   /** The prefix of `--namespace`; empty without one. Call `readEnvironment` first. */
   get namespace(): Uint8Array {
-    return argumentToBytes(this.flags.has('namespace') ? this.flags.string('namespace') : '');
+    return argumentToBytes(this.#flags.has('namespace') ? this.#flags.string('namespace') : '');
   }
 
   /** Applies `--namespace` to a client. */
@@ -208,7 +213,7 @@ export class CommandInvocation {
   /** @throws CommandError for an unknown format */
   async printer(): Promise<Printer> {
     this.readEnvironment();
-    const { flags } = this;
+    const flags = this.#flags;
     const options = {
       hex: flags.bool('hex'),
       valueOnly: flags.bool('print-value-only'),
@@ -227,7 +232,7 @@ export class CommandInvocation {
       text,
       resolvePagerCommand({
         env,
-        wanted: this.isTsetcd && !this.flags.bool('no-pager') && this.program.shell === undefined,
+        wanted: this.isTsetcd && !this.#flags.bool('no-pager') && this.program.shell === undefined,
       }),
       env,
     );
@@ -250,7 +255,7 @@ export class CommandInvocation {
   async #login(client: Client, wanted: boolean): Promise<void> {
     if (!wanted) return;
     try {
-      await client.connection.login(this.flags.duration('dial-timeout') + this.commandTimeoutMs);
+      await client.connection.login(this.#flags.duration('dial-timeout') + this.commandTimeoutMs);
     } catch (error) {
       throw rpcErrorToCommandError(error, 2);
     }
@@ -258,7 +263,7 @@ export class CommandInvocation {
 
   /** The value of `--command-timeout`, ms. With 0 or less, calls time out immediately. */
   get commandTimeoutMs(): number {
-    return this.flags.duration('command-timeout');
+    return this.#flags.duration('command-timeout');
   }
 
   /** Sends a call with `--command-timeout`. @throws CommandError with exit code 1 */

@@ -3,10 +3,11 @@ import { makePrinter, type Printer } from '../printers/printer.ts';
 import { badArgsError } from '../process/exit.ts';
 import { decodeFlags, displayDecoderFromFlags } from './decode-flags.ts';
 import type { ParsedFlags } from './flags.ts';
-import type { FlagSpec } from './command-tree.ts';
+import type { FlagSpec, FlagsOf } from './command-tree.ts';
 import type { PrintOptions } from '../printers/print-options.ts';
+import type { GlobalFlags } from './globals.ts';
 
-export const outputFlags: readonly FlagSpec[] = [
+export const outputFlags = [
   ...decodeFlags,
   {
     name: 'columns',
@@ -32,16 +33,18 @@ export const outputFlags: readonly FlagSpec[] = [
       'Go template to apply to the JSON response: {{range .kvs}}{{.key}}{{end}}, if, with, variables, printf, json and others; every command accepts -w template=TEXT',
     tsetcdOnly: true,
   },
-];
+] as const satisfies readonly FlagSpec[];
+
+type OutputFlags = GlobalFlags & Partial<FlagsOf<typeof outputFlags>>;
 
 /** Whether the command has the output flags, and one was given. */
-export const hasOutputFlag = (flags: ParsedFlags): boolean =>
+export const hasOutputFlag = (flags: ParsedFlags<OutputFlags>): boolean =>
   flags.has('columns') && outputFlags.some(({ name }) => flags.given(name));
 
 /** The printer for `--write-out` and the output flags. @throws CommandError */
-export async function choosePrinter(flags: ParsedFlags, options: PrintOptions): Promise<Printer> {
+export async function choosePrinter(flags: ParsedFlags<OutputFlags>, options: PrintOptions): Promise<Printer> {
   if (!hasOutputFlag(flags)) return makePrinter(flags.string('write-out'), options, flags.has('utf8'));
-  const [rendering, another] = ['jsonpath', 'template'].filter((name) => flags.given(name));
+  const [rendering, another] = (['jsonpath', 'template'] as const).filter((name) => flags.given(name));
   if (another !== undefined) throw badArgsError('--jsonpath and --template cannot be given together');
   const format = rendering === undefined ? flags.string('write-out') : `${rendering}=${flags.string(rendering)}`;
   const columns = flags.strings('columns');

@@ -6,12 +6,14 @@ import { isatty } from 'node:tty';
 import { ExitCode, exitCodeFor } from '../process/exit.ts';
 import { editDistance } from '../../base/text/edit-distance.ts';
 import { findCommand, flagsForCommand, suggestCommandNames, UnknownCommand } from './find-command.ts';
-import { FlagError, ParsedFlags, HelpRequested, UnknownFlagError } from './flags.ts';
+import { FlagError, HelpRequested, UnknownFlagError } from './flag-errors.ts';
+import { ParsedFlags } from './flags.ts';
 import { CommandInvocation, type CliProgram } from './invocation.ts';
 import { drainStdout, setControlEscaping, writeStderr, writeStdout } from '../process/output.ts';
 import { rpcErrorToCommandError } from './rpc-failure.ts';
 import { formatCommandPath, type CommandPath, type FlagSpec, type CommandSpec } from './spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import type { AnyFlags } from './command-tree.ts';
 
 /** Command names from similar programs, mapped to the tsetcd equivalent. */
 const foreignCommandAliases: Readonly<Partial<Record<string, string>>> = {
@@ -144,7 +146,7 @@ function suggest(program: CliProgram, names: readonly string[]): void {
   if (names.length > 0) printHint(program, `did you mean ${names.join(' or ')}?`);
 }
 
-function describeArgumentError(path: CommandPath, flags: ParsedFlags, program: string): string | undefined {
+function describeArgumentError(path: CommandPath, flags: ParsedFlags<AnyFlags>, program: string): string | undefined {
   const { spec } = path;
   if (spec.argCount !== undefined && flags.args.length !== spec.argCount)
     return `accepts ${spec.argCount} arg(s), received ${flags.args.length}`;

@@ -3,12 +3,23 @@
  * function that runs it.
  */
 import type { CommandInvocation } from './invocation.ts';
-import type { CommandNode, CommandNodePath } from './command-tree.ts';
+import type { CommandNode, CommandNodePath, FlagsOf, FlagSpec } from './command-tree.ts';
 
 /** In a `FlagSpec`, the type `seconds` accepts a number or a duration such as `5m`. */
-export type { CommandExample, FlagSpec, ServerCompletionKind } from './command-tree.ts';
+export type { CommandExample, FlagName, FlagsOf, FlagSpec, ServerCompletionKind } from './command-tree.ts';
 export type CommandSpec = CommandNode<CommandInvocation>;
 export type CommandPath = CommandNodePath<CommandInvocation>;
+
+interface CommandDefinition<Specs extends readonly FlagSpec[]> extends Omit<CommandSpec, 'run'> {
+  readonly flags: Specs;
+  readonly required?: readonly NoInfer<Specs>[number]['name'][];
+  readonly run: (inv: CommandInvocation<FlagsOf<NoInfer<Specs>>>) => Promise<number | void> | number | void;
+}
+
+/** Declares a command with flags. Reading an undeclared flag in `run`, or one of another type, does not compile. */
+export function defineCommand<const Specs extends readonly FlagSpec[]>(command: CommandDefinition<Specs>): CommandSpec {
+  return command as CommandSpec;
+}
 
 /** The full name of a command, such as `etcdctl lease grant`, beginning with the program's name. */
 export function formatCommandPath(program: string, path: CommandPath): string {

@@ -6,14 +6,14 @@ import { reportUnreachableEndpoint } from '../cli/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { parseEndpoint } from '../../client/options.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { rejectEmptyEndpoint, createEndpointClient, resolveTargetEndpoints } from './each-endpoint.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 
-export const defragCommand: CommandSpec = {
+export const defragCommand = defineCommand({
   name: 'defrag',
   args: '',
   group: 'Cluster maintenance commands',
@@ -88,7 +88,7 @@ export const defragCommand: CommandSpec = {
     }
     return failures === 0 ? 0 : ExitCode.Error;
   },
-};
+});
 
 /** Whether a member that does not answer calls is running. etcd serves its metrics even while it defragments. */
 async function isMemberRunning(inv: CommandInvocation, endpoint: string): Promise<boolean> {

@@ -2,7 +2,7 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { clientOptionsFromFlags, resolveEndpoints, unresolvableEndpoint } from '../cli/client-options.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { writeStdout } from '../process/output.ts';
 import type { DoctorFinding, FindingSeverity } from '../../ops/doctor/rule-context.ts';
@@ -22,7 +22,7 @@ const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = {
 /** Timeout of one probe, ms, unless --command-timeout is shorter. */
 const probeTimeoutMsMax = 3_000;
 
-export const doctorCommand: CommandSpec = {
+export const doctorCommand = defineCommand({
   name: 'doctor',
   args: '',
   group: 'Cluster maintenance commands',
@@ -62,9 +62,12 @@ export const doctorCommand: CommandSpec = {
     writeStdout(format === 'json' ? `${JSON.stringify(report)}\n` : formatReport(report));
     return report.verdict === 'warning' && failOn === 'critical' ? exitCodes.healthy : exitCodes[report.verdict];
   },
-};
+});
 
-async function examine(inv: CommandInvocation, typed: ReturnType<typeof captureConnectionArgs>): Promise<DoctorReport> {
+async function examine(
+  inv: CommandInvocation<{ deep: 'bool' }>,
+  typed: ReturnType<typeof captureConnectionArgs>,
+): Promise<DoctorReport> {
   const [{ collectFacts }, { diagnoseCluster }, { lookup }] = await Promise.all([
     import('../../ops/doctor/collect-facts.ts'),
     import('../../ops/doctor/diagnose.ts'),

@@ -4,7 +4,7 @@ import { confirmationFlags, confirmAction } from '../cli/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 
 async function requestDowngrade(inv: CommandInvocation, name: string, action: Action, version: string): Promise<void> {
   const response = await inv.call(Maintenance.downgrade, { action, version });
@@ -35,7 +35,7 @@ export const downgradeCommand: CommandSpec = {
     'Prepares a cluster for the previous minor version: run validate, then enable, then restart the members with the older version one at a time.',
   ],
   commands: [
-    {
+    defineCommand({
       name: 'cancel',
       args: '',
       summary: 'Abort a downgrade',
@@ -49,8 +49,8 @@ export const downgradeCommand: CommandSpec = {
         if (await confirmAction(inv, 'cancel the downgrade in progress'))
           await requestDowngrade(inv, 'cancel', Action.CANCEL, '');
       },
-    },
-    {
+    }),
+    defineCommand({
       name: 'enable',
       args: '<TARGET_VERSION>',
       summary: 'Start a downgrade',
@@ -65,7 +65,7 @@ export const downgradeCommand: CommandSpec = {
         if (await confirmAction(inv, `prepare the cluster for members of version ${version}`))
           await requestDowngrade(inv, 'enable', Action.ENABLE, version);
       },
-    },
+    }),
     {
       name: 'validate',
       args: '<TARGET_VERSION>',

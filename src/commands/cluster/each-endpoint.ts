@@ -16,7 +16,7 @@ import { formatRpcError } from '../../client/rpc-error-text.ts';
  * Returns the given endpoints, or with `--cluster` the client URLs of all members.
  * @throws CommandError if the members cannot be listed. The exit code is 1 even if the cause is a rejected login
  */
-export async function resolveTargetEndpoints(inv: CommandInvocation): Promise<readonly string[]> {
+export async function resolveTargetEndpoints(inv: CommandInvocation<{ cluster?: 'bool' }>): Promise<readonly string[]> {
   inv.readEnvironment();
   if (!inv.flags.bool('cluster')) return resolveEndpoints(inv.flags);
   try {

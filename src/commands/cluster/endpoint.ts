@@ -8,7 +8,7 @@ import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import { reportUnreachableEndpoint } from '../cli/explain-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 import type { EndpointHealth, ResponsesByKind } from '../printers/response-kinds.ts';
 import {
   queryEachEndpoint,
@@ -126,7 +126,7 @@ const status: CommandSpec = {
   },
 };
 
-const hashkv: CommandSpec = {
+const hashkv = defineCommand({
   name: 'hashkv',
   args: '',
   summary: 'Show the key-value hash of endpoints',
@@ -151,7 +151,7 @@ const hashkv: CommandSpec = {
     inv.print('endpointHashKv', list);
     if (failure !== undefined) throw failure;
   },
-};
+});
 
 export const endpointCommand: CommandSpec = {
   name: 'endpoint',

@@ -7,12 +7,12 @@ import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
 import { isTimeoutOrUnavailable, findRpcErrorCause } from '../../bulk/txn-splitter.ts';
 import { faultTolerance, type QuorumParticipant } from '../../client/health/fault-tolerance.ts';
 import { type MemberHealth, canCountOnForQuorum } from '../../client/health/presence.ts';
-import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
+import { confirmationFlags, confirmWithPreview, type ConfirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
-import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
+import { type CommandSpec, type FlagSpec, defineCommand } from '../cli/spec.ts';
 import { type ResponseWithMessage, responseWithMessage } from '../printers/response-kinds.ts';
 import { mapNumberParseError, parseUint64 } from '../../base/text/go-numbers.ts';
 import { quote } from '../../base/text/quote.ts';
@@ -93,7 +93,7 @@ interface ClaimedMemberIdentity {
  * @throws CommandError
  */
 function checkDryRun(
-  inv: CommandInvocation,
+  inv: CommandInvocation<ConfirmationFlags>,
   members: readonly Member[],
   { id, peerURLs = [] }: ClaimedMemberIdentity = {},
 ): void {
@@ -127,7 +127,7 @@ function notListed(error: unknown): CommandError {
  * the change. Without a prompt, the fault tolerance is shown only on a terminal, and only if it decreases.
  */
 async function confirmMembershipChange(
-  inv: CommandInvocation,
+  inv: CommandInvocation<ConfirmationFlags>,
   { action, items, toleranceChange, advice = () => '', claims, asksIfStops, check }: MembershipChange,
 ): Promise<boolean> {
   const survey = async (): Promise<{
@@ -180,14 +180,14 @@ async function confirmMembershipChange(
 const withNewVoter = (present: readonly QuorumParticipant[]): FaultToleranceChange =>
   computeFaultToleranceChange(present, [...present, { learner: false, takesPart: false }], 'until the new member runs');
 
-const peerUrls: FlagSpec = {
+const peerUrls = {
   name: 'peer-urls',
   type: 'string',
   value: 'URLS',
   usage: 'peer URLs of the member, separated by commas',
-};
+} as const satisfies FlagSpec;
 
-const add: CommandSpec = {
+const add = defineCommand({
   name: 'add',
   args: '<name>',
   summary: 'Add a member',
@@ -242,9 +242,9 @@ const add: CommandSpec = {
         `ETCD_INITIAL_ADVERTISE_PEER_URLS=${quote(urls)}\nETCD_INITIAL_CLUSTER_STATE="existing"\n`,
     );
   },
-};
+});
 
-const list: CommandSpec = {
+const list = defineCommand({
   name: 'list',
   args: '',
   summary: 'List the members',
@@ -263,7 +263,7 @@ const list: CommandSpec = {
       throw new CommandError(ExitCode.BadFeature, 'unknown consistency flag "l"');
     inv.print('memberList', await inv.call(Cluster.memberList, { linearizable: consistency === 'l' }));
   },
-};
+});
 
 /** How far a learner lags behind its leader, as text. */
 async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<string> {
@@ -298,7 +298,7 @@ async function describeLearnerLag(inv: CommandInvocation, id: bigint): Promise<s
  * which hides the learner's state, unless `--yes` confirms that the learner is running.
  * @throws CommandError if the promotion is refused
  */
-async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<void> {
+async function checkLearnerRunning(inv: CommandInvocation<ConfirmationFlags>, id: bigint): Promise<void> {
   const { members, header } = await listMembers(clusterAccess(inv));
   if (isGrpcProxyMemberList(members)) {
     if (inv.flags.bool('yes')) return;
@@ -333,7 +333,7 @@ async function checkLearnerRunning(inv: CommandInvocation, id: bigint): Promise<
   );
 }
 
-const promote: CommandSpec = {
+const promote = defineCommand({
   name: 'promote',
   args: '<memberID>',
   summary: 'Promote a learner to a voting member',
@@ -366,7 +366,7 @@ const promote: CommandSpec = {
     });
     reportMemberChange(inv, `${pad16(id)} promoted in`, response, 'MemberPromoteResponse');
   },
-};
+});
 
 /**
  * Refuses a removal that would lose quorum, after which no member could be added either. The cluster's own check misses
@@ -386,7 +386,7 @@ function checkQuorumRemains(present: readonly MemberHealth[], id: bigint): void 
   );
 }
 
-const remove: CommandSpec = {
+const remove = defineCommand({
   name: 'remove',
   args: '<memberID>',
   summary: 'Remove a member',
@@ -432,9 +432,9 @@ const remove: CommandSpec = {
     });
     reportMemberChange(inv, `${pad16(id)} removed from`, response, 'MemberRemoveResponse');
   },
-};
+});
 
-const update: CommandSpec = {
+const update = defineCommand({
   name: 'update',
   args: '<memberID>',
   summary: 'Change the peer URLs of a member',
@@ -463,7 +463,7 @@ const update: CommandSpec = {
     const response = await inv.call(Cluster.memberUpdate, { ID: id, peerURLs });
     reportMemberChange(inv, `${pad16(id)} updated in`, response, 'MemberUpdateResponse');
   },
-};
+});
 
 export const memberCommand: CommandSpec = {
   name: 'member',

@@ -1,5 +1,5 @@
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import { checkPeerUrls } from './peer-urls.ts';
@@ -7,7 +7,7 @@ import { Replacement } from '../../ops/replace/replacement.ts';
 import { clusterAccess, createReporter } from './engine-access.ts';
 import { processClock } from '../../host/process-clock.ts';
 
-export const clusterReplaceCommand: CommandSpec = {
+export const clusterReplaceCommand = defineCommand({
   name: 'replace',
   args: '<old>',
   tsetcdOnly: true,
@@ -68,4 +68,4 @@ export const clusterReplaceCommand: CommandSpec = {
       print: writeStdout,
     }).run();
   },
-};
+});

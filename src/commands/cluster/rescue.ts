@@ -11,7 +11,7 @@ import { checkCluster } from '../../client/health/cluster-check.ts';
 import { clientOptionsFromFlags, unresolvableEndpoint } from '../cli/client-options.ts';
 import { promptYesNo } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
@@ -31,7 +31,27 @@ const probeMs = 3000;
 /** Time for a new leader to learn the commit index, ms. */
 const newLeaderMs = 1000;
 
-export const rescueCommand: CommandSpec = {
+const rescueFlags = [
+  { name: 'dry-run', type: 'bool', usage: 'only show what would be lost' },
+  { name: 'yes', type: 'bool', usage: 'do not ask for confirmation' },
+  {
+    name: 'end-other-members',
+    type: 'bool',
+    usage:
+      'proceed even if other members may be running: they stop permanently, and writes that only they have are lost',
+  },
+  { name: 'timeout', type: 'duration', default: '5s', usage: 'how long to wait for a data directory that is in use' },
+  {
+    name: 'wal-dir',
+    type: 'string',
+    value: 'DIR',
+    usage: "the member's WAL directory, if it is outside the data directory; only with a single data directory",
+    complete: 'files',
+  },
+] as const satisfies readonly FlagSpec[];
+type RescueFlags = FlagsOf<typeof rescueFlags>;
+
+export const rescueCommand = defineCommand({
   name: 'rescue',
   args: '<data directory>…',
   tsetcdOnly: true,
@@ -45,24 +65,7 @@ export const rescueCommand: CommandSpec = {
     { command: 'cluster rescue /var/lib/etcd --dry-run', about: 'shows its last log entry, and what would be lost' },
     { command: 'cluster rescue /mnt/m1/etcd /mnt/m4/etcd', about: 'recovers from the newer of two directories' },
   ],
-  flags: [
-    { name: 'dry-run', type: 'bool', usage: 'only show what would be lost' },
-    { name: 'yes', type: 'bool', usage: 'do not ask for confirmation' },
-    {
-      name: 'end-other-members',
-      type: 'bool',
-      usage:
-        'proceed even if other members may be running: they stop permanently, and writes that only they have are lost',
-    },
-    { name: 'timeout', type: 'duration', default: '5s', usage: 'how long to wait for a data directory that is in use' },
-    {
-      name: 'wal-dir',
-      type: 'string',
-      value: 'DIR',
-      usage: "the member's WAL directory, if it is outside the data directory; only with a single data directory",
-      complete: 'files',
-    },
-  ],
+  flags: rescueFlags,
   complete: ['files'],
   async run(inv) {
     const { flags, args } = inv;
@@ -126,7 +129,7 @@ export const rescueCommand: CommandSpec = {
     );
     return 0;
   },
-};
+});
 
 interface SurvivingData {
   /** The surviving members, with the most up-to-date raft log first. */
@@ -162,7 +165,7 @@ function readSurvivors(inv: CommandInvocation, walDir: string): Promise<Survivin
  * @throws CommandError if the situation has changed since the prompt
  */
 async function checkAgain(
-  inv: CommandInvocation,
+  inv: CommandInvocation<RescueFlags>,
   walDir: string,
   before: readonly SurvivingMember[],
   known: readonly PossiblyLiveMember[],
@@ -254,7 +257,7 @@ interface PossiblyLiveMember {
  * @throws CommandError if a member is running
  */
 async function refuseLiveCluster(
-  inv: CommandInvocation,
+  inv: CommandInvocation<RescueFlags>,
   newest: SurvivingMember,
   found: readonly SurvivingMember[],
 ): Promise<readonly PossiblyLiveMember[]> {
@@ -359,7 +362,7 @@ async function refuseLiveCluster(
  * Explains how a member that was forced into a new cluster can rejoin its former cluster, which is still serving.
  * @param isOut  whether that cluster no longer lists the member
  */
-function rejoinInstructions({ flags }: CommandInvocation, alone: SurvivingMember, isOut: boolean): string {
+function rejoinInstructions({ flags }: CommandInvocation<RescueFlags>, alone: SurvivingMember, isOut: boolean): string {
   const { dataDir, rescuedFrom: copy } = alone;
   const name = nameOf(alone, alone.memberId);
   const danger = `Do not start ${name} with ${dataDir}: it was forced into a new cluster, and could stop the running members.`;
@@ -441,7 +444,7 @@ async function queryEndpoint<T>(
 }
 
 /** @throws CommandError unless the user has confirmed that these members may be abandoned */
-function confirmAbandonedMembers(inv: CommandInvocation, doubts: readonly PossiblyLiveMember[]): void {
+function confirmAbandonedMembers(inv: CommandInvocation<RescueFlags>, doubts: readonly PossiblyLiveMember[]): void {
   if (doubts.length === 0 || inv.flags.bool('end-other-members')) return;
   throw new CommandError(
     ExitCode.Error,

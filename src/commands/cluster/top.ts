@@ -1,11 +1,10 @@
-import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 
 /** Minimum sampling interval, ms. Each sample makes the members render all their metrics. */
 const intervalMsMin = 500;
 
-export const topCommand: CommandSpec = {
+export const topCommand = defineCommand({
   name: 'top',
   args: '',
   group: 'Cluster maintenance commands',
@@ -31,7 +30,7 @@ export const topCommand: CommandSpec = {
       complete: 'keys',
     },
   ],
-  async run(inv: CommandInvocation) {
+  async run(inv) {
     if (inv.args.length > 0) throw badArgsError('top command accepts no arguments');
     const intervalMs = inv.flags.duration('interval');
     if (intervalMs < intervalMsMin) throw badArgsError(`--interval must be at least ${intervalMsMin}ms`);
@@ -41,4 +40,4 @@ export const topCommand: CommandSpec = {
     const { runTop } = await import('./top/run.ts');
     return runTop(inv, { intervalMs, json: format === 'json' });
   },
-};
+});

@@ -6,7 +6,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
 import { exitOnHangup, createStopSignal } from '../process/signals.ts';
 import { outputFlags } from '../cli/output-flags.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { holdLockUntilStopped } from './hold.ts';
 
@@ -37,7 +37,7 @@ async function campaign(inv: CommandInvocation, name: string, proposal: string):
   await election.resign();
 }
 
-export const electCommand: CommandSpec = {
+export const electCommand = defineCommand({
   name: 'elect',
   args: '<election-name> [proposal]',
   group: 'Concurrency commands',
@@ -62,4 +62,4 @@ export const electCommand: CommandSpec = {
     if (proposal !== undefined && listening) throw badArgsError('proposal given but -l is set');
     await (proposal === undefined ? listen(inv, name) : campaign(inv, name, proposal));
   },
-};
+});

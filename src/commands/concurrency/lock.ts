@@ -7,14 +7,18 @@ import { runChildCommand } from '../process/child.ts';
 import { writeStderr } from '../process/output.ts';
 import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
 import { exitOnHangup, createStopSignal, timerMsMax } from '../process/signals.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { bytesToArgument, quote, argumentToBytes } from '../../base/text/quote.ts';
 import { holdLockUntilStopped } from './hold.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
 /** Waits for the lock as long as the flags allow. @throws CommandError if it is still held then */
-async function acquireLock({ flags }: CommandInvocation, mutex: Mutex, stop: AbortSignal): Promise<void> {
-  const own = (name: string): boolean => flags.has(name) && flags.given(name);
+async function acquireLock(
+  { flags }: CommandInvocation<{ timeout: 'duration'; try: 'bool' }>,
+  mutex: Mutex,
+  stop: AbortSignal,
+): Promise<void> {
+  const own = (name: 'timeout' | 'try'): boolean => flags.has(name) && flags.given(name);
   const limitMs = own('timeout') ? flags.duration('timeout') : Infinity;
   if ((own('try') && flags.bool('try')) || limitMs <= 0) {
     if (await mutex.tryLock({ signal: stop })) return;
@@ -42,7 +46,7 @@ function reportWhenLost(mutex: Mutex, name: string): () => void {
   return () => lost.removeEventListener('abort', report);
 }
 
-export const lockCommand: CommandSpec = {
+export const lockCommand = defineCommand({
   name: 'lock',
   args: '<name> [-- command [args...]]',
   group: 'Concurrency commands',
@@ -116,4 +120,4 @@ export const lockCommand: CommandSpec = {
       throw waitErrorToCommandError(error, stop);
     }
   },
-};
+});

@@ -3,7 +3,7 @@
  * out exactly what was shown.
  */
 import type { KeyConflict, PlannedChange } from '../../bulk/planned-change.ts';
-import { confirmWithPreview, type ConfirmationLevel } from '../cli/confirm.ts';
+import { confirmWithPreview, type ConfirmationLevel, type ConfirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
@@ -70,7 +70,7 @@ export class ConflictingKeys {
  * (those are skipped)
  */
 export async function confirmAndApplyPlan(
-  inv: CommandInvocation,
+  inv: CommandInvocation<ConfirmationFlags>,
   changes: AsyncIterable<PlannedChange | KeyConflict>,
   weight: ConfirmationLevel = 'usual',
 ): Promise<void> {

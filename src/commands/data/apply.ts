@@ -5,7 +5,7 @@ import { type PlannedChange, planWrite } from '../../bulk/planned-change.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -183,7 +183,7 @@ async function* planChanges(
   if (pruned !== undefined) yield* planDeletes(inv, wanted, pruned);
 }
 
-export const applyCommand: CommandSpec = {
+export const applyCommand = defineCommand({
   name: 'apply',
   args: '',
   group: 'Key-value commands',
@@ -236,4 +236,4 @@ export const applyCommand: CommandSpec = {
     if (prefix !== undefined) await refusePruningSkippedFiles(given, names, wanted, prefix);
     await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix), prefix === undefined ? 'usual' : 'large');
   },
-};
+});

@@ -1,13 +1,13 @@
 import { planCopyOrMove } from '../../bulk/transfer.ts';
 import { confirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { readDiffSideKeyValues, type DiffSide } from './diff.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 
-async function run(inv: CommandInvocation, name: string, move: boolean): Promise<void> {
+async function run(inv: CommandInvocation<FlagsOf<typeof flags>>, name: string, move: boolean): Promise<void> {
   const [from = '', to = ''] = inv.args;
   if (inv.args.length !== 2 || from === '' || to === '')
     throw badArgsError(`${name} command needs two prefixes or, with --one, two keys`);
@@ -30,7 +30,7 @@ const flags = [
   { name: 'overwrite', type: 'bool', usage: 'overwrite existing keys that have a different value or lease' },
 ] as const;
 
-export const copyCommand: CommandSpec = {
+export const copyCommand = defineCommand({
   name: 'copy',
   args: '<from> <to>',
   group: 'Key-value commands',
@@ -47,9 +47,9 @@ export const copyCommand: CommandSpec = {
   flags,
   complete: ['keys', 'keys'],
   run: (inv) => run(inv, 'copy', false),
-};
+});
 
-export const renameCommand: CommandSpec = {
+export const renameCommand = defineCommand({
   name: 'rename',
   args: '<from> <to>',
   group: 'Key-value commands',
@@ -66,4 +66,4 @@ export const renameCommand: CommandSpec = {
   flags,
   complete: ['keys', 'keys'],
   run: (inv) => run(inv, 'rename', true),
-};
+});

@@ -10,7 +10,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { BufferedStdout, writeStderr } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { type JsonStyle, formatMessageJson } from '../printers/json.ts';
@@ -107,7 +107,7 @@ function asChange(d: KeyValueDiff, style: JsonStyle): PrintableChange {
   };
 }
 
-async function parseDiffSides(inv: CommandInvocation): Promise<readonly [DiffSide, DiffSide]> {
+async function parseDiffSides(inv: CommandInvocation<DiffFlags>): Promise<readonly [DiffSide, DiffSide]> {
   const { flags, args } = inv;
   if (args.length > 2) throw badArgsError('diff command accepts at most two prefixes');
   const [prefix = '', otherPrefix = prefix] = args;
@@ -119,7 +119,7 @@ async function parseDiffSides(inv: CommandInvocation): Promise<readonly [DiffSid
     );
   const client = await inv.client();
   const other = endpoints.length === 0 ? client : new Client({ ...(await clientOptionsFromFlags(flags)), endpoints });
-  const revision = (name: string): number => {
+  const revision = (name: 'rev' | 'other-rev'): number => {
     const value = flags.int(name);
     if (value < 0) throw badArgsError(`--${name} must be a revision, or 0 for the newest`, 'invalidRevision');
     return value;
@@ -130,7 +130,21 @@ async function parseDiffSides(inv: CommandInvocation): Promise<readonly [DiffSid
   ];
 }
 
-export const diffCommand: CommandSpec = {
+const diffFlags = [
+  { name: 'keys-only', type: 'bool', usage: 'print keys without their values' },
+  {
+    name: 'other-endpoints',
+    type: 'strings',
+    value: 'LIST',
+    usage: 'endpoints of the cluster to compare with; the same credentials are used',
+  },
+  { name: 'other-rev', type: 'int', usage: 'revision of the second side; 0 for the newest' },
+  { name: 'rev', type: 'int', usage: 'revision of the first side; 0 for the newest' },
+  ...outputFlags,
+] as const satisfies readonly FlagSpec[];
+type DiffFlags = FlagsOf<typeof diffFlags>;
+
+export const diffCommand = defineCommand({
   name: 'diff',
   args: '[prefix] [other_prefix]',
   group: 'Key-value commands',
@@ -150,18 +164,7 @@ export const diffCommand: CommandSpec = {
       about: 'names of the keys that differ from those of another cluster',
     },
   ],
-  flags: [
-    { name: 'keys-only', type: 'bool', usage: 'print keys without their values' },
-    {
-      name: 'other-endpoints',
-      type: 'strings',
-      value: 'LIST',
-      usage: 'endpoints of the cluster to compare with; the same credentials are used',
-    },
-    { name: 'other-rev', type: 'int', usage: 'revision of the second side; 0 for the newest' },
-    { name: 'rev', type: 'int', usage: 'revision of the first side; 0 for the newest' },
-    ...outputFlags,
-  ],
+  flags: diffFlags,
   complete: ['keys', 'keys'],
   async run(inv) {
     inv.readEnvironment();
@@ -197,4 +200,4 @@ export const diffCommand: CommandSpec = {
       writeStderr(`${counts.added} added, ${counts.removed} removed, ${counts.changed} changed\n`);
     return ExitCode.Error;
   },
-};
+});

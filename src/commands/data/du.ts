@@ -4,7 +4,7 @@ import { EtcdError } from '../../client/errors.ts';
 import { forEachHistoryEvent, etcdHistoryRevisionsMax, isHistoryCostly } from '../../bulk/key-history.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { type KeyRange, prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -78,7 +78,11 @@ async function countVersions(
  * Decides whether to count old versions of keys too. Unless `--now` or `--history` is given, they are skipped with a
  * warning if reading them would be too costly for the server.
  */
-async function readsHistory(inv: CommandInvocation, { key }: KeyRange, revision: number): Promise<boolean> {
+async function readsHistory(
+  inv: CommandInvocation<{ now: 'bool'; history: 'bool' }>,
+  { key }: KeyRange,
+  revision: number,
+): Promise<boolean> {
   if (inv.flags.bool('now') || inv.flags.bool('history')) return inv.flags.bool('history');
   if (!(await isHistoryCostly(await inv.client(), key, revision, inv.commandTimeoutMs))) return true;
   writeStderr(
@@ -87,7 +91,7 @@ async function readsHistory(inv: CommandInvocation, { key }: KeyRange, revision:
   return false;
 }
 
-export const duCommand: CommandSpec = {
+export const duCommand = defineCommand({
   name: 'du',
   args: '[prefix]',
   group: 'Key-value commands',
@@ -164,4 +168,4 @@ export const duCommand: CommandSpec = {
       row.map((cell, i) => (i === row.length - 1 ? cell : cell.padStart(widths[i] ?? 0))).join('  ');
     inv.page(`${rows.map((row) => line(row).trimEnd()).join('\n')}\n`);
   },
-};
+});

@@ -8,7 +8,7 @@ import { ProtoDecodeError } from '../../api/proto-io.ts';
 import type { EditableValue } from '../../decode/editable.ts';
 import { stripAddedFinalNewline } from '../../decode/line-end.ts';
 import { decodeFlags, displayDecoderFromFlags } from '../cli/decode-flags.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr } from '../process/output.ts';
@@ -78,7 +78,7 @@ function parseEditedValue(changed: Uint8Array, before: Uint8Array, form: Editabl
   }
 }
 
-export const editCommand: CommandSpec = {
+export const editCommand = defineCommand({
   name: 'edit',
   args: '<key>',
   group: 'Key-value commands',
@@ -136,4 +136,4 @@ export const editCommand: CommandSpec = {
       if (!keep) rmSync(dir, { recursive: true, force: true });
     }
   },
-};
+});

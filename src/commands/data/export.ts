@@ -7,7 +7,7 @@ import { formatIoError } from '../../base/text/io-error.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
@@ -109,7 +109,7 @@ function fileTarget(given: string): ExportTarget {
 const standardOutput: ExportTarget = { write: writeStdout, finish: () => undefined, abandon: () => undefined };
 
 async function write(
-  inv: CommandInvocation,
+  inv: CommandInvocation<{ rev: 'int' }>,
   prefix: Uint8Array,
   shape: ExportFormat,
   target: ExportTarget,
@@ -139,7 +139,7 @@ async function write(
   return { keys, revision };
 }
 
-export const exportCommand: CommandSpec = {
+export const exportCommand = defineCommand({
   name: 'export',
   args: '[prefix]',
   group: 'Key-value commands',
@@ -197,4 +197,4 @@ export const exportCommand: CommandSpec = {
       throw error;
     }
   },
-};
+});

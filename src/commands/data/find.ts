@@ -1,6 +1,6 @@
 import { utf8Bytes } from '../../base/bytes.ts';
 import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/text/glob.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError } from '../process/exit.ts';
@@ -21,7 +21,7 @@ export function parseByteSizeFlag(name: string, text: string): number {
 /** The part after the last slash; a slash at the end is ignored. */
 const lastPart = (name: string): string => name.replace(/\/$/, '').replace(/^.*\//s, '');
 
-export const findKeysCommand: CommandSpec = {
+export const findKeysCommand = defineCommand({
   name: 'find',
   args: '[prefix]',
   group: 'Key-value commands',
@@ -78,4 +78,4 @@ export const findKeysCommand: CommandSpec = {
       }
     out.flush();
   },
-};
+});

@@ -4,7 +4,7 @@ import { badArgsError } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { withBackupFlags } from '../backup/backup-flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import { type PrintableChange, createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
 import { formatDecodedLine } from '../printers/decoded.ts';
@@ -79,7 +79,7 @@ interface KeyHistoryResult {
  * The default `--limit`, which avoids overloading an etcd server that has a long history. Undefined if a flag specifies
  * what to read.
  */
-async function defaultLimit(inv: CommandInvocation, key: Uint8Array): Promise<number | undefined> {
+async function defaultLimit(inv: CommandInvocation<HistoryFlags>, key: Uint8Array): Promise<number | undefined> {
   if (inv.flags.given('limit') || inv.flags.given('from-rev')) return undefined;
   const { header } = await inv.call(KV.range, { key, countOnly: true });
   return (await isHistoryCostly(await inv.client(), key, header?.revision ?? 0, inv.commandTimeoutMs))
@@ -88,7 +88,7 @@ async function defaultLimit(inv: CommandInvocation, key: Uint8Array): Promise<nu
 }
 
 async function readHistoryFromCluster(
-  inv: CommandInvocation,
+  inv: CommandInvocation<HistoryFlags>,
   key: Uint8Array,
   limit: number,
 ): Promise<KeyHistoryResult> {
@@ -113,7 +113,7 @@ async function readHistoryFromCluster(
 }
 
 async function readHistoryFromBackups(
-  inv: CommandInvocation,
+  inv: CommandInvocation<HistoryFlags>,
   key: Uint8Array,
   limit: number,
 ): Promise<KeyHistoryResult> {
@@ -126,7 +126,27 @@ async function readHistoryFromBackups(
   return { steps: limit > 0 ? steps.slice(-limit) : steps, known };
 }
 
-export const historyCommand: CommandSpec = {
+const historyFlags = withBackupFlags([
+  {
+    name: 'backup',
+    type: 'string',
+    value: 'NAME',
+    usage:
+      'with --from: read the backups that are related to this one; name an older backup to see changes from before a cluster restore',
+  },
+  { name: 'from-rev', type: 'int', usage: 'start at this revision' },
+  { name: 'limit', type: 'int', usage: 'show only this many of the newest changes; 0 shows all' },
+  {
+    name: 'times',
+    type: 'bool',
+    usage: 'show the time and user of each change, even if the output is not a terminal',
+  },
+  { name: 'to-rev', type: 'int', usage: 'end at this revision; 0 for the newest' },
+  ...outputFlags,
+]);
+type HistoryFlags = FlagsOf<typeof historyFlags>;
+
+export const historyCommand = defineCommand({
   name: 'history',
   args: '<key>',
   group: 'Key-value commands',
@@ -144,30 +164,13 @@ export const historyCommand: CommandSpec = {
     { command: 'history config/app --from=/mnt/backups', about: 'also what was compacted, from a continuous backup' },
     { command: 'history config/app --from-rev=1000 -w jsonl --utf8', about: 'as JSON lines, from revision 1000 on' },
   ],
-  flags: withBackupFlags([
-    {
-      name: 'backup',
-      type: 'string',
-      value: 'NAME',
-      usage:
-        'with --from: read the backups that are related to this one; name an older backup to see changes from before a cluster restore',
-    },
-    { name: 'from-rev', type: 'int', usage: 'start at this revision' },
-    { name: 'limit', type: 'int', usage: 'show only this many of the newest changes; 0 shows all' },
-    {
-      name: 'times',
-      type: 'bool',
-      usage: 'show the time and user of each change, even if the output is not a terminal',
-    },
-    { name: 'to-rev', type: 'int', usage: 'end at this revision; 0 for the newest' },
-    ...outputFlags,
-  ]),
+  flags: historyFlags,
   complete: ['keys'],
   async run(inv) {
     const [keyText] = inv.args;
     if (inv.args.length !== 1 || keyText === undefined || keyText === '')
       throw badArgsError('history command needs one key');
-    for (const flag of ['backup', 'cluster-id'])
+    for (const flag of ['backup', 'cluster-id'] as const)
       if (inv.flags.given(flag) && !inv.flags.given('from'))
         throw badArgsError(`--${flag} needs --from, the backup location`);
     const printer = await inv.printer();
@@ -201,4 +204,4 @@ export const historyCommand: CommandSpec = {
     for (const step of steps) sink.add(asChange(step, known, style, hasTimes));
     sink.end();
   },
-};
+});

@@ -16,7 +16,7 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { BufferedStdout, writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { openKeyValueFile, type KeyValueFile } from '../../bulk/formats/key-value-file.ts';
@@ -133,7 +133,7 @@ class LeaseRemapper {
   }
 }
 
-function parseImportSettings(inv: CommandInvocation, prefix: Uint8Array | undefined): ImportSettings {
+function parseImportSettings(inv: CommandInvocation<ImportFlags>, prefix: Uint8Array | undefined): ImportSettings {
   const leases = inv.flags.string('leases');
   if (leases !== 'new' && leases !== 'none' && leases !== 'skip')
     throw new CommandError(ExitCode.BadFeature, `unknown --leases mode ${leases}: new, none or skip`);
@@ -153,7 +153,11 @@ function parseImportSettings(inv: CommandInvocation, prefix: Uint8Array | undefi
 
 const signs: Readonly<Record<ImportAction, string>> = { create: '+', change: '~', unchanged: '=', conflict: '!' };
 
-async function makePlan(inv: CommandInvocation, settings: ImportSettings, file: KeyValueFile): Promise<ImportPlan> {
+async function makePlan(
+  inv: CommandInvocation<ImportFlags>,
+  settings: ImportSettings,
+  file: KeyValueFile,
+): Promise<ImportPlan> {
   const job = new ImportPlan(inv, settings);
   const meter = await startProgressIndicator(inv, 'plan');
   const out = inv.flags.bool('dry-run') ? new BufferedStdout() : undefined;
@@ -198,7 +202,27 @@ async function write(inv: CommandInvocation, { plan, leases }: ImportPlan): Prom
   writes.reportSkippedKeys('since the plan', 'import');
 }
 
-export const importCommand: CommandSpec = {
+const importFlags = [
+  ...confirmationFlags,
+  {
+    name: 'leases',
+    type: 'string',
+    default: 'new',
+    value: 'HOW',
+    usage: 'how to import keys that have a lease: new (grant a new lease), none (without a lease) or skip',
+    complete: ['new', 'none', 'skip'],
+  },
+  {
+    name: 'overwrite',
+    type: 'bool',
+    usage: 'overwrite existing keys that have a different value, or a lease that the file does not have',
+  },
+  { name: 'skip-existing', type: 'bool', usage: 'skip existing keys that have a different value' },
+  { name: 'to', type: 'string', value: 'PREFIX', usage: 'replace the exported prefix with this one' },
+] as const satisfies readonly FlagSpec[];
+type ImportFlags = FlagsOf<typeof importFlags>;
+
+export const importCommand = defineCommand({
   name: 'import',
   args: '[file]',
   group: 'Key-value commands',
@@ -218,24 +242,7 @@ export const importCommand: CommandSpec = {
     },
     { command: 'import config.jsonl --to=copy/ --overwrite', about: 'under another prefix than it was exported from' },
   ],
-  flags: [
-    ...confirmationFlags,
-    {
-      name: 'leases',
-      type: 'string',
-      default: 'new',
-      value: 'HOW',
-      usage: 'how to import keys that have a lease: new (grant a new lease), none (without a lease) or skip',
-      complete: ['new', 'none', 'skip'],
-    },
-    {
-      name: 'overwrite',
-      type: 'bool',
-      usage: 'overwrite existing keys that have a different value, or a lease that the file does not have',
-    },
-    { name: 'skip-existing', type: 'bool', usage: 'skip existing keys that have a different value' },
-    { name: 'to', type: 'string', value: 'PREFIX', usage: 'replace the exported prefix with this one' },
-  ],
+  flags: importFlags,
   complete: ['files'],
   async run(inv) {
     if (inv.args.length > 1) throw badArgsError('import command accepts at most one file');
@@ -266,4 +273,4 @@ export const importCommand: CommandSpec = {
       file.close();
     }
   },
-};
+});

@@ -4,7 +4,7 @@ import type { PlannedChange } from '../../bulk/planned-change.ts';
 import { LeaseReuseChecker, planRollback, type RestoreNote } from '../../bulk/undo.ts';
 import { confirmationFlags } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { resolveRevisionOrTime } from '../kv/revision-at-time.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -37,7 +37,7 @@ async function* planWithNotes(
   for (const [note, count] of counts) writeStderr(`${pluralizeCount(count, 'key')} ${notes[note]}\n`);
 }
 
-export const rollbackCommand: CommandSpec = {
+export const rollbackCommand = defineCommand({
   name: 'rollback',
   args: '<prefix>',
   group: 'Key-value commands',
@@ -68,7 +68,7 @@ export const rollbackCommand: CommandSpec = {
     await inv.client();
     await confirmAndApplyPlan(inv, planWithNotes(inv, argumentToBytes(prefix), revision), 'large');
   },
-};
+});
 
 export const undeleteCommand: CommandSpec = {
   name: 'undelete',

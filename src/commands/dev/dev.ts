@@ -1,10 +1,10 @@
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 
 const membersMax = 9;
 const portMax = 65_535;
 
-export const devCommand: CommandSpec = {
+export const devCommand = defineCommand({
   name: 'dev',
   args: '',
   group: 'Server and tool commands',
@@ -64,4 +64,4 @@ export const devCommand: CommandSpec = {
       env: program.env,
     });
   },
-};
+});

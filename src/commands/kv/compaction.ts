@@ -2,11 +2,11 @@ import { KV } from '../../api/gen/methods.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout } from '../process/output.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { counter, mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 
-export const compactionCommand: CommandSpec = {
+export const compactionCommand = defineCommand({
   name: 'compaction',
   args: '<revision>',
   group: 'Key-value commands',
@@ -39,4 +39,4 @@ export const compactionCommand: CommandSpec = {
     await inv.call(KV.compact, { revision, physical }, physical ? { timeoutMs: undefined } : {});
     writeStdout(`compacted revision ${revision}\n`);
   },
-};
+});

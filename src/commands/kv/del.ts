@@ -8,7 +8,7 @@ import type { ParsedFlags } from '../cli/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { outputFlags } from '../cli/output-flags.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { quoteIfUnprintable, quote } from '../../base/text/quote.ts';
 import { checkRangeFlags, explainNoMatch, parseKeyRange } from './key-range.ts';
@@ -23,7 +23,10 @@ const warningMs = 2000;
 const shownMax = 20;
 
 /** Parses the arguments of `del`. @throws CommandError */
-export function parseDelRequest(flags: ParsedFlags, args: readonly string[]): MessageInit<DeleteRangeRequest> {
+export function parseDelRequest(
+  flags: ParsedFlags<DelFlags>,
+  args: readonly string[],
+): MessageInit<DeleteRangeRequest> {
   if (args.length === 0 || args.length > 2)
     throw badArgsError('del command needs one argument as key and an optional argument as range_end');
   checkRangeFlags(flags, args);
@@ -69,7 +72,18 @@ async function deleteIfUnmodified(
   );
 }
 
-export const delCommand: CommandSpec = {
+const delFlags = [
+  { name: 'from-key', type: 'bool', usage: 'all keys greater than or equal to the given key, in byte order' },
+  ifRevisionFlag,
+  { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
+  { name: 'prev-kv', type: 'bool', usage: 'print the deleted key-value pairs' },
+  { name: 'range', type: 'bool', usage: 'delete a range without the two-second delay' },
+  ...confirmationFlags,
+  ...outputFlags,
+] as const satisfies readonly FlagSpec[];
+export type DelFlags = FlagsOf<typeof delFlags>;
+
+export const delCommand = defineCommand({
   name: 'del',
   args: '<key> [range_end]',
   group: 'Key-value commands',
@@ -82,15 +96,7 @@ export const delCommand: CommandSpec = {
     { command: 'del greeting', about: 'one key' },
     { command: 'del sessions/ --prefix --dry-run', about: 'lists the keys without deleting them' },
   ],
-  flags: [
-    { name: 'from-key', type: 'bool', usage: 'all keys greater than or equal to the given key, in byte order' },
-    ifRevisionFlag,
-    { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
-    { name: 'prev-kv', type: 'bool', usage: 'print the deleted key-value pairs' },
-    { name: 'range', type: 'bool', usage: 'delete a range without the two-second delay' },
-    ...confirmationFlags,
-    ...outputFlags,
-  ],
+  flags: delFlags,
   complete: ['keys'],
   async run(inv) {
     const request = parseDelRequest(inv.flags, inv.args);
@@ -120,4 +126,4 @@ export const delCommand: CommandSpec = {
       if (answer?.responseDeleteRange !== undefined) inv.print('del', answer.responseDeleteRange);
     }
   },
-};
+});

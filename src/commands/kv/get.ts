@@ -10,7 +10,7 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, type FlagSpec, type FlagName } from '../cli/spec.ts';
 import { writeStdout } from '../process/output.ts';
 import { quote } from '../../base/text/quote.ts';
 import type { RangeMetadata, RangeSink } from '../printers/response-kinds.ts';
@@ -34,7 +34,7 @@ const sortTargets: Readonly<Record<string, number>> = {
 };
 
 /** Parses the arguments of `get`. @throws CommandError */
-export function parseGetRequest(flags: ParsedFlags, args: readonly string[]): MessageInit<RangeRequest> {
+export function parseGetRequest(flags: ParsedFlags<GetFlags>, args: readonly string[]): MessageInit<RangeRequest> {
   if (args.length === 0)
     throw badArgsError('get command needs one argument as key and an optional argument as range_end');
   if (flags.bool('keys-only') && flags.bool('count-only'))
@@ -44,7 +44,7 @@ export function parseGetRequest(flags: ParsedFlags, args: readonly string[]): Me
     throw new CommandError(ExitCode.BadFeature, `unknown consistency flag ${quote(consistency)}`);
   checkRangeFlags(flags, args);
   // A negative limit means none.
-  const limit = (name: string): number => Math.max(0, flags.int(name));
+  const limit = (name: FlagName<GetFlags, 'int'>): number => Math.max(0, flags.int(name));
   const minCreate = limit('min-create-rev');
   const maxCreate = limit('max-create-rev');
   const minMod = limit('min-mod-rev');
@@ -68,7 +68,7 @@ export function parseGetRequest(flags: ParsedFlags, args: readonly string[]): Me
   };
 }
 
-function parseSortFlags(flags: ParsedFlags): { sortOrder: number; sortTarget: number } {
+function parseSortFlags(flags: ParsedFlags<GetFlags>): { sortOrder: number; sortTarget: number } {
   const order = flags.string('order').toUpperCase();
   const by = flags.string('sort-by').toUpperCase();
   if (order !== '' && order !== 'ASCEND' && order !== 'DESCEND')
@@ -106,7 +106,7 @@ async function joinRangeStream(
 }
 
 async function* readGetParts(
-  inv: CommandInvocation,
+  inv: CommandInvocation<GetFlags>,
   request: MessageInit<RangeRequest>,
 ): AsyncGenerator<RangePart, void> {
   const client = await inv.client();
@@ -119,7 +119,7 @@ async function* readGetParts(
   else yield { head: whole, kvs: whole.kvs };
 }
 
-async function openRangeSink(inv: CommandInvocation, head: RangeMetadata): Promise<RangeSink> {
+async function openRangeSink(inv: CommandInvocation<GetFlags>, head: RangeMetadata): Promise<RangeSink> {
   const printer = await inv.printer();
   const { format } = printer;
   if (inv.flags.bool('count-only') && format !== 'fields')
@@ -142,14 +142,53 @@ async function printRawValue(inv: CommandInvocation, request: MessageInit<RangeR
 }
 
 /** The revision for `--at`. */
-async function resolveAtFlag(inv: CommandInvocation): Promise<{ readonly revision?: number }> {
+async function resolveAtFlag(inv: CommandInvocation<GetFlags>): Promise<{ readonly revision?: number }> {
   if (!inv.flags.has('at') || !inv.flags.given('at')) return {};
   if (inv.flags.given('rev')) throw badArgsError('`--at` and `--rev` cannot be set at the same time, choose one');
   const { findRevisionAtTime } = await import('./revision-at-time.ts');
   return { revision: await findRevisionAtTime(inv, inv.flags.string('at'), process.stderr.isTTY === true) };
 }
 
-export const getCommand: CommandSpec = {
+const getFlags = [
+  {
+    name: 'at',
+    type: 'string',
+    value: 'TIME',
+    usage: 'read at an earlier time, such as 10m (ago) or 14:30; tsetcd members only',
+    tsetcdOnly: true,
+  },
+  consistencyFlag,
+  { name: 'count-only', type: 'bool', usage: 'only the number of keys (with --write-out=fields)' },
+  { name: 'from-key', type: 'bool', usage: 'all keys greater than or equal to the given key, in byte order' },
+  { name: 'keys-only', type: 'bool', usage: 'print keys without their values' },
+  { name: 'limit', type: 'int', usage: 'maximum number of results; 0 means no limit' },
+  { name: 'max-create-rev', type: 'int', usage: 'only keys created at or before this revision' },
+  { name: 'max-mod-rev', type: 'int', usage: 'only keys whose mod revision is at most this' },
+  { name: 'min-create-rev', type: 'int', usage: 'only keys created at or after this revision' },
+  { name: 'min-mod-rev', type: 'int', usage: 'only keys whose mod revision is at least this' },
+  { name: 'order', type: 'string', value: 'ORDER', usage: 'ASCEND or DESCEND', complete: ['ASCEND', 'DESCEND'] },
+  { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
+  { name: 'print-value-only', type: 'bool', usage: 'values without their keys (with --write-out=simple)' },
+  {
+    name: 'raw',
+    type: 'bool',
+    usage: 'print only the raw bytes of one value; exit with status 1 if the key does not exist',
+    tsetcdOnly: true,
+  },
+  { name: 'rev', type: 'int', usage: 'read the store as it was at this revision' },
+  {
+    name: 'sort-by',
+    type: 'string',
+    value: 'FIELD',
+    usage: 'CREATE, KEY, MODIFY, VALUE or VERSION',
+    complete: ['CREATE', 'KEY', 'MODIFY', 'VALUE', 'VERSION'],
+  },
+  { name: 'stream', type: 'bool', usage: 'stream the range from the server in chunks' },
+  ...outputFlags,
+] as const satisfies readonly FlagSpec[];
+export type GetFlags = FlagsOf<typeof getFlags>;
+
+export const getCommand = defineCommand({
   name: 'get',
   args: '<key> [range_end]',
   group: 'Key-value commands',
@@ -170,43 +209,7 @@ export const getCommand: CommandSpec = {
       about: "selected fields, with kubectl's JSONPath syntax",
     },
   ],
-  flags: [
-    {
-      name: 'at',
-      type: 'string',
-      value: 'TIME',
-      usage: 'read at an earlier time, such as 10m (ago) or 14:30; tsetcd members only',
-      tsetcdOnly: true,
-    },
-    consistencyFlag,
-    { name: 'count-only', type: 'bool', usage: 'only the number of keys (with --write-out=fields)' },
-    { name: 'from-key', type: 'bool', usage: 'all keys greater than or equal to the given key, in byte order' },
-    { name: 'keys-only', type: 'bool', usage: 'print keys without their values' },
-    { name: 'limit', type: 'int', usage: 'maximum number of results; 0 means no limit' },
-    { name: 'max-create-rev', type: 'int', usage: 'only keys created at or before this revision' },
-    { name: 'max-mod-rev', type: 'int', usage: 'only keys whose mod revision is at most this' },
-    { name: 'min-create-rev', type: 'int', usage: 'only keys created at or after this revision' },
-    { name: 'min-mod-rev', type: 'int', usage: 'only keys whose mod revision is at least this' },
-    { name: 'order', type: 'string', value: 'ORDER', usage: 'ASCEND or DESCEND', complete: ['ASCEND', 'DESCEND'] },
-    { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
-    { name: 'print-value-only', type: 'bool', usage: 'values without their keys (with --write-out=simple)' },
-    {
-      name: 'raw',
-      type: 'bool',
-      usage: 'print only the raw bytes of one value; exit with status 1 if the key does not exist',
-      tsetcdOnly: true,
-    },
-    { name: 'rev', type: 'int', usage: 'read the store as it was at this revision' },
-    {
-      name: 'sort-by',
-      type: 'string',
-      value: 'FIELD',
-      usage: 'CREATE, KEY, MODIFY, VALUE or VERSION',
-      complete: ['CREATE', 'KEY', 'MODIFY', 'VALUE', 'VERSION'],
-    },
-    { name: 'stream', type: 'bool', usage: 'stream the range from the server in chunks' },
-    ...outputFlags,
-  ],
+  flags: getFlags,
   complete: ['keys'],
   async run(inv) {
     const isAll = inv.isTsetcd && inv.args.length === 0 && inv.flags.bool('prefix');
@@ -227,4 +230,4 @@ export const getCommand: CommandSpec = {
     sink?.end();
     if (count === 0 && request.revision === 0) await explainNoMatch(inv);
   },
-};
+});

@@ -8,7 +8,7 @@ const quoteAsTyped = (word: string): string =>
   /^[\w./:@=+,-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 
 /** Suggests what to type instead of a key that matched nothing; undefined without a good guess. */
-async function guessIntendedKey(inv: CommandInvocation, key: string): Promise<string | undefined> {
+async function guessIntendedKey(inv: CommandInvocation<{ prefix: 'bool' }>, key: string): Promise<string | undefined> {
   const isPrefix = inv.flags.bool('prefix');
   const command = (prefix: string): string => `\`${inv.path.spec.name} ${quoteAsTyped(prefix)} --prefix\``;
   const exists = async (prefix: string): Promise<boolean> => (await fetchKeyCompletions(inv, prefix)).length > 0;
@@ -24,7 +24,7 @@ async function guessIntendedKey(inv: CommandInvocation, key: string): Promise<st
 }
 
 /** Prints a hint after a command that matched no key, if there is a likely reason. */
-export async function printNoMatchHint(inv: CommandInvocation): Promise<void> {
+export async function printNoMatchHint(inv: CommandInvocation<{ prefix: 'bool'; 'from-key': 'bool' }>): Promise<void> {
   const [key, rangeEnd] = inv.args;
   if (key === undefined || inv.flags.bool('from-key')) return;
   const hint =

@@ -10,6 +10,8 @@ import { quote, argumentToBytes } from '../../base/text/quote.ts';
 const zero = new Uint8Array(1);
 const none = new Uint8Array(0);
 
+type RangeFlags = { prefix: 'bool'; 'from-key': 'bool' };
+
 export interface KeyRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
@@ -19,7 +21,7 @@ export interface KeyRange {
  * Refuses `--prefix` together with `--from-key`, and a range end with either of them.
  * @throws CommandError
  */
-export function checkRangeFlags(flags: ParsedFlags, args: readonly string[]): void {
+export function checkRangeFlags(flags: ParsedFlags<RangeFlags>, args: readonly string[]): void {
   if (flags.bool('prefix') && flags.bool('from-key'))
     throw badArgsError('`--prefix` and `--from-key` cannot be set at the same time, choose one');
   if (args.length > 1 && (flags.bool('prefix') || flags.bool('from-key')))
@@ -30,7 +32,7 @@ export function checkRangeFlags(flags: ParsedFlags, args: readonly string[]): vo
  * The range of `KEY [RANGE_END]` with `--prefix` and `--from-key`. The empty prefix means every
  * key.
  */
-export function parseKeyRange(flags: ParsedFlags, args: readonly string[]): KeyRange {
+export function parseKeyRange(flags: ParsedFlags<RangeFlags>, args: readonly string[]): KeyRange {
   const key = argumentToBytes(args[0] ?? '');
   if (flags.bool('prefix')) return prefixRange(key);
   if (flags.bool('from-key')) return { key: key.length === 0 ? zero : key, rangeEnd: zero };
@@ -60,6 +62,6 @@ export function reportExtraArgs(inv: CommandInvocation, words: readonly string[]
 }
 
 /** Prints a hint for an interactive user if the command matched no key and there is a likely reason. */
-export async function explainNoMatch(inv: CommandInvocation): Promise<void> {
+export async function explainNoMatch(inv: CommandInvocation<RangeFlags>): Promise<void> {
   if (inv.showsHints) await (await import('./key-hints.ts')).printNoMatchHint(inv);
 }

@@ -13,13 +13,13 @@ import type { ParsedFlags } from '../cli/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, stdin } from '../process/output.ts';
 import { outputFlags } from '../cli/output-flags.ts';
-import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
+import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { reportExtraArgs } from './key-range.ts';
 
 /** The content of `--file`; undefined if the flag is not given. @throws CommandError */
-function readFileFlag(flags: ParsedFlags, args: readonly string[]): Uint8Array | undefined {
+function readFileFlag(flags: ParsedFlags<PutFlags>, args: readonly string[]): Uint8Array | undefined {
   if (!flags.has('file') || !flags.given('file')) return undefined;
   if (args.length > 1 || flags.bool('ignore-value'))
     throw badArgsError('--file and a value argument cannot be given together');
@@ -34,7 +34,7 @@ function readFileFlag(flags: ParsedFlags, args: readonly string[]): Uint8Array |
  * Parses the arguments of `put`; a missing value is read from standard input. @throws CommandError
  */
 export function parsePutRequest(
-  flags: ParsedFlags,
+  flags: ParsedFlags<PutFlags>,
   args: readonly string[],
   readValue = () => stdin.all(),
 ): MessageInit<PutRequest> {
@@ -65,13 +65,13 @@ const parseLeaseFlag = (text: string): bigint =>
   );
 
 /** Flags for conditional writes, and for a write with its own lease. */
-export const ifRevisionFlag: FlagSpec = {
+export const ifRevisionFlag = {
   name: 'if-rev',
   type: 'int',
   value: 'REV',
   usage: "only if this is the key's mod revision; otherwise exit with status 1",
   tsetcdOnly: true,
-};
+} as const satisfies FlagSpec;
 
 /** Writes a key if it is unchanged. @throws CommandError when it has changed */
 export async function writeIfUnchanged(
@@ -103,7 +103,7 @@ export function revisionMismatchError(now: KeyValue | undefined, revision: numbe
 
 /** Writes with a condition, or with a new lease for this key. */
 async function putWithConditionOrTtl(
-  inv: CommandInvocation,
+  inv: CommandInvocation<PutFlags>,
   request: MessageInit<PutRequest>,
 ): Promise<PutResponse | undefined> {
   const { flags } = inv;
@@ -129,7 +129,45 @@ async function putWithConditionOrTtl(
   }
 }
 
-export const putCommand: CommandSpec = {
+const putFlags = [
+  {
+    name: 'file',
+    type: 'string',
+    value: 'FILE',
+    usage: 'read the value from this file',
+    tsetcdOnly: true,
+    complete: 'files',
+  },
+  {
+    name: 'if-absent',
+    type: 'bool',
+    usage: 'only if the key does not exist; otherwise exit with status 1',
+    tsetcdOnly: true,
+  },
+  ifRevisionFlag,
+  { name: 'ignore-lease', type: 'bool', usage: "keep the key's current lease" },
+  { name: 'ignore-value', type: 'bool', usage: "keep the key's current value" },
+  {
+    name: 'lease',
+    type: 'string',
+    default: '0',
+    value: 'ID',
+    usage: 'lease to attach the key to (hexadecimal)',
+    complete: 'leases',
+  },
+  { name: 'prev-kv', type: 'bool', usage: 'print the previous key-value pair' },
+  {
+    name: 'ttl',
+    type: 'seconds',
+    value: 'TIME',
+    usage: 'remove the key after this time, such as 30s or 5m',
+    tsetcdOnly: true,
+  },
+  ...outputFlags,
+] as const satisfies readonly FlagSpec[];
+export type PutFlags = FlagsOf<typeof putFlags>;
+
+export const putCommand = defineCommand({
   name: 'put',
   args: '<key> [value]',
   group: 'Key-value commands',
@@ -150,42 +188,7 @@ export const putCommand: CommandSpec = {
       about: 'only if the key does not exist, and with a TTL',
     },
   ],
-  flags: [
-    {
-      name: 'file',
-      type: 'string',
-      value: 'FILE',
-      usage: 'read the value from this file',
-      tsetcdOnly: true,
-      complete: 'files',
-    },
-    {
-      name: 'if-absent',
-      type: 'bool',
-      usage: 'only if the key does not exist; otherwise exit with status 1',
-      tsetcdOnly: true,
-    },
-    ifRevisionFlag,
-    { name: 'ignore-lease', type: 'bool', usage: "keep the key's current lease" },
-    { name: 'ignore-value', type: 'bool', usage: "keep the key's current value" },
-    {
-      name: 'lease',
-      type: 'string',
-      default: '0',
-      value: 'ID',
-      usage: 'lease to attach the key to (hexadecimal)',
-      complete: 'leases',
-    },
-    { name: 'prev-kv', type: 'bool', usage: 'print the previous key-value pair' },
-    {
-      name: 'ttl',
-      type: 'seconds',
-      value: 'TIME',
-      usage: 'remove the key after this time, such as 30s or 5m',
-      tsetcdOnly: true,
-    },
-    ...outputFlags,
-  ],
+  flags: putFlags,
   complete: ['keys'],
   async run(inv) {
     reportExtraArgs(inv, inv.args.slice(2));
@@ -196,8 +199,9 @@ export const putCommand: CommandSpec = {
         );
       return stdin.all();
     });
-    const special = inv.flags.has('ttl') && ['if-absent', 'if-rev', 'ttl'].some((name) => inv.flags.given(name));
+    const special =
+      inv.flags.has('ttl') && (['if-absent', 'if-rev', 'ttl'] as const).some((name) => inv.flags.given(name));
     const answer = special ? await putWithConditionOrTtl(inv, request) : await inv.call(KV.put, request);
     if (answer !== undefined) inv.print('put', answer);
   },
-};
+});

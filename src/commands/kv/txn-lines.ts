@@ -5,10 +5,11 @@
 import type { Compare, RequestOp } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { findCommand } from '../cli/find-command.ts';
-import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
+import { FlagError, HelpRequested } from '../cli/flag-errors.ts';
+import { ParsedFlags } from '../cli/flags.ts';
 import { InvalidEscapeError, splitLineIntoWords, unclosedQuoteAt, wordStartOffsets } from '../cli/words.ts';
 import { quote } from '../../base/text/quote.ts';
-import { compareTargets, parseCompare, parseTxnRequestOp, txnCommands } from './txn-syntax.ts';
+import { compareTargets, parseCompare, parseTxnRequestOp, txnCommands, type TxnLineFlags } from './txn-syntax.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
 /** A mistake in a line. */
@@ -115,7 +116,7 @@ export function parseInteractiveRequestOp(line: string): MessageInit<RequestOp> 
   const [name = ''] = words;
   if (!/^(put|get|del)$/.test(name)) throw new TxnLineError(starts[0] ?? 0, 'expected put, get or del');
   const { path } = findCommand(txnCommands, [name], { program: '', globals: [] });
-  const flags = new ParsedFlags(path.spec.flags ?? []);
+  const flags = new ParsedFlags<TxnLineFlags>(path.spec.flags ?? []);
   try {
     flags.parse(words.slice(1));
   } catch (error) {

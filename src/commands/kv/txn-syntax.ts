@@ -9,15 +9,16 @@ import {
 import type { MessageInit } from '../../api/proto-io.ts';
 import { badArgsError, CommandError, ExitCode, ErrorHint } from '../process/exit.ts';
 import { findCommand, UnknownCommand } from '../cli/find-command.ts';
-import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
+import { FlagError, HelpRequested } from '../cli/flag-errors.ts';
+import { ParsedFlags } from '../cli/flags.ts';
 import { stdin } from '../process/output.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { counter, NumberParseError, mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
 import { goWhitespaceChars, splitLineIntoWords, trimGoWhitespace, unquoteWord } from '../cli/words.ts';
-import { delCommand, parseDelRequest } from './del.ts';
-import { getCommand, parseGetRequest } from './get.ts';
-import { putCommand, parsePutRequest } from './put.ts';
+import { delCommand, parseDelRequest, type DelFlags } from './del.ts';
+import { getCommand, parseGetRequest, type GetFlags } from './get.ts';
+import { putCommand, parsePutRequest, type PutFlags } from './put.ts';
 
 const invalid = (text: string): CommandError => new CommandError(ExitCode.InvalidInput, text);
 
@@ -117,6 +118,9 @@ export const txnCommands: CommandSpec = {
   })),
 };
 
+/** The flags of all those commands; a line has the flags of its own command. */
+export type TxnLineFlags = PutFlags & GetFlags & DelFlags;
+
 /** Called with a line's extra arguments, which the parser ignores as etcdctl does. */
 export type ExtraArgsHandler = (words: readonly string[]) => void;
 
@@ -128,7 +132,7 @@ export function parseTxnRequestOp(
 ): MessageInit<RequestOp> {
   const words = splitLineIntoWords(line);
   if (words.length < 2) throw invalid(`invalid txn compare request: ${line}`);
-  let flags: ParsedFlags;
+  let flags: ParsedFlags<TxnLineFlags>;
   let name: string;
   try {
     // As on a command line, flags may come before the name, and the name may be abbreviated.

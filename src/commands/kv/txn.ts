@@ -4,7 +4,7 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { outputFlags } from '../cli/output-flags.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 import { stdin, writeStdout } from '../process/output.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
@@ -13,7 +13,7 @@ import { readTxn } from './txn-syntax.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 
 /** Reads the transaction from a person at a terminal, or else as etcdctl does. @throws CommandError */
-async function readRequest(inv: CommandInvocation): Promise<MessageInit<TxnRequest>> {
+async function readRequest(inv: CommandInvocation<{ interactive: 'bool' }>): Promise<MessageInit<TxnRequest>> {
   const interactive = inv.flags.bool('interactive');
   if (interactive && inv.isTsetcd && process.stdin.isTTY === true && process.stdout.isTTY === true)
     return (await import('./txn-prompt.ts')).promptForTxn(inv);
@@ -31,7 +31,7 @@ function deletedRanges({ success = [], failure = [] }: MessageInit<TxnRequest>):
   });
 }
 
-export const txnCommand: CommandSpec = {
+export const txnCommand = defineCommand({
   name: 'txn',
   args: '',
   group: 'Key-value commands',
@@ -65,4 +65,4 @@ export const txnCommand: CommandSpec = {
     if (!(await confirmWithPreview(inv, preview, { weight: items.length === 0 ? 'small' : 'usual' }))) return;
     inv.print('txn', await inv.call(KV.txn, request));
   },
-};
+});

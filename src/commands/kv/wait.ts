@@ -4,12 +4,12 @@ import { equalBytes } from '../../base/bytes.ts';
 import { WatchCanceledError } from '../../client/errors.ts';
 import type { Watcher } from '../../client/watch.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { timerMsMax } from '../process/signals.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
 
-export const waitCommand: CommandSpec = {
+export const waitCommand = defineCommand({
   name: 'wait',
   args: '<key>',
   group: 'Key-value commands',
@@ -83,4 +83,4 @@ export const waitCommand: CommandSpec = {
       { reason: 'waitTimedOut' },
     );
   },
-};
+});

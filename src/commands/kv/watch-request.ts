@@ -55,7 +55,7 @@ export function parseInteractiveWatchArgs(
 }
 
 /** @throws CommandError */
-export function parseWatchRange(flags: ParsedFlags, args: readonly string[]): KeyRange {
+export function parseWatchRange(flags: ParsedFlags<{ prefix: 'bool' }>, args: readonly string[]): KeyRange {
   if (args.length < 1 || args.length > 2) throw badArgsError('bad number of arguments');
   const key = argumentToBytes(args[0] ?? '');
   if (args.length === 2) {

@@ -4,11 +4,12 @@ import { EtcdError, WatchCanceledError } from '../../client/errors.ts';
 import { WatchClient, type WatchBatch, type Watcher } from '../../client/watch.ts';
 import { runChildCommand } from '../process/child.ts';
 import { badArgsError, CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
-import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
+import { FlagError, HelpRequested } from '../cli/flag-errors.ts';
+import { ParsedFlags } from '../cli/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { createStopSignal } from '../process/signals.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
 import { bytesToArgument, quoteIfUnprintable, quote, argumentToBytes } from '../../base/text/quote.ts';
 import { splitLineIntoWords, trimGoWhitespace } from '../cli/words.ts';
@@ -99,7 +100,7 @@ async function openWatchClient(inv: CommandInvocation): Promise<WatchClient> {
   return new WatchClient((await inv.client()).connection, { metadata: { hasleader: 'true' } });
 }
 
-function openWatcher(watches: WatchClient, flags: ParsedFlags, line: WatchArgs): Watcher {
+function openWatcher(watches: WatchClient, flags: ParsedFlags<WatchFlags>, line: WatchArgs): Watcher {
   return watches.watch({
     ...parseWatchRange(flags, line.args),
     startRevision: flags.int('rev'),
@@ -116,7 +117,7 @@ interface WatchLimit {
   readonly forMs: number;
 }
 
-function parseWatchLimit(flags: ParsedFlags): WatchLimit {
+function parseWatchLimit(flags: ParsedFlags<WatchFlags>): WatchLimit {
   return { count: flags.has('count') ? flags.int('count') : 0, forMs: flags.has('for') ? flags.duration('for') : 0 };
 }
 
@@ -177,7 +178,7 @@ function namesOf(env: NodeJS.ProcessEnv): { readonly key: string; readonly range
 }
 
 /** Reads commands from standard input while watches are running. */
-async function runInteractiveWatch(inv: CommandInvocation, env: NodeJS.ProcessEnv): Promise<number> {
+async function runInteractiveWatch(inv: CommandInvocation<WatchFlags>, env: NodeJS.ProcessEnv): Promise<number> {
   const watches = await openWatchClient(inv);
   const printer = await inv.printer();
   let failed: ((error: unknown) => void) | undefined;
@@ -200,7 +201,7 @@ async function runInteractiveWatch(inv: CommandInvocation, env: NodeJS.ProcessEn
       watches.requestProgress();
       return;
     }
-    const flags = new ParsedFlags(flagSpecs);
+    const flags = new ParsedFlags<WatchFlags>(flagSpecs);
     try {
       flags.parse(words.slice(1));
     } catch (error) {
@@ -234,7 +235,30 @@ async function runInteractiveWatch(inv: CommandInvocation, env: NodeJS.ProcessEn
   return Promise.race([read, failure]);
 }
 
-export const watchCommand: CommandSpec = {
+const watchFlags = [
+  {
+    name: 'count',
+    type: 'int',
+    usage: 'exit after this many events; with --for, exit with status 1 if they do not arrive in time',
+    tsetcdOnly: true,
+  },
+  { name: 'for', type: 'duration', value: 'TIME', usage: 'exit after this time, such as 30s', tsetcdOnly: true },
+  { name: 'interactive', short: 'i', type: 'bool', usage: 'read `watch` and `progress` lines from standard input' },
+  { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
+  { name: 'prev-kv', type: 'bool', usage: 'also print the previous key-value pair' },
+  { name: 'progress-notify', type: 'bool', usage: 'request periodic progress notifications' },
+  { name: 'rev', type: 'int', usage: 'start at this revision' },
+  {
+    name: 'times',
+    type: 'bool',
+    usage: 'print the time and user before each event; tsetcd members only',
+    tsetcdOnly: true,
+  },
+  ...outputFlags,
+] as const satisfies readonly FlagSpec[];
+type WatchFlags = FlagsOf<typeof watchFlags>;
+
+export const watchCommand = defineCommand({
   name: 'watch',
   args: '[key] [range_end] [-- command [args...]]',
   group: 'Key-value commands',
@@ -251,27 +275,7 @@ export const watchCommand: CommandSpec = {
       about: 'run a command for every event since the first revision',
     },
   ],
-  flags: [
-    {
-      name: 'count',
-      type: 'int',
-      usage: 'exit after this many events; with --for, exit with status 1 if they do not arrive in time',
-      tsetcdOnly: true,
-    },
-    { name: 'for', type: 'duration', value: 'TIME', usage: 'exit after this time, such as 30s', tsetcdOnly: true },
-    { name: 'interactive', short: 'i', type: 'bool', usage: 'read `watch` and `progress` lines from standard input' },
-    { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
-    { name: 'prev-kv', type: 'bool', usage: 'also print the previous key-value pair' },
-    { name: 'progress-notify', type: 'bool', usage: 'request periodic progress notifications' },
-    { name: 'rev', type: 'int', usage: 'start at this revision' },
-    {
-      name: 'times',
-      type: 'bool',
-      usage: 'print the time and user before each event; tsetcd members only',
-      tsetcdOnly: true,
-    },
-    ...outputFlags,
-  ],
+  flags: watchFlags,
   complete: ['keys', 'keys'],
   async run(inv) {
     const env = inv.program.env;
@@ -298,4 +302,4 @@ export const watchCommand: CommandSpec = {
       asker?.close(),
     );
   },
-};
+});

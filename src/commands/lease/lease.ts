@@ -7,7 +7,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
 import { exitOnHangup } from '../process/signals.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { counter, mapNumberParseError, parseInt64, parseSeconds } from '../../base/text/go-numbers.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -65,7 +65,7 @@ const grant: CommandSpec = {
   },
 };
 
-const revoke: CommandSpec = {
+const revoke = defineCommand({
   name: 'revoke',
   args: '<leaseID>',
   summary: 'Revoke a lease and delete its keys',
@@ -94,9 +94,9 @@ const revoke: CommandSpec = {
       response: await callWithErrorContext(inv, 'revoke', () => inv.call(Lease.leaseRevoke, { ID: id })),
     });
   },
-};
+});
 
-const timeToLive: CommandSpec = {
+const timeToLive = defineCommand({
   name: 'timetolive',
   args: '<leaseID>',
   summary: 'Show the remaining TTL of a lease',
@@ -117,7 +117,7 @@ const timeToLive: CommandSpec = {
     );
     inv.print('timeToLive', { response, keys });
   },
-};
+});
 
 const list: CommandSpec = {
   name: 'list',
@@ -144,7 +144,7 @@ async function renewOnce(inv: CommandInvocation, id: bigint): Promise<void> {
   }
 }
 
-const keepAlive: CommandSpec = {
+const keepAlive = defineCommand({
   name: 'keep-alive',
   args: '<leaseID>',
   summary: 'Keep a lease alive',
@@ -174,7 +174,7 @@ const keepAlive: CommandSpec = {
     });
     if ((await inv.printer()).format === 'simple') writeStdout(`lease ${formatPaddedHexId(id)} expired or revoked.\n`);
   },
-};
+});
 
 export const leaseCommand: CommandSpec = {
   name: 'lease',

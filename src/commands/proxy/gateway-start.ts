@@ -9,6 +9,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { discoverProxyEndpoints } from './discover.ts';
 import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcpAddress } from '../process/daemon.ts';
+import type { GatewayFlags } from './commands.ts';
 
 /**
  * If the retry delay is 0, members that were down are tried again after this time, ms, as in etcd.
@@ -16,7 +17,7 @@ import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcp
 const retryMsWhenZero = 300_000;
 
 /** Resolves with an exit code only if the gateway cannot start. */
-export async function startGateway({ flags }: CommandInvocation): Promise<number> {
+export async function startGateway({ flags }: CommandInvocation<GatewayFlags>): Promise<number> {
   const log = createLog({ level: 'info', format: 'json', sinks: [openLogSink('default')] });
   log.info('Running: ', { args: [process.argv[1] ?? 'etcd', ...process.argv.slice(2)] });
   const refuse = (text: string): number => {

@@ -28,6 +28,8 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { discoverProxyEndpoints } from './discover.ts';
 import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcpAddress } from '../process/daemon.ts';
+import type { GrpcProxyFlags } from './commands.ts';
+import type { FlagName } from '../cli/spec.ts';
 
 /** Connect timeout, ms, for the proxy's connections to members and to itself. */
 const dialMs = 5000;
@@ -43,7 +45,7 @@ const metricsMs = 10_000;
 class ProxyStartError extends Error {}
 
 /** Resolves with an exit code only if the proxy cannot start. */
-export async function startGrpcProxy({ flags }: CommandInvocation): Promise<number> {
+export async function startGrpcProxy({ flags }: CommandInvocation<GrpcProxyFlags>): Promise<number> {
   const log = createLog({
     level: flags.bool('debug') ? 'debug' : 'info',
     format: 'json',
@@ -62,7 +64,7 @@ export async function startGrpcProxy({ flags }: CommandInvocation): Promise<numb
 }
 
 /** @throws ProxyStartError for invalid values, before anything is opened */
-export function checkGrpcProxyFlags(flags: ParsedFlags): void {
+export function checkGrpcProxyFlags(flags: ParsedFlags<GrpcProxyFlags>): void {
   const prefix = flags.string('resolver-prefix');
   const ttl = flags.int('resolver-ttl');
   if (prefix !== '' && ttl < 1) throw new ProxyStartError(`invalid resolver-ttl ${ttl}`);
@@ -84,7 +86,10 @@ export function checkGrpcProxyFlags(flags: ParsedFlags): void {
     );
 }
 
-function version(flags: ParsedFlags, name: string): ReturnType<typeof parseTlsVersion> {
+function version(
+  flags: ParsedFlags<GrpcProxyFlags>,
+  name: 'tls-min-version' | 'tls-max-version',
+): ReturnType<typeof parseTlsVersion> {
   try {
     return parseTlsVersion(flags.string(name));
   } catch (error) {
@@ -93,7 +98,11 @@ function version(flags: ParsedFlags, name: string): ReturnType<typeof parseTlsVe
 }
 
 /** The client options for connections to the members. */
-function upstreamOptions(flags: ParsedFlags, endpoints: readonly string[], tls: ClientOptions['tls']): ClientOptions {
+function upstreamOptions(
+  flags: ParsedFlags<GrpcProxyFlags>,
+  endpoints: readonly string[],
+  tls: ClientOptions['tls'],
+): ClientOptions {
   return {
     endpoints,
     tls,
@@ -109,7 +118,7 @@ function upstreamOptions(flags: ParsedFlags, endpoints: readonly string[], tls: 
   };
 }
 
-async function start(flags: ParsedFlags, log: ReturnType<typeof createLog>): Promise<void> {
+async function start(flags: ParsedFlags<GrpcProxyFlags>, log: ReturnType<typeof createLog>): Promise<void> {
   const clock = new RealClock();
   const tls = await listenerTls(flags, log);
   if (tls !== undefined)
@@ -187,7 +196,7 @@ async function start(flags: ParsedFlags, log: ReturnType<typeof createLog>): Pro
 const defaultSendBytes = 1_572_864;
 const defaultReceiveBytes = 2 ** 31 - 1;
 
-function wireLimits(flags: ParsedFlags): WireLimits {
+function wireLimits(flags: ParsedFlags<GrpcProxyFlags>): WireLimits {
   return {
     ...wireLimitsFromFlags({
       concurrentStreams: flags.int('max-concurrent-streams'),
@@ -199,7 +208,7 @@ function wireLimits(flags: ParsedFlags): WireLimits {
   };
 }
 
-async function resolveEndpoints(flags: ParsedFlags, log: Log): Promise<readonly string[]> {
+async function resolveEndpoints(flags: ParsedFlags<GrpcProxyFlags>, log: Log): Promise<readonly string[]> {
   try {
     const found = await discoverProxyEndpoints(
       {
@@ -221,12 +230,12 @@ async function resolveEndpoints(flags: ParsedFlags, log: Log): Promise<readonly 
 
 // ---- TLS
 
-function tlsInfo(flags: ParsedFlags, names: readonly string[]): string {
+function tlsInfo(flags: ParsedFlags<GrpcProxyFlags>, names: readonly FlagName<GrpcProxyFlags, 'string'>[]): string {
   return names.map((n) => `${n} = ${flags.string(n)}`).join(', ');
 }
 
 /** Loads the TLS files with which the proxy serves its clients; undefined if it serves without TLS. */
-async function listenerTls(flags: ParsedFlags, log: Log): Promise<TlsFiles | undefined> {
+async function listenerTls(flags: ParsedFlags<GrpcProxyFlags>, log: Log): Promise<TlsFiles | undefined> {
   let certFile = flags.string('cert-file');
   let keyFile = flags.string('key-file');
   const trustedCaFile = flags.string('trusted-ca-file');
@@ -270,7 +279,7 @@ async function listenerTls(flags: ParsedFlags, log: Log): Promise<TlsFiles | und
  * TLS settings for connections to the members. The proxy's client certificate must have no common name, since members
  * would use it as the user name of every proxied client.
  */
-function memberTls(flags: ParsedFlags, log: Log): ChannelTls | undefined {
+function memberTls(flags: ParsedFlags<GrpcProxyFlags>, log: Log): ChannelTls | undefined {
   const [ca, cert, key] = [flags.string('cacert'), flags.string('cert'), flags.string('key')];
   const insecureSkipVerify = flags.bool('insecure-skip-tls-verify');
   if (ca === '' && cert === '' && key === '' && !insecureSkipVerify) return undefined;
@@ -307,7 +316,7 @@ function checkNoCommonName({ cert }: TlsMaterial, file: string): void {
 }
 
 /** The client options with which the proxy calls itself at its advertised address. */
-function selfClientOptions(flags: ParsedFlags, address: string, secure: boolean): ClientOptions {
+function selfClientOptions(flags: ParsedFlags<GrpcProxyFlags>, address: string, secure: boolean): ClientOptions {
   const ca = flags.string('trusted-ca-file');
   const [cert, key] = [flags.string('cert-file'), flags.string('key-file')];
   return {
@@ -336,7 +345,7 @@ function logLevelControl(log: HostLog): { level(): string; setLevel(level: strin
 }
 
 async function serveMetrics(
-  flags: ParsedFlags,
+  flags: ParsedFlags<GrpcProxyFlags>,
   log: Log,
   grpc: GrpcServer,
   pages: ProxyRoutesOptions,

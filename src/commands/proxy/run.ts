@@ -2,7 +2,7 @@
 import { withoutTsetcdOnly, type CommandSpec } from '../cli/spec.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { runCommandTree } from '../cli/run.ts';
-import { proxyRootCommand } from './commands.ts';
+import { proxyRootCommand, type GatewayFlags, type GrpcProxyFlags } from './commands.ts';
 
 /** Runs one command line. A proxy runs until a signal; after any other command, the process exits. */
 export async function runProxy(
@@ -22,12 +22,15 @@ export async function runProxy(
   process.exit(code);
 }
 
-type Run = (inv: CommandInvocation) => Promise<number>;
+type Run = (inv: CommandInvocation<GatewayFlags & GrpcProxyFlags>) => Promise<number>;
 
 function withRuns(root: CommandSpec, runs: Readonly<Record<string, Run>>): CommandSpec {
   const commands = (root.commands ?? []).map((c) => {
     const run = runs[c.name];
-    return { ...c, commands: (c.commands ?? []).map((sub) => (run === undefined ? sub : { ...sub, run })) };
+    return {
+      ...c,
+      commands: (c.commands ?? []).map((sub) => (run === undefined ? sub : ({ ...sub, run } as CommandSpec))),
+    };
   });
   return { ...root, commands };
 }

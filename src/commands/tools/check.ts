@@ -5,7 +5,7 @@ import { confirmationFlags, confirmAction } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
-import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
+import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { createEndpointClient } from '../cluster/each-endpoint.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
@@ -47,7 +47,7 @@ const rateShare = 0.9;
 const slowestMax = 0.5;
 const stddevMax = 0.1;
 
-function parseLoadSize(inv: CommandInvocation): Size {
+function parseLoadSize(inv: CommandInvocation<CheckFlags>): Size {
   const text = inv.flags.string('load');
   const size = Object.hasOwn(sizes, text) ? sizes[text] : undefined;
   if (size === undefined) throw new CommandError(ExitCode.BadFeature, `unknown load option ${text}`);
@@ -60,7 +60,7 @@ async function refuseUsedPrefix(inv: CommandInvocation, prefix: string, text: st
 }
 
 /** Deletes the written keys, and compacts and defragments if the flags say so. */
-async function cleanUp(inv: CommandInvocation, prefix: string): Promise<void> {
+async function cleanUp(inv: CommandInvocation<CheckFlags>, prefix: string): Promise<void> {
   const long = { timeoutMs: undefined };
   const deleted = await inv.call(KV.deleteRange, prefixRange(argumentToBytes(prefix)), long);
   const revision = deleted.header?.revision ?? 0;
@@ -85,26 +85,28 @@ function reportErrors(result: WriteLoadResult): boolean {
   return true;
 }
 
-const commonFlags = (prefix: string): FlagSpec[] => [
-  { name: 'auto-compact', type: 'bool', usage: 'compact afterwards' },
-  { name: 'auto-defrag', type: 'bool', usage: 'defragment afterwards' },
-  {
-    name: 'load',
-    type: 'string',
-    default: 's',
-    value: 'SIZE',
-    usage: 's, m, l or xl (or small, medium, large, xLarge)',
-    complete: ['s', 'm', 'l', 'xl'],
-  },
-  {
-    name: 'prefix',
-    type: 'string',
-    default: prefix,
-    value: 'PREFIX',
-    usage: 'prefix of the keys that the check writes',
-  },
-  ...confirmationFlags,
-];
+const commonFlags = (prefix: string) =>
+  [
+    { name: 'auto-compact', type: 'bool', usage: 'compact afterwards' },
+    { name: 'auto-defrag', type: 'bool', usage: 'defragment afterwards' },
+    {
+      name: 'load',
+      type: 'string',
+      default: 's',
+      value: 'SIZE',
+      usage: 's, m, l or xl (or small, medium, large, xLarge)',
+      complete: ['s', 'm', 'l', 'xl'],
+    },
+    {
+      name: 'prefix',
+      type: 'string',
+      default: prefix,
+      value: 'PREFIX',
+      usage: 'prefix of the keys that the check writes',
+    },
+    ...confirmationFlags,
+  ] as const satisfies readonly FlagSpec[];
+type CheckFlags = FlagsOf<ReturnType<typeof commonFlags>>;
 
 /**
  * The lines of the result for a load that should have reached `wanted` writes per second. Any line
@@ -125,7 +127,7 @@ export function formatPerfVerdicts(
   ];
 }
 
-const perf: CommandSpec = {
+const perf = defineCommand({
   name: 'perf',
   args: '',
   summary: 'Check the write throughput',
@@ -174,7 +176,7 @@ const perf: CommandSpec = {
     writeStdout(`${verdicts.join('\n')}\n${passed ? 'PASS' : 'FAIL'}\n`);
     return passed ? 0 : ExitCode.Error;
   },
-};
+});
 
 /** Resident memory of all endpoints' members together, in bytes, from their metrics. */
 async function residentBytes(inv: CommandInvocation): Promise<number> {
@@ -192,7 +194,7 @@ async function residentBytes(inv: CommandInvocation): Promise<number> {
   return sum;
 }
 
-const datascale: CommandSpec = {
+const datascale = defineCommand({
   name: 'datascale',
   args: '',
   summary: 'Measure memory use for a workload',
@@ -241,7 +243,7 @@ const datascale: CommandSpec = {
     writeStdout(`PASS: Approximate system memory used : ${((after - before) / 1048576).toFixed(2)} MB.\n`);
     return 0;
   },
-};
+});
 
 export const checkCommand: CommandSpec = {
   name: 'check',

@@ -2,7 +2,8 @@
 import { Auth, Cluster, Lease } from '../../api/gen/methods.ts';
 import { readContexts } from '../cli/contexts.ts';
 import { findCommand, flagsForCommand, UnknownCommand } from '../cli/find-command.ts';
-import { FlagError, ParsedFlags, HelpRequested } from '../cli/flags.ts';
+import { FlagError, HelpRequested } from '../cli/flag-errors.ts';
+import { ParsedFlags } from '../cli/flags.ts';
 import { CommandInvocation, type CliProgram } from '../cli/invocation.ts';
 import { fetchKeyCompletions } from '../cli/key-completion.ts';
 import type { CommandPath, CommandSpec, FlagSpec, ServerCompletionKind } from '../cli/spec.ts';

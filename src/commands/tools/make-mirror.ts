@@ -12,7 +12,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { type KeyRange, prefixRange } from '../kv/key-range.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
@@ -23,7 +23,7 @@ const pageKeys = 1000;
 /** Interval at which the number of copied keys is printed, ms. */
 const reportMs = 30_000;
 
-async function connectDestination(inv: CommandInvocation, endpoint: string): Promise<Client> {
+async function connectDestination(inv: CommandInvocation<MirrorFlags>, endpoint: string): Promise<Client> {
   const { flags } = inv;
   const tls = loadClientTls({
     cert: flags.string('dest-cert'),
@@ -128,7 +128,51 @@ const preview = (endpoint: string, prefix: Uint8Array): ActionPreview => ({
   action: `write ${prefix.length === 0 ? 'all keys' : `the keys with the prefix ${quote(prefix)}`} of this cluster to ${endpoint}, overwriting existing keys, and then mirror each change`,
 });
 
-export const makeMirrorCommand: CommandSpec = {
+const mirrorFlags = [
+  {
+    name: 'dest-cacert',
+    type: 'string',
+    value: 'FILE',
+    usage: 'CA certificates of the destination',
+    complete: 'files',
+  },
+  {
+    name: 'dest-cert',
+    type: 'string',
+    value: 'FILE',
+    usage: 'client certificate for the destination',
+    complete: 'files',
+  },
+  { name: 'dest-insecure-transport', type: 'bool', default: 'true', usage: 'connect to the destination without TLS' },
+  {
+    name: 'dest-key',
+    type: 'string',
+    value: 'FILE',
+    usage: 'private key of the client certificate for the destination',
+    complete: 'files',
+  },
+  { name: 'dest-password', type: 'string', value: 'PASSWORD', usage: 'password of the user at the destination' },
+  {
+    name: 'dest-prefix',
+    type: 'string',
+    value: 'PREFIX',
+    usage: 'replace --prefix with this prefix at the destination',
+  },
+  { name: 'dest-user', type: 'string', value: 'NAME[:PASSWORD]', usage: 'user at the destination' },
+  {
+    name: 'max-txn-ops',
+    type: 'uint',
+    default: '128',
+    usage: 'maximum number of operations per transaction at the destination',
+  },
+  { name: 'no-dest-prefix', type: 'bool', usage: 'strip the prefix from the copies' },
+  { name: 'prefix', type: 'string', value: 'PREFIX', usage: 'copy the keys with this prefix' },
+  { name: 'rev', type: 'int', usage: 'mirror changes from this revision on, without an initial copy' },
+  ...confirmationFlags,
+] as const satisfies readonly FlagSpec[];
+type MirrorFlags = FlagsOf<typeof mirrorFlags>;
+
+export const makeMirrorCommand = defineCommand({
   name: 'make-mirror',
   args: '<destination>',
   group: 'Utility commands',
@@ -141,48 +185,7 @@ export const makeMirrorCommand: CommandSpec = {
     { command: 'make-mirror --prefix=config/ 10.0.0.9:2379', about: 'one prefix, under the same name' },
     { command: 'make-mirror --prefix=config/ --dest-prefix=copy/ 10.0.0.9:2379', about: 'under another name' },
   ],
-  flags: [
-    {
-      name: 'dest-cacert',
-      type: 'string',
-      value: 'FILE',
-      usage: 'CA certificates of the destination',
-      complete: 'files',
-    },
-    {
-      name: 'dest-cert',
-      type: 'string',
-      value: 'FILE',
-      usage: 'client certificate for the destination',
-      complete: 'files',
-    },
-    { name: 'dest-insecure-transport', type: 'bool', default: 'true', usage: 'connect to the destination without TLS' },
-    {
-      name: 'dest-key',
-      type: 'string',
-      value: 'FILE',
-      usage: 'private key of the client certificate for the destination',
-      complete: 'files',
-    },
-    { name: 'dest-password', type: 'string', value: 'PASSWORD', usage: 'password of the user at the destination' },
-    {
-      name: 'dest-prefix',
-      type: 'string',
-      value: 'PREFIX',
-      usage: 'replace --prefix with this prefix at the destination',
-    },
-    { name: 'dest-user', type: 'string', value: 'NAME[:PASSWORD]', usage: 'user at the destination' },
-    {
-      name: 'max-txn-ops',
-      type: 'uint',
-      default: '128',
-      usage: 'maximum number of operations per transaction at the destination',
-    },
-    { name: 'no-dest-prefix', type: 'bool', usage: 'strip the prefix from the copies' },
-    { name: 'prefix', type: 'string', value: 'PREFIX', usage: 'copy the keys with this prefix' },
-    { name: 'rev', type: 'int', usage: 'mirror changes from this revision on, without an initial copy' },
-    ...confirmationFlags,
-  ],
+  flags: mirrorFlags,
   async run(inv) {
     const endpoint = inv.onlyArg('make-mirror takes one destination argument');
     const { flags } = inv;
@@ -222,4 +225,4 @@ export const makeMirrorCommand: CommandSpec = {
       meter.end();
     }
   },
-};
+});

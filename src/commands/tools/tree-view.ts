@@ -1,5 +1,5 @@
 import { badArgsError } from '../process/exit.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
@@ -13,7 +13,7 @@ interface Node {
 
 const empty = (): Node => ({ children: new Map(), keys: 0, isKey: false });
 
-export const treeCommand: CommandSpec = {
+export const treeCommand = defineCommand({
   name: 'tree',
   args: '[prefix]',
   group: 'Key-value commands',
@@ -42,7 +42,7 @@ export const treeCommand: CommandSpec = {
     draw(top, '', 1, inv.flags.int('depth'), lines);
     inv.page(lines.join(''));
   },
-};
+});
 
 function insert(top: Node, key: string): void {
   let at = top;

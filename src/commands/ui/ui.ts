@@ -6,10 +6,10 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import { waitForAbort, createStopSignal } from '../process/signals.ts';
 import type { ConsoleContext } from '../../console/protocol.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { CommandSpec } from '../cli/spec.ts';
+import { defineCommand } from '../cli/spec.ts';
 import { isHttpOrigin } from '../../base/origin.ts';
 
-export const uiCommand: CommandSpec = {
+export const uiCommand = defineCommand({
   name: 'ui',
   args: '',
   group: 'Utility commands',
@@ -92,7 +92,7 @@ export const uiCommand: CommandSpec = {
     await waitForAbort(stop);
     await served.close();
   },
-};
+});
 
 /**
  * Finds the context (a saved set of connection flags) whose name the console shows for the cluster. Prefers a protected

@@ -10,19 +10,19 @@ import type { OfflineToolContext } from '../../server/offline/tool-context.ts';
 type Offline = typeof offlineTools;
 
 /** A flag of tools that read a store. */
-export const skipCorruptFlag: FlagSpec = {
+export const skipCorruptFlag = {
   name: 'skip-corrupt',
   type: 'bool',
   usage: 'skip corrupt records and list them on standard error, instead of failing',
   tsetcdOnly: true,
-};
+} as const satisfies FlagSpec;
 
 function reportSkipped(what: string): void {
   writeStderr(`left out: ${what}\n`);
 }
 
 /** The value of `--data-dir`; undefined if the command has no such flag. */
-export const dataDirFromFlags = ({ flags }: CommandInvocation): string | undefined =>
+export const dataDirFromFlags = ({ flags }: CommandInvocation<{ 'data-dir'?: 'string' }>): string | undefined =>
   flags.has('data-dir') ? flags.string('data-dir') : undefined;
 
 /**
@@ -30,7 +30,7 @@ export const dataDirFromFlags = ({ flags }: CommandInvocation): string | undefin
  * @throws CommandError with etcdutl's message
  */
 export async function runOfflineTool<T>(
-  inv: CommandInvocation,
+  inv: CommandInvocation<{ 'data-dir'?: 'string'; 'skip-corrupt'?: 'bool'; timeout?: 'duration' }>,
   work: (offline: Offline, tool: OfflineToolContext) => Promise<T> | T,
   dataDir: string | undefined = dataDirFromFlags(inv),
 ): Promise<T> {

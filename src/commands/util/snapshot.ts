@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
-import type { CommandSpec, FlagSpec } from '../cli/spec.ts';
+import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { checkToolOutputFormat, printOfflineToolResult, runOfflineTool, skipCorruptFlag } from './run-tool.ts';
 
-const status: CommandSpec = {
+const status = defineCommand({
   name: 'status',
   args: '<filename>',
   summary: 'Show the status of a snapshot file',
@@ -43,14 +43,14 @@ const status: CommandSpec = {
       header: ['hash', 'revision', 'total keys', 'total size', 'version'],
     });
   },
-};
+});
 
-export function sortFlagsByName(flags: readonly FlagSpec[]): FlagSpec[] {
+export function sortFlagsByName<const Specs extends readonly FlagSpec[]>(flags: Specs): Specs[number][] {
   return [...flags].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /** Flags that describe the member of the new cluster. */
-export const restoreMemberFlags: readonly FlagSpec[] = [
+export const restoreMemberFlags = [
   { name: 'bump-revision', type: 'uint', usage: 'increase the latest revision by this amount' },
   {
     name: 'data-dir',
@@ -89,9 +89,10 @@ export const restoreMemberFlags: readonly FlagSpec[] = [
     usage: 'the new WAL directory; inside the data directory when not given',
     complete: 'files',
   },
-];
+] as const satisfies readonly FlagSpec[];
+export type RestoreMemberFlags = FlagsOf<typeof restoreMemberFlags>;
 
-export function parseRestoreMemberFlags(flags: ParsedFlags): RestoredMemberOptions {
+export function parseRestoreMemberFlags(flags: ParsedFlags<RestoreMemberFlags>): RestoredMemberOptions {
   return {
     name: flags.string('name'),
     dataDir: flags.string('data-dir'),
@@ -104,7 +105,7 @@ export function parseRestoreMemberFlags(flags: ParsedFlags): RestoredMemberOptio
   };
 }
 
-const restore: CommandSpec = {
+const restore = defineCommand({
   name: 'restore',
   args: '<filename>',
   summary: 'Restore a snapshot file to a new data directory',
@@ -155,7 +156,7 @@ const restore: CommandSpec = {
       }),
     );
   },
-};
+});
 
 export const etcdutlSnapshotCommand: CommandSpec = {
   name: 'snapshot',

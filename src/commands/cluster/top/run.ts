@@ -55,7 +55,10 @@ class ChangeCounter {
   }
 }
 
-export async function runTop(inv: CommandInvocation, options: TopOptions): Promise<number> {
+export async function runTop(
+  inv: CommandInvocation<{ prefix: 'string'; once: 'bool' }>,
+  options: TopOptions,
+): Promise<number> {
   const client = await inv.client();
   const probeTimeoutMs = Math.min(probeTimeoutMsMax, options.intervalMs, Math.max(1, inv.commandTimeoutMs));
   const readings = new ClusterLoadSampler(

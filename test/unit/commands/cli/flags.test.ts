@@ -1,7 +1,8 @@
 // Flags and command look-up as etcd's tools have them, texts included.
 import { describe, expect, it } from 'vitest';
 import { findCommand, suggestCommandNames, UnknownCommand } from '../../../../src/commands/cli/find-command.ts';
-import { FlagError, ParsedFlags, HelpRequested } from '../../../../src/commands/cli/flags.ts';
+import { FlagError, HelpRequested } from '../../../../src/commands/cli/flag-errors.ts';
+import { ParsedFlags } from '../../../../src/commands/cli/flags.ts';
 import { globalFlags } from '../../../../src/commands/cli/globals.ts';
 import type { CommandSpec, FlagSpec } from '../../../../src/commands/cli/spec.ts';
 import { clientRootCommand } from '../../../../src/commands/client-commands.ts';
@@ -31,6 +32,29 @@ const refusal = (...argv: string[]): string => {
 };
 
 describe('flags', () => {
+  it('reads a value after an equals sign in combined short flags', () => {
+    expect(parse('-iw=json').string('write-out')).toBe('json');
+    expect(parse('-w', '=json').string('write-out')).toBe('=json');
+    expect(parse('-ii=false').bool('interactive')).toBe(false);
+    expect(refusal('-i-prefix')).toBe("unknown shorthand flag: '-' in --prefix");
+  });
+
+  it('continues to read flags after a value that is two dashes', () => {
+    const flags = parse('-w', '--', 'a', '--prefix');
+    expect(flags).toMatchObject({ args: ['a'], argsBeforeDash: -1 });
+    expect(flags.string('write-out')).toBe('--');
+    expect(flags.bool('prefix')).toBe(true);
+  });
+
+  it.each([['--limit', 'x'], ['--limit'], ['--nope'], ['-ix']])(
+    'reports the position of the invalid flag %s',
+    (...words) => {
+      const flags = new ParsedFlags(specs);
+      expect(() => flags.parse(['a', '-iw', 'json', '--prefix', ...words])).toThrow(FlagError);
+      expect(flags.lastWordIndex).toBe(4);
+    },
+  );
+
   it('takes values in every form', () => {
     expect(parse('--limit=3', 'a').int('limit')).toBe(3);
     expect(parse('--limit', '-1', 'a').int('limit')).toBe(-1);
