@@ -73,6 +73,7 @@ const clientGroups = {
     'MemberState',
     'CallTrace',
     'ConnectionChange',
+    'BackgroundRetry',
   ],
   'Error handling': [
     'EtcdError',

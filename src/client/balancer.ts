@@ -7,6 +7,8 @@ import type { Channel } from '../wire/channel.ts';
 import { channelClosedStatus, type ChannelOptions, type ChannelTarget } from '../wire/channel-options.ts';
 import { type ConnectionChange, connectionDiagnosticsChannel } from './diagnostics.ts';
 import { parseEndpoint, type ChannelFactory, type BalancerPolicy } from './options.ts';
+import { MemberProbe } from './hang-detection.ts';
+import { hedgeAttempts } from './hedge.ts';
 
 /**
  * An endpoint that failed gets no calls for this long, unless all have failed. The time doubles
@@ -18,6 +20,9 @@ const cooldownMsMax = 15_000;
 export interface BalancerEndpoint {
   readonly endpoint: ChannelTarget;
   readonly channel: Channel;
+  readonly probe: MemberProbe;
+  /** The member did not serve while another one did. It gets no calls until it serves a probe. */
+  isHung: boolean;
   pending: number;
   failures: number;
   /** The endpoint gets no calls until this time, on the monotonic clock. */
@@ -62,7 +67,16 @@ export class EndpointBalancer {
       }
       const endpoint = parseEndpoint(text, this.#options.tls !== undefined);
       const channel = this.#connect(endpoint, this.#options);
-      return { endpoint, channel, pending: 0, failures: 0, restsUntil: 0, dialledAt: -Infinity };
+      return {
+        endpoint,
+        channel,
+        probe: new MemberProbe(channel),
+        isHung: false,
+        pending: 0,
+        failures: 0,
+        restsUntil: 0,
+        dialledAt: -Infinity,
+      };
     });
     for (const removed of old.values()) {
       this.#retired.add(removed);
@@ -84,8 +98,9 @@ export class EndpointBalancer {
     if (only === undefined) throw new TypeError('client has no endpoints');
     if (this.#slots.length === 1) return only;
     const now = performance.now();
-    const fresh = this.#slots.filter((s) => avoid?.has(s) !== true);
-    const untried = fresh.length > 0 ? fresh : this.#slots;
+    const usable = this.#usable;
+    const fresh = usable.filter((s) => avoid?.has(s) !== true);
+    const untried = fresh.length > 0 ? fresh : usable;
     const ready: BalancerEndpoint[] = [];
     for (const s of this.#slots) {
       if (s.channel.ready) {
@@ -98,6 +113,37 @@ export class EndpointBalancer {
     const rested = ready.filter((s) => now >= s.restsUntil);
     const from = rested.length > 0 ? rested : ready;
     return from.length > 0 ? this.#byPolicy(from) : firstConnected(untried, deadline);
+  }
+
+  /** The endpoints that are not hung; all of them if none of those is connected. */
+  get #usable(): readonly BalancerEndpoint[] {
+    const serving = this.#slots.filter((s) => !s.isHung);
+    return serving.some((s) => s.channel.ready) ? serving : this.#slots;
+  }
+
+  /**
+   * Whether this member does not serve although another one does; if so, it is avoided from now on. When all members
+   * are slow or have no leader, moving calls would only add load.
+   */
+  async detectHang(slot: BalancerEndpoint, token: string | undefined): Promise<boolean> {
+    if (this.#slots.length < 2 || (await slot.probe.serves(token))) return false;
+    const others = this.#slots.filter((s) => s !== slot);
+    const serving = await hedgeAttempts(others.length, 0, async (i) =>
+      (await others[i]?.probe.serves(token)) ? others[i] : undefined,
+    );
+    if (serving === undefined) return false;
+    this.succeeded(serving);
+    this.hangs(slot);
+    return true;
+  }
+
+  /** Probes the hung members in the background, and uses those again that have recovered. */
+  probeHungMembers(token: string | undefined): void {
+    for (const slot of this.#slots) {
+      if (!slot.isHung || performance.now() < slot.restsUntil) continue;
+      slot.restsUntil = performance.now() + cooldownMs;
+      void slot.probe.serves(token).then((serves) => serves && !this.#closed && this.succeeded(slot));
+    }
   }
 
   #byPolicy(from: readonly BalancerEndpoint[]): BalancerEndpoint {
@@ -119,7 +165,7 @@ export class EndpointBalancer {
 
   /** Whether an untried endpoint is worth trying: a connected one, or any if none is connected. */
   hasUntriedEndpoint(tried: ReadonlySet<BalancerEndpoint>): boolean {
-    const others = this.#slots.filter((s) => !tried.has(s));
+    const others = this.#usable.filter((s) => !tried.has(s));
     return others.some((s) => s.channel.ready) || (others.length > 0 && !this.connected);
   }
 
@@ -136,7 +182,8 @@ export class EndpointBalancer {
   /** Records that the endpoint's member is unresponsive although its connection is still open. */
   hangs(slot: BalancerEndpoint): void {
     publishConnectionState(slot, 'disconnected');
-    slot.restsUntil = performance.now() + cooldownMsMax;
+    slot.isHung = true;
+    slot.restsUntil = performance.now() + cooldownMs;
   }
 
   /**
@@ -153,6 +200,7 @@ export class EndpointBalancer {
 
   succeeded(slot: BalancerEndpoint): void {
     publishConnectionState(slot, 'connected');
+    slot.isHung = false;
     slot.failures = 0;
     slot.restsUntil = 0;
   }

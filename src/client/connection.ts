@@ -6,13 +6,20 @@ import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { channelClosedStatus, timerMsMax } from '../wire/channel-options.ts';
 import { EndpointBalancer, type BalancerEndpoint } from './balancer.ts';
 import { areCallsTraced, callTracingChannel, type CallTrace } from './diagnostics.ts';
-import { EtcdError, unreachableError, unreachableDeadlineError } from './errors.ts';
+import { EtcdError, unreachableError, unreachableDeadlineError, etcdErrorName } from './errors.ts';
 import { hedgeAttempts } from './hedge.ts';
-import { onEndpointHang } from './hang-detection.ts';
 import { validateOptions } from './known-options.ts';
 import type { CallLayer } from './layers/layer.ts';
 import { clientOptionSchema, balancerPolicies, type ClientOptions, type LeaseClock } from './options.ts';
-import { retryRoundsMax, retryBackoffMs, isWriteRequest, isCallRetryable, isAuthErrorRetryable } from './retry.ts';
+import {
+  retryRoundsMax,
+  retryBackoffMs,
+  isWriteRequest,
+  decideRecovery,
+  needsLeader,
+  originalCode,
+  passwordFailures,
+} from './retry.ts';
 import { allowManyAbortListeners, combineAbortSignals } from './signals.ts';
 import { clientClock } from './timers.ts';
 import { sleep } from '../base/sleep.ts';
@@ -35,6 +42,13 @@ const consecutiveTimeoutsMax = 3;
 const reloginIntervalMsMin = 30_000;
 /** The timeout of a login that is triggered by timed-out calls, in ms. */
 const reloginTimeoutMs = 1000;
+/** The interval at which a member is probed while a call waits for it, and while it serves watches, ms. */
+const callProbeMs = 1000;
+const streamProbeMs = 2000;
+/** How long one attempt waits for any member to have a leader, ms: as long as etcd waits before it times out. */
+const leaderWaitMs = 7000;
+/** Pause between rounds over members that have no leader, ms: one heartbeat interval. */
+const leaderPollMs = 100;
 const authService = '/etcdserverpb.Auth/';
 
 /** The state of a call whose first attempt has failed. */
@@ -148,14 +162,22 @@ export class FailoverConnection implements CallLayer {
     const write = isWriteRequest(method as MethodDef, request);
     if (options.signal !== undefined) allowManyAbortListeners(options.signal);
     const beganMs = performance.now();
+    // With `hasleader`, a member without a leader refuses the call at once, so that another member can serve it.
+    const seeksLeader =
+      this.#balancer.size > 1 &&
+      !this.choosesLeader &&
+      options.metadata?.['hasleader'] === undefined &&
+      needsLeader(method as MethodDef, request);
     let retry: RetryState | undefined;
     for (;;) {
       let slot: BalancerEndpoint | undefined;
       try {
+        this.#balancer.probeHungMembers(this.#token);
         const picked = this.#balancer.pick(retry?.tried, deadline);
         slot = picked instanceof Promise ? await awaitWithDeadline(picked, deadline, options.signal) : picked;
         if (trace !== undefined) trace.endpoint = slot.endpoint.text;
         const metadata = await this.metadata(options, deadline);
+        if (seeksLeader) metadata['hasleader'] = 'true';
         const left = deadline - performance.now();
         if (left <= 0) throw new RpcError(errors.contextDeadlineExceeded);
         slot.pending++;
@@ -179,7 +201,8 @@ export class FailoverConnection implements CallLayer {
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
         retry ??= { options, write, beganMs, timeoutMs, deadline, tried: new Set(), attempts: 0, authFailures: 0 };
-        await this.#prepareRetry(retry, error, slot);
+        const isRefused = seeksLeader && etcdErrorName(error.status) === 'noLeader';
+        await this.#prepareRetry(retry, isRefused ? new RpcError(errors.noLeader, { unsent: true }) : error, slot);
       }
     }
   }
@@ -198,30 +221,37 @@ export class FailoverConnection implements CallLayer {
    */
   async #prepareRetry(retry: RetryState, error: RpcError, slot: BalancerEndpoint | undefined): Promise<void> {
     const { options, timeoutMs, tried } = retry;
-    const isLastAttempt = ++retry.attempts >= retryRoundsMax;
+    const reason = etcdErrorName(error.status);
+    const awaitsLeader = reason === 'noLeader' && error.unsent;
+    const isLastAttempt = awaitsLeader
+      ? performance.now() - retry.beganMs >= leaderWaitMs * (retry.write ? 1 : retryRoundsMax)
+      : ++retry.attempts >= retryRoundsMax;
+    const recovery = decideRecovery(error, retry.write ? 'write' : 'read', this.#balancer.size);
     const failure =
       error instanceof EtcdError ? error : this.#failure(withCause(error, retry.unavailable), slot, timeoutMs);
-    if (error.code === Code.Unavailable) retry.unavailable = error;
+    if (originalCode(error) === Code.Unavailable) retry.unavailable = error;
     if (options.signal?.aborted === true)
       throw abortedCallError(options.signal, this.#endpointName(slot), error.unsent);
     if (this.#closed) throw failure;
     if (error.code === Code.DeadlineExceeded) await this.#renewToken();
-    if (!isLastAttempt && isAuthErrorRetryable(error, this.#credentials)) {
+    // With a client certificate there is no login, but a call that raced with a change of roles can be repeated.
+    const mayRenew = this.#canLogin || (this.#credentials === 'none' && reason === 'authOldRevision');
+    if (!isLastAttempt && recovery === 'login' && mayRenew) {
       // The token may have expired, or a restarted member has forgotten it: log in again and
       // repeat the call. The server refused the call, so it had no effect.
       this.forgetToken();
       if (++retry.authFailures > 1) await this.#pause(retry, error, slot);
       return;
     }
-    if (error.code === Code.Unavailable) this.#recordUnavailable(error, slot, retry.beganMs);
-    if (isLastAttempt || !isCallRetryable(error, retry.write, this.#balancer.size)) throw failure;
+    if (originalCode(error) === Code.Unavailable) this.#recordUnavailable(error, slot, retry.beganMs);
+    if (isLastAttempt || recovery !== 'retry') throw failure;
     if (slot !== undefined) tried.add(slot);
     // Pause and start a new round once all reachable endpoints were tried; an undefined `slot` means that none is left.
     // Do not wait for an unreachable member to come back, since a member that just rejected the call may accept it a
     // moment later.
     if (slot === undefined || !this.#balancer.hasUntriedEndpoint(tried)) {
       tried.clear();
-      await this.#pause(retry, error, slot);
+      await this.#pause(retry, error, slot, awaitsLeader ? leaderPollMs : retryBackoffMs);
     }
   }
 
@@ -237,7 +267,7 @@ export class FailoverConnection implements CallLayer {
   }
 
   /**
-   * Sends a call to a member. If the member hangs, it gets no further calls for a while, and a read is also sent to
+   * Sends a call to a member. If the member hangs, it gets no further calls, and a read is also sent to
    * another member: the first response wins.
    * @param elsewhere  sends the call to another member; undefined for writes, which must not be applied twice
    */
@@ -248,7 +278,7 @@ export class FailoverConnection implements CallLayer {
     options: CallOptions,
     elsewhere: ((signal: AbortSignal) => Promise<Res>) | undefined,
   ): Promise<Res> {
-    if (this.#balancer.size < 2) {
+    if (this.#balancer.size < 2 && !(this.#canLogin && this.#token)) {
       const answer = await slot.channel.unary(method, request, options);
       this.#balancer.succeeded(slot);
       return answer;
@@ -257,11 +287,12 @@ export class FailoverConnection implements CallLayer {
     const { signal, release } = combineAbortSignals(options.signal, over.signal);
     let moved = false;
     return new Promise<Res>((resolve, reject) => {
-      const end = onEndpointHang(slot, () => {
-        this.#balancer.hangs(slot);
-        if (elsewhere === undefined || !this.#balancer.hasUntriedEndpoint(new Set([slot]))) return;
+      const end = this.#monitor(slot, callProbeMs, (cause) => {
+        // A hung member may still complete a write, but a write with a token from before a restore cannot succeed.
+        if (elsewhere === undefined && cause === 'member') return;
         moved = true;
-        elsewhere(signal).then(resolve, reject);
+        if (elsewhere === undefined) reject(new RpcError(errors.timeout));
+        else elsewhere(signal).then(resolve, reject);
       });
       slot.channel
         .unary(method, request, { ...options, signal })
@@ -283,6 +314,35 @@ export class FailoverConnection implements CallLayer {
     });
   }
 
+  /** @internal */
+  readonly monitor: CallLayer['monitor'] = (slot, onStuck) => this.#monitor(slot, streamProbeMs, onStuck);
+
+  /** Probes a member at intervals, until it turns out not to serve this client or the returned function is called. */
+  #monitor(slot: BalancerEndpoint, everyMs: number, onStuck: (cause: 'member' | 'token') => void): () => void {
+    let unverifiedToken = this.#canLogin ? this.#token : undefined;
+    let isStopped = false;
+    const findCause = async (): Promise<'member' | 'token' | undefined> => {
+      if (await this.#balancer.detectHang(slot, this.#token)) return 'member';
+      if (!unverifiedToken || isStopped) return undefined;
+      const isHeld = await slot.probe.holdsToken(unverifiedToken);
+      if (isHeld === false) unverifiedToken = undefined;
+      if (isHeld !== true) return undefined;
+      if (this.#token === unverifiedToken) this.forgetToken();
+      return 'token';
+    };
+    const check = async (): Promise<void> => {
+      const cause = await findCause();
+      if (isStopped || this.#closed) return;
+      if (cause === undefined) timer = clientClock.after(everyMs, () => void check());
+      else onStuck(cause);
+    };
+    let timer = clientClock.after(everyMs, () => void check());
+    return () => {
+      isStopped = true;
+      timer.cancel();
+    };
+  }
+
   /**
    * Waits before a call is sent again.
    * @throws EtcdError when the call's deadline would pass meanwhile
@@ -291,8 +351,9 @@ export class FailoverConnection implements CallLayer {
     { deadline, options, timeoutMs }: RetryState,
     cause: RpcError,
     slot: BalancerEndpoint | undefined,
+    pauseMs = retryBackoffMs,
   ): Promise<void> {
-    const pause = retryBackoffMs * (0.9 + 0.2 * Math.random());
+    const pause = pauseMs * (0.9 + 0.2 * Math.random());
     if (performance.now() + pause >= deadline)
       throw this.#failure(
         new RpcError(errors.contextDeadlineExceeded, { cause, unsent: cause.unsent }),
@@ -336,10 +397,13 @@ export class FailoverConnection implements CallLayer {
     method: MethodDef<Req, Res>,
     options: CallOptions = {},
   ): Promise<{ stream: ClientStream<Req, Res>; slot: BalancerEndpoint }> {
-    const metadata = await this.metadata(options, Infinity);
-    const slot = await this.#pick(undefined, Infinity);
+    const deadline = performance.now() + (options.timeoutMs ?? Infinity);
+    const metadata = await this.metadata(options, deadline);
+    this.#balancer.probeHungMembers(this.#token);
+    const slot = await this.#pick(undefined, deadline);
     this.#balancer.reportWhenConnected(slot);
-    return { stream: slot.channel.stream(method, { ...options, metadata }), slot };
+    const left = deadline === Infinity ? {} : { timeoutMs: deadline - performance.now() };
+    return { stream: slot.channel.stream(method, { ...options, ...left, metadata }), slot };
   }
 
   /**
@@ -418,13 +482,13 @@ export class FailoverConnection implements CallLayer {
   async #authenticate(deadline: number): Promise<void> {
     const { password = '' } = this.#options;
     if (typeof password === 'string') return this.#authenticateWith(password, deadline);
-    const first = await password();
+    const first = await callPasswordFunction(() => password(), deadline);
     try {
       await this.#authenticateWith(first, deadline);
     } catch (error) {
       if (!(error instanceof EtcdError) || error.reason !== 'authFailed') throw error;
       // Ask the password callback again: the password may have been rotated since the callback last read it.
-      const second = await password(first);
+      const second = await callPasswordFunction(() => password(first), deadline);
       if (second === first) throw error;
       await this.#authenticateWith(second, deadline);
     }
@@ -461,7 +525,7 @@ export class FailoverConnection implements CallLayer {
         if (failure.reason === 'authNotEnabled') return { slot, token: '' };
         // Try the next endpoint after a retryable error. For example, a learner rejects every login, but a voter
         // accepts it.
-        if (!isCallRetryable(error, false, this.#balancer.size)) throw failure;
+        if (decideRecovery(error, 'read', this.#balancer.size) !== 'retry') throw failure;
         this.#balancer.failed(slot);
         return undefined;
       }
@@ -485,6 +549,20 @@ export class FailoverConnection implements CallLayer {
     this.#closed = true;
     this.#balancer.close();
   }
+}
+
+/** Marks the function's errors, so that background work is retried after them. */
+function callPasswordFunction(password: () => string | Promise<string>, deadline: number): Promise<string> {
+  const call = async (): Promise<string> => {
+    try {
+      return await password();
+    } catch (thrown) {
+      const error = typeof thrown === 'object' && thrown !== null ? thrown : new Error(String(thrown));
+      passwordFailures.add(error);
+      throw error;
+    }
+  };
+  return awaitWithDeadline(call(), deadline, undefined);
 }
 
 /** The error for a request with an invalid Unicode string. The message is the same as in Go's client. */

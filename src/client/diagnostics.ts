@@ -1,5 +1,8 @@
 /** What the client publishes on `node:diagnostics_channel`. Without subscribers, it costs one check per call. */
 import { channel, tracingChannel } from 'node:diagnostics_channel';
+import { RpcError } from '../api/status.ts';
+import { EtcdError } from './errors.ts';
+import { passwordFailures } from './retry.ts';
 
 /**
  * The message of the tracing channel `tsetcd.call`: one call with all its attempts. Keys and values are only in
@@ -24,6 +27,25 @@ export interface ConnectionChange {
   readonly endpoint: string;
   /** The new state. `disconnected` also covers a member that stopped responding on an open connection. */
   readonly state: 'connected' | 'disconnected';
+}
+
+/** The message of the channel `tsetcd.retry`: something that runs in the background has failed, and is tried again. */
+export interface BackgroundRetry {
+  /** What is retried, such as `watch`, `keepLease`, `view`, `lock` or `registerService`. */
+  readonly operation: string;
+  /** The cause as a name to switch on: the error's `reason`, `passwordFailed`, or `unknown`. */
+  readonly reason: string;
+  /** The error that caused the retry. */
+  readonly error: unknown;
+}
+
+const retryChannel = channel('tsetcd.retry');
+
+export function reportRetry(operation: string, error: unknown): void {
+  if (!retryChannel.hasSubscribers) return;
+  const named = error instanceof RpcError ? new EtcdError(error, '') : (error as { readonly reason?: string } | null);
+  const reason = passwordFailures.has(error as object) ? 'passwordFailed' : (named?.reason ?? 'unknown');
+  retryChannel.publish({ operation, reason, error } satisfies BackgroundRetry);
 }
 
 export const callTracingChannel = tracingChannel<CallTrace, CallTrace>('tsetcd.call');

@@ -52,9 +52,14 @@ export class EtcdError extends RpcError {
 
 const byText = new Map(Object.entries(errors).map(([name, s]) => [`${s.code} ${s.message}`, name as ErrorName]));
 
-/** The name of a status in etcd's error table. Code and text together identify an error. */
-export function etcdErrorName(status: Status): ErrorName | 'unknown' {
-  return byText.get(`${status.code} ${status.message}`) ?? 'unknown';
+const byMessage = new Map(Object.entries(errors).map(([name, { message }]) => [message, name as ErrorName]));
+
+/**
+ * The name of a status in etcd's error table. Code and text together identify an error, except that etcd's gRPC proxy
+ * replaces the code with Unknown.
+ */
+export function etcdErrorName({ code, message }: Status): ErrorName | 'unknown' {
+  return byText.get(`${code} ${message}`) ?? (code === Code.Unknown ? byMessage.get(message) : undefined) ?? 'unknown';
 }
 
 const byCode: Partial<Record<Code, ErrorReason>> = {
@@ -115,11 +120,14 @@ export function unreachableError(endpoints: readonly string[], ms: number, cause
 export function parseWatchCancelReason(cancelReason: string): ErrorReason {
   const [, codeName, text = cancelReason] = /code = (\w+) desc = (.*)$/s.exec(cancelReason) ?? [];
   const code = codeName === undefined ? Code.Unknown : (Code[codeName as keyof typeof Code] ?? Code.Unknown);
-  return byMessage.get(text) ?? byCode[code] ?? 'unknown';
+  return text === storeReplacedMessage ? 'futureRev' : (byMessage.get(text) ?? byCode[code] ?? 'unknown');
 }
-const byMessage = new Map(Object.entries(errors).map(([name, { message }]) => [message, name as ErrorName]));
 
-/** The server cancelled a watch: its revision was compacted, or the watch was refused. */
+/** Why the client, or tsetcd's proxy, cancels a watch whose history the store no longer has. */
+export const storeReplacedMessage =
+  'the cluster was restored from a backup or replaced, so changes would be missed: read the keys again, and start a new watch';
+
+/** A watch cannot continue: its revision was compacted, the cluster was restored, or the server refused it. */
 export class WatchCanceledError extends Error {
   static {
     enableCrossCopyInstanceof(this, 'WatchCanceledError');
@@ -127,7 +135,7 @@ export class WatchCanceledError extends Error {
 
   /** Always `watch-canceled`. */
   readonly code = 'watch-canceled';
-  /** Why the watch was cancelled, such as `compacted` or `permissionDenied`. */
+  /** Why the watch was cancelled, such as `compacted`, `futureRev` (after a restore) or `permissionDenied`. */
   readonly reason: ErrorReason;
   /**
    * The oldest revision that can still be watched, when a compaction ended the watch; otherwise 0.

@@ -1,15 +1,20 @@
 /**
- * Detects hung members. A member that was suspended, or whose machine lost its network, does not close its connections,
- * so calls to it would wait until the keepalive pings time out. A member that is merely slow still responds to an empty
- * probe, and keeps its calls.
+ * Probes for members that keep their connections open but do not serve: a suspended process, a lost network, a hung
+ * disk, or a member that is cut off from its leader.
  */
-import { Maintenance, type MethodDef } from '../api/gen/methods.ts';
+import { Maintenance, type MethodDef, Cluster, KV } from '../api/gen/methods.ts';
 import { Code, RpcError } from '../api/status.ts';
-import type { BalancerEndpoint } from './balancer.ts';
+import type { MessageInit } from '../api/proto-io.ts';
+import type { Channel } from '../wire/channel.ts';
+import { decideRecovery } from './retry.ts';
 
-/** How long a call waits before its member is probed, ms. */
-const probeAfterMs = 2000;
-/** How long the member has to respond to the probe, ms. */
+/** How long a member has to serve a probe before it is compared with the others, ms. */
+const serveTimeoutMs = 1500;
+/** How long a served probe stands for further ones, ms, so that many waiting calls add little load. */
+const servedValidMs = 250;
+/** If more bytes than this arrive during a probe, its response is probably queued behind a large message. */
+const busyLinkBytes = 4096;
+/** How long the member has to respond to a liveness probe, ms. */
 const probeTimeoutMs = 3000;
 
 /**
@@ -23,10 +28,10 @@ const livenessProbeMethod: MethodDef = {
 } as MethodDef;
 
 /** Liveness probes in progress. */
-const pendingProbes = new WeakMap<BalancerEndpoint, Promise<boolean>>();
+const pendingProbes = new WeakMap<object, Promise<boolean>>();
 
 /** Probes a member over its open connection. @returns false if no data arrives on it within three seconds */
-export function probeEndpointLiveness(slot: BalancerEndpoint): Promise<boolean> {
+export function probeEndpointLiveness(slot: { readonly channel: Channel }): Promise<boolean> {
   let alive = pendingProbes.get(slot);
   if (alive === undefined) {
     const { bytesRead } = slot.channel;
@@ -46,19 +51,60 @@ export function probeEndpointLiveness(slot: BalancerEndpoint): Promise<boolean> 
   return alive;
 }
 
-/**
- * Calls `notify` if the member hangs while a call waits for it. Call the returned function when the
- * call is over.
- */
-export function onEndpointHang(slot: BalancerEndpoint, notify: () => void): () => void {
-  let over = false;
-  const timer = setTimeout(() => {
-    void probeEndpointLiveness(slot).then((alive) => {
-      if (!alive && !over) notify();
-    });
-  }, probeAfterMs);
-  return () => {
-    over = true;
-    clearTimeout(timer);
-  };
+type ProbeResult = 'served' | 'unavailable' | 'silent';
+
+/** Probes one member. All calls and streams that wait for it share each probe. */
+export class MemberProbe {
+  readonly #channel: Channel;
+  readonly #pending = new Map<string, Promise<ProbeResult>>();
+  #servedMs = -Infinity;
+
+  constructor(channel: Channel) {
+    this.#channel = channel;
+  }
+
+  /** Whether the member can serve a linearizable read, for which it needs a leader and a working disk. */
+  async serves(token: string | undefined): Promise<boolean> {
+    if (performance.now() - this.#servedMs < servedValidMs) return true;
+    const metadata = { hasleader: 'true', ...(token ? { token } : {}) };
+    if ((await this.#send(Cluster.memberList, { linearizable: true }, metadata)) !== 'served') return false;
+    this.#servedMs = performance.now();
+    return true;
+  }
+
+  /**
+   * Whether the member holds back calls with this token, but answers others; undefined if it answers none. An etcd
+   * token contains the raft index at which it was issued, and a restored cluster waits until it reaches that index.
+   */
+  async holdsToken(token: string): Promise<boolean | undefined> {
+    const result = await this.#send(KV.txn, {}, { token });
+    if (result !== 'silent') return result === 'served' ? false : undefined;
+    // Compare at the same time: the member may have been paused during the first probe.
+    const [withToken, without] = await Promise.all([this.#send(KV.txn, {}, { token }), this.#send(KV.txn, {}, {})]);
+    return without === 'served' ? withToken === 'silent' : undefined;
+  }
+
+  #send<Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    metadata: Record<string, string>,
+  ): Promise<ProbeResult> {
+    const id = `${method.name} ${metadata['token']}`;
+    const bytesBefore = this.#channel.bytesRead ?? 0;
+    const beganMs = performance.now();
+    const classify = (error: unknown): ProbeResult => {
+      if ((this.#channel.bytesRead ?? 0) - bytesBefore > busyLinkBytes) return 'served';
+      // Judge by the time, since etcd reports a token that it held until the deadline as invalid.
+      if (performance.now() - beganMs > 0.9 * serveTimeoutMs) return 'silent';
+      return decideRecovery(error, 'read') === 'retry' ? 'unavailable' : 'served';
+    };
+    const result =
+      this.#pending.get(id) ??
+      this.#channel
+        .unary(method, request, { metadata, timeoutMs: serveTimeoutMs })
+        .then((): ProbeResult => 'served', classify)
+        .finally(() => this.#pending.delete(id));
+    this.#pending.set(id, result);
+    return result;
+  }
 }

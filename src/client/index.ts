@@ -134,7 +134,7 @@ export { SupersededError, Topic, type SubscribeOptions } from './recipes/topic.t
 export type { KeyChange } from './view/contents.ts';
 export { InvalidValueError, type ParseValue, type StandardSchema } from './view/parse.ts';
 export type { View, ViewChange, ViewOptions } from './view/view.ts';
-export type { CallTrace, ConnectionChange } from './diagnostics.ts';
+export type { BackgroundRetry, CallTrace, ConnectionChange } from './diagnostics.ts';
 export type { WatchBatch, Watcher } from './watch.ts';
 export type { CallOptions } from '../wire/channel.ts';
 export { Code, errors, RpcError, type ErrorName, type Status } from '../api/status.ts';

@@ -1,15 +1,16 @@
 /** Leases that are kept alive. All leases of a client are renewed over one stream. */
 import { Lease as LeaseRpc } from '../api/gen/methods.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../api/gen/etcdserverpb.ts';
-import { Code, errors, RpcError } from '../api/status.ts';
+import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { Timer } from '../base/clock.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import type { BalancerEndpoint } from './balancer.ts';
-import { EtcdError, isStaleToken, LeaseExpiredError, etcdErrorName, unreachableError } from './errors.ts';
+import { EtcdError, LeaseExpiredError, unreachableError } from './errors.ts';
 import type { CallLayer } from './layers/layer.ts';
 import type { LeaseClock } from './options.ts';
-import { retryRoundsMax, isCallRetryable } from './retry.ts';
+import { retryRoundsMax, decideRecovery } from './retry.ts';
 import { clientClock, sleepOrCancel } from './timers.ts';
+import { reportRetry } from './diagnostics.ts';
 
 /** Pause before the stream is opened again, ms. */
 const resumeMs = 500;
@@ -139,9 +140,9 @@ export class LeaseKeeper {
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
         const failure = slot === undefined ? error : new EtcdError(error, slot.endpoint.text);
-        const stale = isStaleToken(etcdErrorName(error.status)) && this.#connection.forgetToken();
-        const isTransient =
-          error.code === Code.Internal || isCallRetryable(error, false, this.#connection.endpoints.length);
+        const recovery = decideRecovery(error, 'read', this.#connection.endpoints.length);
+        const stale = recovery === 'login' && this.#connection.forgetToken();
+        const isTransient = recovery === 'retry' || error.code === Code.Internal;
         if (
           (!stale && !isTransient) ||
           attempt >= retryRoundsMax ||
@@ -245,6 +246,7 @@ export class LeaseKeeper {
     }
     if (this.#leases.size === 0) return;
     if (this.#isUnresponsive(now)) {
+      reportRetry('keepLease', new RpcError(errors.timeout));
       this.#timeoutCount++;
       this.#currentStream = undefined;
       for (const { slot } of this.#streams) this.#connection.streamFailed(slot);
@@ -291,14 +293,14 @@ export class LeaseKeeper {
       this.#streams.add(line);
       this.#currentStream = line;
       stream.onMessage = (m) => this.#onMessage(line, m);
-      stream.onEnd = () => this.#onEnd(line);
+      stream.onEnd = (status) => this.#onEnd(line, status);
       for (const id of this.#leases.keys()) this.#send(id);
-    } catch {
+    } catch (error) {
       // A wrapper client such as `withNamespace` has its own LeaseKeeper, which is not notified when the shared
       // connection is closed. Detect that here.
       if (this.#connection.closed) this.close();
-      // No member could be reached, or the login failed. The next tick retries until the leases
-      // expire.
+      // No member could be reached, or the login failed. The next tick retries until the leases expire.
+      else reportRetry('keepLease', error);
     } finally {
       this.#opening = false;
     }
@@ -328,7 +330,7 @@ export class LeaseKeeper {
     }
   }
 
-  #onEnd(line: KeepAliveStream): void {
+  #onEnd(line: KeepAliveStream, status: Status): void {
     this.#streams.delete(line);
     line.stream.onMessage = undefined;
     if (this.#connection.closed) {
@@ -339,6 +341,7 @@ export class LeaseKeeper {
     // There is no need to reconnect if renewals have already moved to another stream.
     if (this.#currentStream !== undefined && this.#currentStream !== line) return;
     this.#currentStream = undefined;
+    reportRetry('keepLease', new RpcError(status));
     this.#connection.forgetToken();
     void sleepOrCancel(resumeMs, this.#abort.signal).then(
       () => this.#tick(),

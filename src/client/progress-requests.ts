@@ -23,6 +23,12 @@ export function sendsProgressAfterEvents(version: string): boolean {
   return !isBetween('3.0.0', '3.4.25') && !isBetween('3.5.0', '3.5.8');
 }
 
+/**
+ * Whether it is safe to request progress unasked.
+ * Before 3.5, etcd's gRPC proxy may crash on a request that it does not know.
+ */
+export const toleratesProgressRequests = (version: string): boolean => compareVersions(version, '3.5.8') >= 0;
+
 /** A watch's position relative to the progress requests of its stream. */
 export interface WatchProgressPosition {
   /** The number of progress requests sent on the stream before the watch's create request. */

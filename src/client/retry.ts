@@ -1,12 +1,13 @@
 /**
- * Decides which calls may be retried. A read is retried after any Unavailable error. A write is retried only if it was
+ * Classifies errors for calls, streams and recipes: retry, log in again, or give up. A write is retried only if it was
  * certainly not sent (`unsent`), or the server rejected it. If the outcome of a write is unknown, the caller gets the
  * error and decides whether to retry (guarantee G-KV-16).
  */
 import type { MethodDef } from '../api/gen/methods.ts';
 import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance } from '../api/gen/methods.ts';
-import { Code, RpcError } from '../api/status.ts';
+import { Code, RpcError, errors } from '../api/status.ts';
 import { isStaleToken, etcdErrorName } from './errors.ts';
+import { channelClosedStatus } from '../wire/channel-options.ts';
 
 /** Rounds over all endpoints before a read fails, as in etcd's client. */
 export const retryRoundsMax = 100;
@@ -55,15 +56,55 @@ function isReadOnlyTxn(txn: TxnShape): boolean {
   return (txn.success ?? []).every(readOnly) && (txn.failure ?? []).every(readOnly);
 }
 
+/** Whether the call needs a leader, and a `noLeader` error proves that it had no effect. */
+export function needsLeader(method: MethodDef, request: unknown): boolean {
+  if (method.path === KV.range.path) return !isSerializableRead({ requestRange: request });
+  if (method.path !== KV.txn.path) return leaderMethodPaths.has(method.path);
+  const { success = [], failure = [] } = request as TxnShape;
+  return !success.every(isSerializableRead) || !failure.every(isSerializableRead);
+}
+
+const leaderMethodPaths = new Set<string>(
+  [KV.put, KV.deleteRange, KV.compact, Lease.leaseGrant, Lease.leaseRevoke, Lease.leaseTimeToLive].map((m) => m.path),
+);
+const isSerializableRead = ({ requestRange }: OpShape): boolean =>
+  (requestRange as { readonly serializable?: boolean } | undefined)?.serializable === true;
+
 /**
- * Whether a failed call may be retried. With a single endpoint, a rejection by a learner is final, since there is no
- * other member to try.
+ * What failed. Each kind is retried in all cases of the previous one, and in more:
+ *
+ * - `write`: if it was not sent, or a learner refused it;
+ * - `read`: whenever the member is unavailable;
+ * - `task`, a repeatable step of a recipe: also after a timeout, overload, or a failure of the password function;
+ * - `stream`, which follows keys: also if it was closed or reset without a known reason, as proxies do.
  */
-export function isCallRetryable(error: unknown, write: boolean, endpoints: number): boolean {
-  if (!(error instanceof RpcError)) return false;
-  if (endpoints > 1 && etcdErrorName(error.status) === 'notSupportedForLearner') return true;
-  if (error.code !== Code.Unavailable) return false;
-  return !write || error.unsent;
+export type Operation = 'write' | 'read' | 'task' | 'stream';
+
+/** Errors thrown by a client's password function. Callers receive them unchanged, so they are marked here. */
+export const passwordFailures = new WeakSet<object>();
+
+const streamResetCodes: ReadonlySet<Code> = new Set([Code.OK, Code.Canceled, Code.Internal, Code.Unknown]);
+
+/** @param endpoints  the number of endpoints; with only one, a learner's refusal is final */
+export function decideRecovery(error: unknown, operation: Operation, endpoints = 1): 'retry' | 'login' | 'fail' {
+  const retryIf = (condition: boolean): 'retry' | 'fail' => (condition ? 'retry' : 'fail');
+  const isBackground = operation === 'task' || operation === 'stream';
+  if (passwordFailures.has(error as object)) return retryIf(isBackground);
+  if (!(error instanceof RpcError) || error.message === channelClosedStatus.message) return 'fail';
+  const name = etcdErrorName(error.status);
+  if (isStaleToken(name)) return 'login';
+  if (name === 'notSupportedForLearner') return retryIf(endpoints > 1);
+  if (name === 'requestTooManyRequests' || name === 'tooManyRequestsUnknown') return retryIf(isBackground);
+  const code = originalCode(error);
+  if (code === Code.Unavailable) return retryIf(operation !== 'write' || error.unsent);
+  if (code === Code.DeadlineExceeded) return retryIf(isBackground);
+  return retryIf(operation === 'stream' && streamResetCodes.has(code));
+}
+
+/** The code that the member sent, before any proxy changed it. */
+export function originalCode({ status }: RpcError): Code {
+  const name = etcdErrorName(status);
+  return name === 'unknown' ? status.code : errors[name].code;
 }
 
 /** After these errors, a write that was sent may have been applied, or may still be applied later. */
@@ -77,16 +118,4 @@ const ambiguousWriteErrors: ReadonlySet<Code> = new Set([
 
 /** Whether a failed write may have taken effect. */
 export const mayWriteHaveApplied = (error: unknown): boolean =>
-  error instanceof RpcError && !error.unsent && ambiguousWriteErrors.has(error.code);
-
-/**
- * Whether a call failed because its token was invalid, or because users or roles changed meanwhile, and may be retried.
- * With password authentication it is retried after a new login, and with certificate authentication it is retried
- * unchanged. With a token supplied by the caller it is never retried.
- */
-export function isAuthErrorRetryable(error: unknown, credentials: 'password' | 'token' | 'none'): boolean {
-  if (!(error instanceof RpcError)) return false;
-  const reason = etcdErrorName(error.status);
-  if (credentials === 'none') return reason === 'authOldRevision';
-  return credentials === 'password' && isStaleToken(reason);
-}
+  error instanceof RpcError && !error.unsent && ambiguousWriteErrors.has(originalCode(error));

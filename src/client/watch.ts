@@ -7,20 +7,35 @@ import { Watch as WatchRpc } from '../api/gen/methods.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Queue } from '../base/queue.ts';
-import { Code, errors, RpcError, type ErrorName, type Status } from '../api/status.ts';
+import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
-import { channelClosedStatus } from '../wire/channel-options.ts';
 import type { Event, ClientWatchResponse } from './responses.ts';
 import type { BalancerEndpoint } from './balancer.ts';
-import { EtcdError, isStaleToken, etcdErrorName, unreachableError, WatchCanceledError } from './errors.ts';
+import {
+  EtcdError,
+  isStaleToken,
+  etcdErrorName,
+  unreachableError,
+  WatchCanceledError,
+  parseWatchCancelReason,
+  storeReplacedMessage,
+} from './errors.ts';
 import type { CallLayer } from './layers/layer.ts';
-import { sendsProgressAfterEvents, WatchProgressTracker, type WatchProgressPosition } from './progress-requests.ts';
-import { isCallRetryable } from './retry.ts';
+import {
+  sendsProgressAfterEvents,
+  WatchProgressTracker,
+  type WatchProgressPosition,
+  toleratesProgressRequests,
+} from './progress-requests.ts';
+import { decideRecovery } from './retry.ts';
 import { allowManyAbortListeners } from './signals.ts';
 import { responseRevision } from './revision.ts';
 import { WatchFragmentAssembler } from './revision-assembler.ts';
 import { clientClock, sleepOrCancel } from './timers.ts';
 import { sleep } from '../base/sleep.ts';
+import { reportRetry } from './diagnostics.ts';
+import type { Timer } from '../base/clock.ts';
+import { findBrokenWatches, isContinuityInDoubt, type StorePosition } from './watch-continuity.ts';
 
 const modRevisionOf = ({ kv }: Event): number => kv.modRevision;
 
@@ -49,7 +64,13 @@ const versionTimeoutMs = 5000;
 /** Maximum number of consecutive re-logins before a refused watch fails. */
 const authRetriesMax = 10;
 
-const resumable: ReadonlySet<Code> = new Set([Code.Unavailable, Code.OK, Code.Internal, Code.Unknown]);
+/**
+ * The interval at which the watches are compared with the store, ms. A proxy hides a restore from its clients, and a
+ * watch on quiet keys needs a recent progress notification to resume after a compaction.
+ */
+const checkIntervalMs = 4000;
+
+const stuckStatus: Status = { code: Code.Unavailable, message: 'the member does not serve the watch stream' };
 
 /**
  * With this metadata, a member without a leader cancels its watches. Otherwise a partitioned member keeps them open,
@@ -58,28 +79,12 @@ const resumable: ReadonlySet<Code> = new Set([Code.Unavailable, Code.OK, Code.In
 const requireLeader: CallOptions = { metadata: { hasleader: 'true' } };
 
 /**
- * Whether to reopen the watch stream after it ended with this status. A Canceled status that this client did not cause
- * is retried, since it usually means that a proxy closed an idle stream. A learner's rejection is retried if there is
- * another endpoint.
- */
-function mayResume(status: Status, endpoints: number): boolean {
-  if (endpoints > 1 && etcdErrorName(status) === 'notSupportedForLearner') return true;
-  return (
-    resumable.has(status.code) || (status.code === Code.Canceled && status.message !== channelClosedStatus.message)
-  );
-}
-
-/**
  * Whether a watch was refused because of its token. The server sends a text:
  * `rpc error: code = Unauthenticated desc = etcdserver: invalid auth token`.
  */
 export function isStaleTokenCancelReason(cancelReason: string): boolean {
-  const text = /desc = (.*)$/.exec(cancelReason)?.[1] ?? cancelReason;
-  return staleTokenMessages.has(text);
+  return isStaleToken(parseWatchCancelReason(cancelReason));
 }
-const staleTokenMessages: ReadonlySet<string> = new Set(
-  Object.entries(errors).flatMap(([name, status]) => (isStaleToken(name as ErrorName) ? [status.message] : [])),
-);
 
 /**
  * A batch of events. A revision is never split between batches. A batch without events is a
@@ -139,6 +144,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    * @internal
    */
   repeatsBefore = 0;
+  /** The latest position of the store that this watch, or the read that it continues, has seen. @internal */
+  seen: StorePosition = { revision: 0 };
   /** The server's answer that ended the watch. @internal */
   canceledBy: WatchResponse | undefined;
   readonly #ready = createDeferred();
@@ -209,6 +216,12 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    */
   get ready(): Promise<void> {
     return this.#ready.promise;
+  }
+
+  /** Records the header of a response. @internal */
+  observe(header: StorePosition | undefined): void {
+    const { revision, clusterId } = this.seen;
+    this.seen = { revision: Math.max(revision, header?.revision ?? 0), clusterId: clusterId || header?.clusterId };
   }
 
   /** Called by WatchClient. @internal */
@@ -407,12 +420,22 @@ interface StreamProgress {
   order: 'unknown' | 'ordered' | 'unordered';
   /** The number of progress requests held back until the member's version, and thus `order`, is known. */
   waiting: number;
+  /** The member's version, if it has reported one. */
+  version?: string | undefined;
+  /** The number of requests by the program that have had no response. */
+  owed: number;
+  /** Whether the next response is to this client's own request, and so is not delivered as a batch. */
+  isSilent: boolean;
+  /** How many checks have wanted a progress notification since the last one arrived. */
+  wanted: number;
 }
 
 /** The stream that all watches of a client share. */
 export class WatchClient {
   /** Called with each answer to a progress request, after all watches have received it. */
   onProgress: ((response: WatchResponse) => void) | undefined;
+  /** Whether to detect restores, and request progress for quiet watches. etcdctl does neither. */
+  checksContinuity = true;
   readonly #connection: CallLayer;
   readonly #options: CallOptions;
   readonly #movesOn: boolean;
@@ -428,6 +451,11 @@ export class WatchClient {
   readonly #byId = new Map<number, Watcher>();
   #stream: ClientStream<WatchRequest, WatchResponse> | undefined;
   #progress: StreamProgress | undefined;
+  #stopMonitor: (() => void) | undefined;
+  /** The next continuity check; undefined while one runs. */
+  #nextCheck: Timer | undefined;
+  /** Aborted when the current stream ends. */
+  #streamEnded = new AbortController();
   #opening = false;
   #pause = resumeMs;
   #refusals = 0;
@@ -489,29 +517,80 @@ export class WatchClient {
     if (stream === undefined || progress === undefined) return;
     const send = (): void => {
       progress.requests.sent++;
+      progress.owed++;
+      progress.isSilent = false;
       stream.send({ progressRequest: {} });
     };
     if (progress.order !== 'unknown') send();
     else if (progress.waiting++ === 0)
-      void this.#checkOrder(progress.slot).then((order) => {
+      void this.#checkOrder(progress).then((order) => {
         progress.order = order;
         for (; progress.waiting > 0; progress.waiting--) if (this.#stream === stream) send();
       });
   }
 
-  async #checkOrder(slot: BalancerEndpoint): Promise<StreamProgress['order']> {
+  /** Schedules a comparison of the watches with the store. An in-process member cannot be restored, and needs none. */
+  #scheduleCheck(delayMs: number): void {
+    if (!this.checksContinuity || this.#connection.monitor === undefined) return;
+    const { signal } = this.#streamEnded;
+    this.#nextCheck?.cancel();
+    this.#nextCheck = clientClock.after(delayMs, () => {
+      this.#nextCheck = undefined;
+      // A failed check proves nothing. One that the member refused, as for an expired token, would be refused again.
+      void this.#check(signal)
+        .then(
+          () => true,
+          (error: unknown) => decideRecovery(error, 'stream') === 'retry',
+        )
+        .then((repeats) => repeats && !signal.aborted && this.#scheduleCheck(checkIntervalMs));
+    });
+  }
+
+  async #check(signal: AbortSignal): Promise<void> {
+    const watchers = [...this.#byId.values()];
+    if (watchers[0] === undefined) return;
+    const { key } = watchers[0].request;
+    const positions = new Map(
+      watchers.map((w) => [w, { ...w.seen, revision: Math.min(w.seen.revision, w.nextRevision - 1) }]),
+    );
+    const options = { metadata: this.#options.metadata, signal };
+    const { revision, broken } = await findBrokenWatches(
+      this.#connection,
+      key?.length ? key : new Uint8Array(1),
+      positions,
+      options,
+    );
+    for (const watcher of broken) {
+      this.remove(watcher);
+      watcher.end(new WatchCanceledError(storeReplacedMessage, 0));
+    }
+    if (!signal.aborted && watchers.some((w) => w.nextRevision <= revision)) await this.#requestProgressSilently();
+  }
+
+  async #requestProgressSilently(): Promise<void> {
+    const [stream, progress] = [this.#stream, this.#progress];
+    // Back off while there is no response: etcd's proxy never sends one, and logs each request.
+    if (progress === undefined || !Number.isInteger(Math.log2(++progress.wanted))) return;
+    if (progress.order === 'unknown') progress.order = await this.#checkOrder(progress);
+    if (this.#stream !== stream || progress.order !== 'ordered') return;
+    if (progress.version !== undefined && !toleratesProgressRequests(progress.version)) return;
+    progress.requests.sent++;
+    progress.isSilent = progress.owed === 0;
+    stream?.send({ progressRequest: {} });
+  }
+
+  async #checkOrder(progress: StreamProgress): Promise<StreamProgress['order']> {
     try {
-      const version = await this.#connection.versionOf?.(slot, {
+      const version = await this.#connection.versionOf?.(progress.slot, {
         metadata: this.#options.metadata,
         timeoutMs: versionTimeoutMs,
       });
+      progress.version = version;
       return version === undefined || sendsProgressAfterEvents(version) ? 'ordered' : 'unordered';
     } catch (error) {
       // A member that rejects the version request is new enough to send progress notifications in order: the older etcd
       // releases that do not would have reported their version even without a login.
-      const isRefused =
-        error instanceof RpcError && error.code !== Code.Unavailable && error.code !== Code.DeadlineExceeded;
-      return isRefused ? 'ordered' : 'unknown';
+      return error instanceof RpcError && decideRecovery(error, 'task') !== 'retry' ? 'ordered' : 'unknown';
     }
   }
 
@@ -539,9 +618,7 @@ export class WatchClient {
 
   #drop(): void {
     const stream = this.#stream;
-    this.#stream = undefined;
-    this.#byId.clear();
-    this.#forgetCreating();
+    this.#forgetStream();
     if (stream !== undefined) {
       stream.onEnd = undefined;
       stream.onMessage = undefined;
@@ -549,7 +626,12 @@ export class WatchClient {
     }
   }
 
-  #forgetCreating(): void {
+  #forgetStream(): void {
+    this.#stream = undefined;
+    this.#stopMonitor?.();
+    this.#nextCheck?.cancel();
+    this.#streamEnded.abort();
+    this.#byId.clear();
     this.#creating = new Queue();
     this.#uncreated = new Queue();
   }
@@ -587,18 +669,18 @@ export class WatchClient {
         try {
           opened = await this.#connection.stream(WatchRpc.watch, this.#options);
         } catch (error) {
-          // Retry on the same errors as for a read. That includes a login rejected by a learner, which may be the only
-          // reachable member while the voters are down.
-          if (error instanceof RpcError && isCallRetryable(error, false, this.#connection.endpoints.length)) {
-            this.#failUnconnectedWatches(error.status);
-            await sleep(clientClock, this.#nextPause(), this.#abort.signal);
-            continue;
-          }
+          // A new watch fails as a read would, so that a mistake is reported. An established one waits for longer.
           for (const w of [...this.#watchers]) {
+            if (decideRecovery(error, w.confirmed ? 'stream' : 'read', this.#connection.endpoints.length) === 'retry')
+              continue;
             this.#watchers.delete(w);
             w.end(error as Error);
           }
-          return;
+          if (error instanceof RpcError) this.#failUnconnectedWatches(error.status);
+          if (this.#watchers.size === 0) continue;
+          reportRetry('watch', error);
+          await sleep(clientClock, this.#nextPause(), this.#abort.signal);
+          continue;
         }
         const { stream, slot } = opened;
         if (this.#watchers.size === 0) {
@@ -608,7 +690,21 @@ export class WatchClient {
         }
         this.#stream = stream;
         const order = this.#connection.versionOf === undefined ? 'ordered' : 'unknown';
-        this.#progress = { slot, requests: new WatchProgressTracker(), order, waiting: 0 };
+        this.#progress = {
+          slot,
+          requests: new WatchProgressTracker(),
+          order,
+          waiting: 0,
+          owed: 0,
+          isSilent: false,
+          wanted: 0,
+        };
+        this.#streamEnded = new AbortController();
+        this.#scheduleCheck(checkIntervalMs);
+        this.#stopMonitor = this.#connection.monitor?.(slot, () => {
+          this.#drop();
+          this.#onEnd(slot, stuckStatus);
+        });
         stream.onMessage = (m) => this.#onMessage(m);
         stream.onEnd = (status) => this.#onEnd(slot, status);
         for (const w of this.#watchers) if (!w.paused) this.#create(w);
@@ -656,6 +752,7 @@ export class WatchClient {
       this.#fail(watcher, m);
       return;
     }
+    watcher.observe(m.header);
     this.#progress?.requests.responded(watcher.origin);
     if (m.events.length === 0 && !m.fragment && watcher.request.progressNotify !== true)
       watcher.passed(responseRevision(m));
@@ -665,11 +762,18 @@ export class WatchClient {
   /** Delivers the response to a progress request to all watches of the stream. */
   #onProgress(m: WatchResponse): void {
     if (this.#progress === undefined) return;
-    const { requests, order } = this.#progress;
+    const { requests, order, isSilent, owed } = this.#progress;
+    this.#progress.owed = Math.max(0, owed - 1);
+    this.#progress.wanted = 0;
     const origins = [...this.#byId.values()].map(({ origin }) => origin);
     requests.notified(responseRevision(m), origins);
-    for (const w of this.#byId.values()) w.receive(m, order === 'ordered' && requests.covers(w.origin));
-    this.onProgress?.(m);
+    for (const w of this.#byId.values()) {
+      const isCovered = order === 'ordered' && requests.covers(w.origin);
+      w.observe(m.header);
+      if (!isSilent) w.receive(m, isCovered);
+      else if (isCovered) w.passed(responseRevision(m));
+    }
+    if (!isSilent) this.onProgress?.(m);
   }
 
   #onCreated(watcher: Watcher, m: WatchResponse): void {
@@ -700,6 +804,9 @@ export class WatchClient {
     watcher.origin = { ...watcher.origin, confirmedAt: responseRevision(m) };
     watcher.repeatsBefore = watcher.nextRevision;
     this.#byId.set(m.watchId, watcher);
+    if (this.#nextCheck !== undefined && isContinuityInDoubt(watcher.seen, m.header ?? watcher.seen))
+      this.#scheduleCheck(0);
+    watcher.observe(m.header);
     watcher.confirm(m);
   }
 
@@ -711,6 +818,7 @@ export class WatchClient {
     if (!isStaleTokenCancelReason(cancelReason) || this.#refusals >= authRetriesMax || !this.#connection.forgetToken())
       return false;
     this.#refusals++;
+    reportRetry('watch', new WatchCanceledError(cancelReason, 0));
     this.#drop();
     for (const w of this.#watchers) w.interrupted();
     this.#resume(this.#refusals === 1 ? 0 : this.#nextPause());
@@ -746,23 +854,23 @@ export class WatchClient {
   }
 
   #onEnd(slot: BalancerEndpoint, status: Status): void {
-    this.#stream = undefined;
-    this.#byId.clear();
-    this.#forgetCreating();
-    const stale =
-      isStaleToken(etcdErrorName(status)) && ++this.#refusals <= authRetriesMax && this.#connection.forgetToken();
+    this.#forgetStream();
+    const error = new EtcdError(new RpcError(status), slot.endpoint.text);
+    const recovery = decideRecovery(error, 'stream', this.#connection.endpoints.length);
+    const stale = recovery === 'login' && ++this.#refusals <= authRetriesMax && this.#connection.forgetToken();
     const leaderless = etcdErrorName(status) === 'noLeader';
     const wanted = this.#options.signal?.aborted !== true && (!leaderless || this.#movesOn);
-    const retry = stale || (mayResume(status, this.#connection.endpoints.length) && wanted);
+    const retry = stale || (recovery === 'retry' && wanted);
     for (const w of [...this.#watchers]) {
       w.interrupted();
       if (!retry) {
         this.#watchers.delete(w);
-        w.end(new EtcdError(new RpcError(status), slot.endpoint.text));
+        w.end(error);
       }
     }
     if (status.code === Code.Unavailable && !leaderless) this.#failUnconnectedWatches(status);
     if (this.#watchers.size === 0 || this.#abort.signal.aborted) return;
+    reportRetry('watch', error);
     this.#connection.streamFailed(slot);
     this.#resume(this.#nextPause());
   }

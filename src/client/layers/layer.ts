@@ -32,6 +32,12 @@ export interface CallLayer {
    * @internal
    */
   readonly versionOf?: ((slot: BalancerEndpoint, options: CallOptions) => Promise<string>) | undefined;
+  /**
+   * Calls `onStuck` once if a stream that was just opened must be reopened, because its member does not serve it.
+   * Returns a function that stops monitoring. Absent for an in-process member.
+   * @internal
+   */
+  readonly monitor?: ((slot: BalancerEndpoint, onStuck: () => void) => () => void) | undefined;
   /** Logs in now rather than with the first call. @throws EtcdError */
   login(timeoutMs: number): Promise<void>;
   /**
@@ -90,6 +96,11 @@ export abstract class PassThroughLayer implements CallLayer {
   /** @internal */
   get versionOf(): CallLayer['versionOf'] {
     return this.below.versionOf;
+  }
+
+  /** @internal */
+  get monitor(): CallLayer['monitor'] {
+    return this.below.monitor;
   }
 
   login(timeoutMs: number): Promise<void> {

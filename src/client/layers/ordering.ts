@@ -10,6 +10,8 @@ import { checkClient, Client } from '../client.ts';
 import { PassThroughLayer } from './layer.ts';
 import { responseRevision } from '../revision.ts';
 import { sleepOrCancel } from '../timers.ts';
+import { isWriteRequest } from '../retry.ts';
+import { continuityChecks } from '../watch-continuity.ts';
 
 /** Attempts per endpoint before a read fails, as in etcd's client. */
 const triesPerEndpoint = 5;
@@ -26,8 +28,7 @@ export class OrderViolationError extends Error {
   }
 }
 
-const orderCheckedPaths = new Set([KV.range.path, KV.txn.path]);
-const revisionTrackedPaths = new Set([KV.put.path, KV.deleteRange.path, ...orderCheckedPaths]);
+const revisionTrackedPaths = new Set([KV.put.path, KV.deleteRange.path, KV.range.path, KV.txn.path]);
 
 export class OrderingLayer extends PassThroughLayer {
   #seen = 0;
@@ -42,7 +43,9 @@ export class OrderingLayer extends PassThroughLayer {
     request: MessageInit<Req>,
     options?: CallOptions,
   ): Promise<Res> {
-    if (!revisionTrackedPaths.has(method.path)) return this.below.call(method, request, options);
+    // A watch's continuity check must see that the store went back.
+    if (!revisionTrackedPaths.has(method.path) || continuityChecks.has(request as object))
+      return this.below.call(method, request, options);
     const mustReach = this.#seen;
     const giveUp = options?.timeoutMs === undefined ? Infinity : performance.now() + options.timeoutMs;
     for (let tries = 1; ; tries++) {
@@ -53,9 +56,8 @@ export class OrderingLayer extends PassThroughLayer {
         left === Infinity ? options : { ...options, timeoutMs: Math.max(1, left) },
       );
       const revision = responseRevision(answer as { readonly header?: ResponseHeader });
-      // Only reads can be stale. A transaction that wrote something always has the latest revision, so it is never
-      // retried.
-      if (revision >= mustReach || !orderCheckedPaths.has(method.path)) {
+      // Only reads can be stale. A write has a lower revision only after a restore, and must not be repeated.
+      if (revision >= mustReach || isWriteRequest(method as MethodDef, request)) {
         this.#seen = Math.max(this.#seen, revision);
         return answer;
       }

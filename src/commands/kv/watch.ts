@@ -93,11 +93,15 @@ async function fetchTimeLine(asker: RevisionInfoFetcher, { kv }: Event): Promise
 }
 
 /**
- * Creates a watch client whose watches fail when their member loses its leader. Otherwise they would stay open but
- * deliver nothing, as if no key had changed.
+ * Creates a watch client. A member without a leader delivers nothing, so its watches move to another member. They fail
+ * if there is no other endpoint, and under the name etcdctl.
  */
 async function openWatchClient(inv: CommandInvocation): Promise<WatchClient> {
-  return new WatchClient((await inv.client()).connection, { metadata: { hasleader: 'true' } });
+  const { connection } = await inv.client();
+  const movesOn = inv.isTsetcd && connection.endpoints.length > 1;
+  const watches = new WatchClient(connection, movesOn ? undefined : { metadata: { hasleader: 'true' } });
+  watches.checksContinuity = inv.isTsetcd;
+  return watches;
 }
 
 function openWatcher(watches: WatchClient, flags: ParsedFlags<WatchFlags>, line: WatchArgs): Watcher {
@@ -168,6 +172,12 @@ async function followWatch(
   } finally {
     clearTimeout(timer);
   }
+  if (late && !watcher.confirmed)
+    throw new CommandError(
+      ExitCode.Error,
+      `no member accepted the watch within ${enough.forMs / 1000} s: check --endpoints, and that the cluster is running`,
+      { reason: 'unreachable' },
+    );
   if (late) return enough.count > 0 ? ExitCode.Error : 0;
   if (stop?.aborted === true) return 130;
   throw new CommandError(ExitCode.Interrupted, 'watch is canceled by the server');

@@ -475,67 +475,116 @@ describe('a login', () => {
   });
 });
 
-describe('a member that hangs', () => {
+describe('a member that does not serve', () => {
   const never = new Promise(() => undefined);
-  const noSign = (): Promise<unknown> =>
-    new Promise((resolve) => setTimeout(() => resolve(errors.contextDeadlineExceeded), 5000));
+  const at = (ms: number, answer: object): Promise<unknown> =>
+    new Promise((resolve) => setTimeout(() => resolve(answer), ms));
+  const silentProbe = (ms = 2500): Promise<unknown> => at(ms, errors.contextDeadlineExceeded);
+  const calls = (): string[] => methods().filter((call) => !call.endsWith('MemberList'));
+  beforeEach(() => void make({ endpoints: ['a', 'b'] }));
 
-  it('gives no sign of life: a read goes to another one, and so does what follows', async () => {
-    make({ endpoints: ['a', 'b'] });
-    answers = [never, noSign(), { count: 1 }];
+  it('loses its read to another member, and gets no calls until it serves a probe', async () => {
+    answers = [never, silentProbe(), {}, { count: 1 }];
     const reading = read();
-    await vi.advanceTimersByTimeAsync(4999);
-    expect(asked.map(({ endpoint }) => endpoint)).toEqual(['a', 'a']);
-    await vi.advanceTimersByTimeAsync(1);
+    await vi.advanceTimersByTimeAsync(2500);
     expect(await reading).toEqual({ count: 1 });
     expect(asked[0]?.options.signal?.aborted).toBe(true);
-    for (let i = 0; i < 4; i++) await put();
-    expect(asked.slice(2).map(({ endpoint }) => endpoint)).toEqual(Array(5).fill('b'));
     expect(vi.getTimerCount()).toBe(0);
+    await vi.advanceTimersByTimeAsync(60_000);
+    answers = [errors.noLeader];
+    for (let i = 0; i < 3; i++) await put();
+    expect(calls()).toEqual(['a Range', 'b Range', 'b Put', 'b Put', 'b Put']);
+    await vi.advanceTimersByTimeAsync(1000);
+    for (let i = 0; i < 4; i++) await put();
+    expect(calls()).toContain('a Put');
   });
 
-  it('keeps a write, which must not be done twice', async () => {
-    make({ endpoints: ['a', 'b'] });
-    answers = [new Promise((resolve) => setTimeout(() => resolve({ late: true }), 9000)), noSign()];
+  it('keeps a write, which must not be applied twice', async () => {
+    answers = [at(9000, { late: true }), silentProbe()];
     const writing = put();
     await vi.advanceTimersByTimeAsync(9000);
-    expect([await writing, asked.length]).toEqual([{ late: true }, 2]);
+    expect(await writing).toEqual({ late: true });
+    expect(calls()).toEqual(['a Put']);
   });
 
-  it('is not one that is slow, and answers what asks for nothing', async () => {
-    make({ endpoints: ['a', 'b'] });
-    answers = [
-      new Promise((resolve) => setTimeout(() => resolve({ late: true }), 9000)),
-      { code: Code.Unimplemented, message: 'unknown' },
-    ];
+  it.each([
+    ['it answers probes', () => [{ code: Code.Unimplemented, message: 'unknown' }], 0],
+    ['the other member is slow too', () => [silentProbe(), silentProbe(4000)], 0],
+    ['a large response is still arriving', () => [silentProbe()], 100_000],
+  ])('keeps a slow read if %s', async (_, probes, bytes) => {
+    answers = [at(9000, { late: true }), ...probes()];
     const reading = read();
-    await vi.advanceTimersByTimeAsync(9000);
-    expect([await reading, asked.length]).toEqual([{ late: true }, 2]);
-  });
-
-  it('is not one whose sign waits behind a large answer that is still coming', async () => {
-    make({ endpoints: ['a', 'b'] });
-    answers = [new Promise((resolve) => setTimeout(() => resolve({ late: true }), 9000)), noSign()];
-    const reading = read();
-    await vi.advanceTimersByTimeAsync(4000);
-    bytesRead++;
-    await vi.advanceTimersByTimeAsync(5000);
-    expect([await reading, asked.length]).toEqual([{ late: true }, 2]);
-  });
-
-  it('may answer first after all: the call to the other one then ends', async () => {
-    make({ endpoints: ['a', 'b'] });
-    answers = [new Promise((resolve) => setTimeout(() => resolve({ late: true }), 5500)), noSign(), never];
-    const reading = read();
-    await vi.advanceTimersByTimeAsync(5500);
+    await vi.advanceTimersByTimeAsync(2000);
+    bytesRead += bytes;
+    await vi.advanceTimersByTimeAsync(7000);
     expect(await reading).toEqual({ late: true });
-    expect(asked.map(({ endpoint, options }) => [endpoint, options.signal?.aborted])).toEqual([
-      ['a', true],
-      ['a', undefined],
-      ['b', true],
-    ]);
+    expect(calls()).toEqual(['a Range']);
+  });
+
+  it('may answer first after all, which cancels the call to the other member', async () => {
+    answers = [at(3000, { late: true }), silentProbe(), {}, never];
+    const reading = read();
+    await vi.advanceTimersByTimeAsync(3000);
+    expect(await reading).toEqual({ late: true });
+    expect(asked.at(-1)).toMatchObject({ endpoint: 'b', method: 'Range', options: { signal: { aborted: true } } });
     connection.close();
   });
+
+  it('loses a write that it refused for lack of a leader, but not one that timed out', async () => {
+    answers = [errors.noLeader, {}, errors.timeout];
+    await put();
+    expect(asked[0]?.options.metadata).toEqual({ hasleader: 'true' });
+    expect(await failure(put())).toMatchObject({ reason: 'timeout', unsent: false });
+    expect(calls()).toEqual(['a Put', 'b Put', 'b Put']);
+  });
+
+  it('fails a write after 7 s if no other member has a leader either', async () => {
+    answers = Array.from({ length: 1000 }, () => errors.noLeader);
+    const writing = failure(put());
+    await vi.advanceTimersByTimeAsync(8000);
+    expect(await writing).toMatchObject({ reason: 'noLeader', unsent: true });
+    expect((asked.at(-1)?.at ?? 0) - (asked[0]?.at ?? 0)).toBeGreaterThanOrEqual(7000);
+  });
+
+  it('gets a new login if it holds back only the calls with a token, as etcd does after a restore', async () => {
+    make(login);
+    answers = [
+      { token: 'old' },
+      never,
+      silentProbe(),
+      silentProbe(4000),
+      errors.userEmpty,
+      { token: 'new' },
+      { count: 1 },
+    ];
+    const reading = read();
+    await vi.advanceTimersByTimeAsync(4000);
+    expect(await reading).toEqual({ count: 1 });
+    expect(tokens().at(-1)).toBe('new');
+  });
+});
+
+it.each([
+  ['a password', login, [{ token: 't' }, errors.authOldRevision], 'ok'],
+  ['a certificate', {}, [errors.authOldRevision], 'ok'],
+  ['no credentials', {}, [errors.userEmpty], 'userEmpty'],
+  ['a fixed token', { token: 't' }, [errors.authOldRevision], 'authOldRevision'],
+])('a call with %s is repeated after an auth error only if that can help', async (_, options, responses, outcome) => {
+  make(options);
+  answers = responses;
+  expect(
+    await put().then(
+      () => 'ok',
+      (error: EtcdError) => error.reason,
+    ),
+  ).toBe(outcome);
+});
+
+it('the timeout of a login or a stream covers a password function that hangs', async () => {
+  make({ ...login, password: () => new Promise(() => undefined) });
+  const results = Promise.allSettled([connection.login(100), connection.stream(Watch.watch, { timeoutMs: 50 })]);
+  await vi.advanceTimersByTimeAsync(100);
+  expect(await results).toMatchObject(Array(2).fill({ reason: { code: Code.DeadlineExceeded } }));
 });
 
 it('a learner’s refusal is taken for an answer by one endpoint alone', async () => {

@@ -5,7 +5,7 @@ import { KV } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError } from '../../../src/api/status.ts';
 import { FailoverConnection } from '../../../src/client/connection.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
-import { isWriteRequest, isCallRetryable, isAuthErrorRetryable } from '../../../src/client/retry.ts';
+import { isWriteRequest, decideRecovery, needsLeader } from '../../../src/client/retry.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
 import { sleep } from '../../support/wait.mjs';
 
@@ -220,7 +220,7 @@ it('these calls change nothing, and all others do', () => {
 
 it('a call is sent again where that does no harm', () => {
   const again = (error: unknown, write: boolean, endpoints: number): boolean =>
-    isCallRetryable(error, write, endpoints);
+    decideRecovery(error, write ? 'write' : 'read', endpoints) === 'retry';
   expect([again(away(false), false, 1), again(away(false), true, 1), again(away(true), true, 1)]).toEqual([
     true,
     false,
@@ -235,16 +235,27 @@ it('a call is sent again where that does no harm', () => {
 });
 
 it.each([
-  ['authOldRevision', true, false, true],
-  ['invalidAuthToken', true, false, false],
-  ['userEmpty', true, false, false],
-  ['permissionDenied', false, false, false],
-] as const)('%s: another login, a token that was given, a certificate', (name, password, token, none) => {
-  const error = new RpcError(errors[name]);
-  expect((['password', 'token', 'none'] as const).map((kind) => isAuthErrorRetryable(error, kind))).toEqual([
-    password,
-    token,
-    none,
-  ]);
-  expect(isAuthErrorRetryable(new Error(error.message), 'password')).toBe(false);
+  ['invalidAuthToken', 'login login login login'],
+  ['authOldRevision', 'login login login login'],
+  ['userEmpty', 'login login login login'],
+  ['timeout', 'fail retry retry retry'],
+  ['noLeader', 'fail retry retry retry'],
+  ['contextDeadlineExceeded', 'fail fail retry retry'],
+  ['requestTooManyRequests', 'fail fail retry retry'],
+  ['contextCanceled', 'fail fail fail retry'],
+  ['permissionDenied', 'fail fail fail fail'],
+  ['authFailed', 'fail fail fail fail'],
+] as const)('decideRecovery treats %s alike from a member and from etcd’s proxy', (name, expected) => {
+  for (const status of [errors[name], { ...errors[name], code: Code.Unknown }]) {
+    const operations = ['write', 'read', 'task', 'stream'] as const;
+    expect(operations.map((operation) => decideRecovery(new RpcError(status), operation)).join(' ')).toBe(expected);
+  }
+});
+
+it('needsLeader excludes serializable reads', () => {
+  const stale = { requestRange: { serializable: true } };
+  expect(needsLeader(KV.range, {})).toBe(true);
+  expect(needsLeader(KV.range, stale.requestRange)).toBe(false);
+  expect(needsLeader(KV.txn, { success: [stale] })).toBe(false);
+  expect(needsLeader(KV.txn, { success: [stale], failure: [{ requestPut: {} }] })).toBe(true);
 });
