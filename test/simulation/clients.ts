@@ -48,6 +48,8 @@ export class Caller {
   readonly world: World;
   readonly number: number;
   readonly random: SeededRandom;
+  /** The gRPC metadata of all calls. */
+  metadata: Readonly<Record<string, string>> | undefined;
 
   constructor(cluster: Cluster, number: number) {
     this.cluster = cluster;
@@ -90,7 +92,7 @@ export class Caller {
       const broken = (): void => back({ error: undefined });
       process.onDeath.add(broken);
       this.world.at(this.world.now, process, () => {
-        channel.unary(method, request, { timeoutMs }).then(
+        channel.unary(method, request, { timeoutMs, metadata: this.metadata }).then(
           (response) => {
             if (process.alive) back({ ok: response });
           },
@@ -155,7 +157,7 @@ export class Caller {
       life = process;
       const broken = (): void => network.send(machine.number, this.number, true, false, () => finish(undefined));
       process.onDeath.add(broken);
-      const opened = channel.stream(method);
+      const opened = channel.stream(method, { metadata: this.metadata });
       stream = opened;
       opened.onMessage = (m) => {
         if (process.alive)

@@ -14,6 +14,8 @@
  *   --bug NAME           with a known mistake: stops at the first seed that finds it
  *   --bugs               each known mistake in turn
  *   --sound              with --bug: its knobs and faults without the mistake, which must break no rule
+ *   --liveness           permanent faults in a minority: the healthy majority must keep serving
+ *   --all-slow           all disks or links are slow: the cluster must keep its leader and its leases
  *   --fencing            emptied, copied, restored and forced members instead of the usual faults
  *   --rows               with --fencing: switches off each row of the decision table, which must make a seed fail
  */
@@ -22,6 +24,7 @@ import type { Bug } from './cluster.ts';
 import { appendFileSync, readFileSync } from 'node:fs';
 import { runAccidents, switchOffRows } from './fencing/main.ts';
 import { type FaultKind, long, type Plan, planOf as planOfSeed } from './knobs.ts';
+import { runLivenessSeeds } from './liveness/run.ts';
 import { planText, shrink } from './shrink.ts';
 import { run } from './simulation.ts';
 
@@ -35,6 +38,8 @@ export async function main(argv: readonly string[]): Promise<number> {
   const trace = argv.includes('--trace') ? (line: string): void => void process.stdout.write(`${line}\n`) : undefined;
   if (argv.includes('--fencing'))
     return Math.min(1, await (argv.includes('--rows') ? switchOffRows() : runAccidents(from, seeds, trace)));
+  if (argv.includes('--liveness')) return runLivenessSeeds('minority', { from, seeds, trace });
+  if (argv.includes('--all-slow')) return runLivenessSeeds('all-slow', { from, seeds, trace });
   const kinds = argv.includes('--with') ? (argv[argv.indexOf('--with') + 1] ?? '').split(',') : [];
   const also = Object.fromEntries(kinds.map((kind) => [kind as FaultKind, 1]));
   const planOf = (seed: number): Plan =>

@@ -21,6 +21,11 @@ interface Link {
   clogUntil: number;
   /** Goes up when everything under way is lost. */
   epoch: number;
+  /** Latency in addition to that of all links. */
+  extraDelayMs: number;
+  bytesPerMs: number;
+  /** When the link will have transmitted everything that is queued. */
+  busyUntil: number;
 }
 
 export class Network {
@@ -45,6 +50,9 @@ export class Network {
         upSince: 0,
         clogUntil: 0,
         epoch: 0,
+        extraDelayMs: 0,
+        bytesPerMs: Infinity,
+        busyUntil: 0,
       };
       this.#links.set(key, link);
     }
@@ -77,7 +85,7 @@ export class Network {
     const { faults } = this;
     let delay = faults.delayMinMs - Math.log(1 - link.random.float()) * faults.delayMeanMs;
     if (ordered && faults.loss > 0 && link.random.float() < faults.loss) delay += 200;
-    let at = Math.max(this.#world.now + delay, link.clogUntil);
+    let at = Math.max(this.#world.now + delay + link.extraDelayMs, link.clogUntil);
     if (ordered || faults.inOrder) {
       at = Math.max(at, link.lastArrival);
       link.lastArrival = at;
@@ -93,6 +101,19 @@ export class Network {
       },
       plain,
     );
+  }
+
+  /** Limits the bandwidth of a link, and adds latency to it. */
+  throttle(from: number, to: number, limits: Pick<Link, 'bytesPerMs' | 'extraDelayMs'>): void {
+    Object.assign(this.#link(from, to), limits);
+  }
+
+  /** Runs `send` once the link has had the time to transmit `bytes`, after those queued earlier. */
+  transmit(from: number, to: number, bytes: number, send: () => void): void {
+    const link = this.#link(from, to);
+    if (link.bytesPerMs === Infinity) return send();
+    link.busyUntil = Math.max(link.busyUntil, this.#world.now) + bytes / link.bytesPerMs;
+    this.#world.at(link.busyUntil, undefined, send, true);
   }
 
   cut(from: number, to: number, cut: boolean): void {

@@ -120,7 +120,10 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
     // A stream neither repeats a proposal nor does anybody else.
     const repeatable = m.type !== MessageType.MsgProp;
     const arrive = (): void => void to.process?.peers.receive(MessageCodec.decode(bytes), this.#process);
-    cluster.network.send(from.number, to.number, false, repeatable, arrive, true);
+    const send = (): void => cluster.network.send(from.number, to.number, false, repeatable, arrive, true);
+    // Entries have a connection of their own, so heartbeats do not queue behind them.
+    if (m.type === MessageType.MsgApp) cluster.network.transmit(from.number, to.number, bytes.length, send);
+    else send();
   }
 
   /** A message that came in. @returns why it was not taken. */
