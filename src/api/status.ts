@@ -309,3 +309,6 @@ export function bareErrorText({ message }: Status): string {
  * error.
  */
 export const unknownPromoteErrorText = 'member promote: unknown error';
+
+/** The condition of a member whose disk completes no writes. Its Status response lists the text under `errors`. */
+export const diskStalledStatus: Status = { code: Code.Unavailable, message: 'etcdserver: the disk is stalled' };

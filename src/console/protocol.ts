@@ -177,7 +177,7 @@ export interface FeedMessage extends FeedChangeBatch {
  * partitioned from the others.
  */
 export interface ClusterProblem {
-  readonly kind: 'silent' | 'no-leader' | 'cut-off' | 'no-space' | 'corrupt';
+  readonly kind: 'silent' | 'no-leader' | 'cut-off' | 'stalled' | 'no-space' | 'corrupt';
   readonly detail?: string | undefined;
 }
 

@@ -228,6 +228,9 @@ export class RaftLog {
     const snapshotIndex = this.hasUnwrittenSnapshot ? (this.#snapshot?.metadata?.index ?? 0) : 0;
     this.#snapshotWritten = this.#snapshot !== undefined;
     this.#written = this.lastIndex;
+    // A write that changes nothing needs no record. While the disk hangs, one would accumulate for each heartbeat.
+    const newest = this.#writes.at(-1);
+    if (newest?.last === this.lastIndex && newest.commit === this.#committed && snapshotIndex === 0) return;
     this.#writes.push({ token, last: this.lastIndex, commit: this.#committed, snapshotIndex });
   }
 

@@ -177,6 +177,8 @@ export interface RaftMachine {
   transferLeader(to: MemberId): void;
   forgetLeader(): void;
   reportUnreachable(id: MemberId): void;
+  /** Call this while a long message from a member is arriving, since its heartbeat responses are queued behind that. */
+  reportActive(id: MemberId): void;
   /**
    * Call this for every MsgSnap once it was delivered or has failed. Nothing else is sent to the follower until this
    * call, or until the follower acknowledges the snapshot.

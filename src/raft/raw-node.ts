@@ -115,6 +115,11 @@ export class RawNode implements RaftMachine {
     if (member?.state === 'replicate') member.becomeProbe();
   }
 
+  reportActive(id: MemberId): void {
+    const member = this.#follower(id);
+    if (member !== undefined) member.recentActive = true;
+  }
+
   reportSnapshot(id: MemberId, ok: boolean): void {
     const member = this.#follower(id);
     if (member?.state !== 'snapshot') return;

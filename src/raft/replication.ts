@@ -1,6 +1,6 @@
 /** Replication: the leader sends entries to each member, and a follower adds them to its log. */
 import type { StepResult } from './machine.ts';
-import { newRaftMessage } from './message.ts';
+import { entriesPayloadBytes, newRaftMessage } from './message.ts';
 import type { Raft } from './raft.ts';
 import type { Progress } from './tracker/progress.ts';
 import { MessageType, type Entry, type Message } from './types.ts';
@@ -47,8 +47,11 @@ export function sendAppendTo(r: Raft, to: Progress, evenEmpty: boolean): boolean
   if (logTerm === undefined) return sendSnapshotTo(r, to);
   const { maxSizePerMsgBytes } = r.config;
   const bytesMax = to.state === 'probe' ? Math.min(probeBytesMax, maxSizePerMsgBytes) : maxSizePerMsgBytes;
-  const entries: Entry[] = to.hasRoom ? r.log.slice(to.next, r.log.lastIndex + 1, bytesMax) : [];
+  let entries: Entry[] = to.hasRoom ? r.log.slice(to.next, r.log.lastIndex + 1, bytesMax) : [];
   if (entries.length === 0 && !evenEmpty) return false;
+  // A probe is repeated after every heartbeat. On a slow link, copies of a large entry would pile up before the first
+  // has arrived.
+  if (to.state === 'probe' && entriesPayloadBytes(entries) > probeBytesMax) entries = [];
   const m = newRaftMessage(MessageType.MsgApp, to.id);
   m.index = to.next - 1;
   m.logTerm = logTerm;
@@ -56,7 +59,7 @@ export function sendAppendTo(r: Raft, to: Progress, evenEmpty: boolean): boolean
   m.commit = r.announceableCommit;
   if (otherVoterMayGetAhead(r)) r.sendAfterAppend(m);
   else r.send(m);
-  to.sent(entries.length);
+  to.sent(entries.length, entriesPayloadBytes(entries));
   to.sentCommit = m.commit;
   return true;
 }

@@ -1,5 +1,8 @@
 /** All limits of the server's connections, with unit and reason. No per-client state may grow without a limit. */
 
+/** The timeout of a transfer starts again after this many bytes, so that a slow link passes and a trickle does not. */
+export const progressBytes = 16 * 1024;
+
 export interface WireLimits {
   /** The maximum size of a decoded request message, in bytes. In etcd, this is `--max-request-bytes` + 512 KiB. */
   readonly recvMessageBytesMax: number;
@@ -49,7 +52,7 @@ export interface WireLimits {
    */
   readonly headersMs: number;
   /**
-   * Time from a request's headers to the end of its body, ms, for methods that take one message.
+   * Time for each `progressBytes` of a request's body, ms, for methods that take one message.
    * Streams have no limit.
    */
   readonly bodyMs: number;

@@ -9,6 +9,7 @@ import { faultTolerance } from './fault-tolerance.ts';
  * - `serves`: it responds and has a leader.
  * - `cut-off`: it responds, but has no leader, so it accepts no writes and its data may be stale. Or it leads a
  * separate cluster, because it was rescued or forced to form a new cluster while the others were down.
+ * - `stalled`: it responds, but its disk completes no writes, so it does not count towards the quorum.
  * - `refuses`: it responds, but rejects this client's login, certificate or TLS settings.
  * - `unreachable`: it cannot be reached from here, but it is running: its peers are connected to it, or its peer port
  * accepts connections.
@@ -16,7 +17,15 @@ import { faultTolerance } from './fault-tolerance.ts';
  * - `unstarted`: it was added, but has never started.
  * - `gone`: it is down. It responds at no address, and no peer is connected to it.
  */
-export type MemberState = 'serves' | 'cut-off' | 'refuses' | 'unreachable' | 'unknown' | 'unstarted' | 'gone';
+export type MemberState =
+  | 'serves'
+  | 'cut-off'
+  | 'stalled'
+  | 'refuses'
+  | 'unreachable'
+  | 'unknown'
+  | 'unstarted'
+  | 'gone';
 
 export interface MemberStatus {
   readonly version: string;
@@ -55,6 +64,7 @@ export interface HealthFinding {
     | 'quorum-at-risk'
     | 'unreachable'
     | 'cut-off'
+    | 'disk-stalled'
     | 'two-clusters'
     | 'apart'
     | 'no-space'
@@ -110,6 +120,8 @@ export function diagnoseClusterHealth(members: readonly MemberOverview[], leader
     for (const m of members)
       if (m.presence === 'cut-off')
         findings.push({ kind: leadsOwnCluster(m) ? 'two-clusters' : 'cut-off', severe: !m.learner, member: m.id });
+  for (const m of members)
+    if (m.presence === 'stalled') findings.push({ kind: 'disk-stalled', severe: !m.learner, member: m.id });
   for (const { id, apartFrom = [] } of members)
     for (const other of apartFrom)
       if (id < other) findings.push({ kind: 'apart', severe: false, member: id, detail: other });

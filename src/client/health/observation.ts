@@ -1,4 +1,5 @@
 /** The result of probing one endpoint, and helpers that identify the member behind it. */
+import { diskStalledStatus } from '../../api/status.ts';
 import type { ScrapedMetrics } from './metrics-text.ts';
 import type { EndpointProbe } from './endpoint-probe.ts';
 
@@ -38,6 +39,11 @@ export function reportsHavingLeader({ status, metrics }: Pick<Observation, 'stat
   if (status !== undefined) return status.leader !== 0n;
   const leader = metrics?.sum('etcd_server_has_leader');
   return leader === undefined ? undefined : leader > 0;
+}
+
+/** Whether the member reports that its disk is stalled. etcd does not report this. */
+export function reportsStalledDisk({ status, metrics }: Pick<Observation, 'status' | 'metrics'>): boolean {
+  return status?.errors.includes(diskStalledStatus.message) ?? metrics?.sum('tsetcd_disk_stalled') === 1;
 }
 
 /** The metrics, if they come from the member that sent the status. */

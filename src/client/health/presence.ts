@@ -18,6 +18,7 @@ import {
   didEndpointRespond,
   claimsLeadership,
   reportsHavingLeader,
+  reportsStalledDisk,
   metricsIfSameMember,
   type Observation,
   memberIdFromMetrics,
@@ -132,6 +133,7 @@ export function classifyMembers(
     });
 
     if (at !== undefined && didEndpointRespond(at)) {
+      if (reportsStalledDisk(at)) return as('stalled', false, 'its disk completes no writes');
       const leads = reportsHavingLeader(at);
       if (leads === false) return as('cut-off', false, 'it has no leader');
       if (hasDiverged(at, members, observations)) return as('cut-off', false, 'it leads a cluster of its own');

@@ -1,6 +1,7 @@
 /** Detects why the cluster is not serving, using the Status call, which each member answers immediately and locally. */
 import type { StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { Code, errors, RpcError } from '../../api/status.ts';
+import { reportsStalledDisk } from '../../client/health/observation.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { ClusterAccess } from '../access.ts';
 import type { ClusterProblem } from '../protocol.ts';
@@ -35,6 +36,8 @@ export async function detectClusterProblem(
   try {
     const status = await access.client.status(options);
     await noteAddresses(access, status.header?.clusterId, options);
+    if (reportsStalledDisk({ status }))
+      return (await useEndpointsWithLeader(access, options)) ? undefined : { kind: 'stalled' };
     if (status.leader !== 0n) {
       if (hasAlternativeEndpoints(access)) await useEndpointsWithLeader(access, options);
       return alarmProblem(status);
@@ -67,7 +70,7 @@ export const hasAlternativeEndpoints = (access: ClusterAccess): boolean =>
   access.client.endpoints.length > 1 || excludedEndpoints.has(access);
 
 /**
- * Excludes members that are partitioned from the majority: such a member blocks some calls until they time out, and
+ * Excludes members that are partitioned or stalled: such a member blocks some calls until they time out, and
  * answers others with stale data. It is included again once it has a leader. While no member has a leader, unresponsive
  * members are excluded.
  * @returns whether any endpoint has a leader
@@ -80,7 +83,7 @@ export async function useEndpointsWithLeader(access: ClusterAccess, options: Cal
       .member([endpoint])
       .status(withShortTimeout(options))
       .then(
-        ({ leader }) => leader !== 0n,
+        (status) => status.leader !== 0n && !reportsStalledDisk({ status }),
         () => undefined,
       ),
   );

@@ -8,6 +8,11 @@ import type { HealthFinding, Presence } from '../protocol.ts';
 export const formatThousands = (n: number): string => String(n).replace(/\B(?=(\d{3})+(?!\d))/g, ',');
 const plural = (n: number, one: string, many = `${one}s`): string => `${formatThousands(n)} ${n === 1 ? one : many}`;
 
+const stalledDisk = {
+  text: "This member's disk is stalled: it rejects writes, and does not count towards the quorum.",
+  remedy: 'Check its disk or volume, and do not stop another member meanwhile. It recovers when the disk does.',
+};
+
 export const englishTexts = {
   title: 'etcd console',
   views: {
@@ -48,6 +53,8 @@ export const englishTexts = {
     'no-leader': 'The cluster has no leader: this page may be stale, and nothing can be changed.',
     'cut-off':
       'The member that serves this page is cut off from its peers: this page may be stale. Use the console of another member.',
+    stalled:
+      'The disk of the member that serves this page is stalled: this page may be stale, and nothing can be changed.',
     'no-space': 'The database has reached its quota: the cluster rejects writes.',
     corrupt: 'The members’ data differ: the cluster rejects writes.',
     look: 'Show details',
@@ -100,6 +107,7 @@ export const englishTexts = {
     silent: 'Unreachable',
     'no-leader': 'No leader',
     'cut-off': 'Partitioned',
+    stalled: 'Disk stalled',
     'no-space': 'Quota exceeded',
     corrupt: 'Corrupt',
     'two-clusters': 'Split cluster',
@@ -562,6 +570,7 @@ export const englishTexts = {
       remedy:
         'Check whether the members reach each other at their peer URLs, and whether their certificates are valid. Its log shows the reason.',
     },
+    'disk-stalled': stalledDisk,
     'two-clusters': {
       text: 'This member leads a cluster of its own, since it was rescued or started with --force-new-cluster: each cluster accepts writes that the other never receives.',
       remedy: 'Take a snapshot of both clusters, and continue with one. `tsetcd doctor` says how.',
@@ -603,6 +612,7 @@ export const englishTexts = {
       text: 'This member is cut off from its peers: it rejects writes, and its data may be stale.',
       remedy: 'Check whether the members reach each other at their peer URLs. Its log shows the reason.',
     },
+    stalled: { label: 'disk stalled', ...stalledDisk },
     refuses: {
       label: 'refuses the console',
       text: "This member is running, but rejects the console's credentials.",

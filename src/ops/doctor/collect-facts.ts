@@ -15,6 +15,7 @@ import {
 import { Auth, Maintenance, type MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { Code, RpcError } from '../../api/status.ts';
+import { reportsStalledDisk } from '../../client/health/observation.ts';
 import { Client } from '../../client/client.ts';
 import { raftLagWarningEntries } from '../../client/health/cluster-health.ts';
 import { etcdErrorName } from '../../client/errors.ts';
@@ -332,7 +333,7 @@ async function probeRemainingEndpoints(
 
 /** Whether the member can serve requests that need a quorum; a learner rejects them. */
 const canServeQuorumRequests = ({ status }: EndpointProbe): boolean =>
-  status !== undefined && status.leader !== 0n && !status.isLearner;
+  status !== undefined && status.leader !== 0n && !status.isLearner && !reportsStalledDisk({ status });
 
 /** Whether a member seems to lag. Not conclusive: a busy cluster writes thousands of entries between two probes. */
 function seemsToLag(probes: readonly EndpointProbe[]): boolean {

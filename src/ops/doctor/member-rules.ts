@@ -89,6 +89,12 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
           'check that the members can reach each other at their peer URLs and that their peer certificates are valid; its log shows the reason',
         );
         break;
+      case 'disk-stalled':
+        yield found(
+          `the disk of ${name} is stalled: the member accepts no writes, and does not count towards the quorum`,
+          'check its disk or volume, and do not stop another member meanwhile. It recovers when the disk does; if the disk is lost: cluster replace',
+        );
+        break;
       case 'two-clusters':
         yield found(
           `${name} leads a cluster of its own, since it was rescued or forced into a new cluster while the others were down: each side accepts writes that the other never gets`,

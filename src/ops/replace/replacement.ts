@@ -94,8 +94,10 @@ export class Replacement {
     this.#planner.checkFaultTolerance(change);
     this.#reporter.log(change.text);
 
-    // Skip partitioned members, since one may be leading a cluster of its own.
-    const others = health.filter((m) => m.id !== old?.ID && m.presence !== 'cut-off').flatMap((m) => m.endpoint ?? []);
+    // Skip stalled members, and partitioned ones, which may be leading a cluster of their own.
+    const others = health
+      .filter((m) => m.id !== old?.ID && m.presence !== 'cut-off' && m.presence !== 'stalled')
+      .flatMap((m) => m.endpoint ?? []);
     const client = await this.#cluster.client();
     // Add the other members' endpoints, since the user may have given only the old member's, which is about to go away.
     client.endpoints = [...new Set([...client.endpoints, ...others])];
@@ -112,7 +114,7 @@ export class Replacement {
         old,
         old.name === '' ? formatUnpaddedHexId(old.ID) : `${toPrintableText(old.name)} (${formatUnpaddedHexId(old.ID)})`,
       );
-      if (was?.presence === 'cut-off')
+      if (was?.presence === 'cut-off' || was?.presence === 'stalled')
         this.#reporter.log(
           `${this.#old} is still running, and may not learn of its removal: stop it, or its clients will read stale data`,
         );

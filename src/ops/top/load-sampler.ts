@@ -50,6 +50,7 @@ export interface MemberLoad {
   readonly id: string;
   readonly name: string;
   readonly role: 'leader' | 'follower' | 'learner' | 'away';
+  readonly isStalled?: boolean | undefined;
   readonly away?: string | undefined;
   readonly requests?: RequestRates | undefined;
   readonly eventsPerSecond?: number | undefined;
@@ -122,6 +123,7 @@ export class ClusterLoadSampler {
       const load = computeMemberLoad(reading, this.#before.get(reading.member.ID), newest);
       // An unresponsive member may still be running, and a responsive one may be partitioned.
       const { presence, why } = found[i] ?? {};
+      if (presence === 'stalled') return { ...load, away: why, isStalled: true };
       return presence === 'unreachable' || presence === 'cut-off' ? { ...load, away: why } : load;
     });
     this.#before = new Map(readings.map((r) => [r.member.ID, r]));

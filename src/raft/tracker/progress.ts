@@ -86,12 +86,12 @@ export class Progress {
     return this.state !== 'replicate' || !this.inflights.full;
   }
 
-  /** Call this after sending a MsgApp with `count` entries, beginning with `next`. */
-  sent(count: number): void {
+  /** Call this after sending a MsgApp with `count` entries of `bytes` in total, beginning with `next`. */
+  sent(count: number, bytes = 0): void {
     if (this.state === 'replicate') {
       if (count > 0) {
         this.next += count;
-        this.inflights.add(this.next - 1);
+        this.inflights.add(this.next - 1, bytes);
       }
       this.paused = this.inflights.full;
     } else {

@@ -17,6 +17,7 @@ import type { ClusterMembership } from '../membership/cluster.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 import type { MvccStore } from '../mvcc/mvcc-store.ts';
+import type { StallMonitor } from './stall-monitor.ts';
 
 export interface MemberFacade {
   readonly config: ServerConfig;
@@ -40,6 +41,8 @@ export interface MemberFacade {
   readonly leader: MemberId;
   readonly isLeader: boolean;
   readonly isLearner: boolean;
+  /** Whether the member's disk is stalled. */
+  readonly stall: Readonly<Pick<StallMonitor, 'state' | 'onChange'>>;
   raftStatus(): RaftStatus;
   /**
    * Unique ids for requests and leases: upper 16 bits from the member id, then time, then a counter (see

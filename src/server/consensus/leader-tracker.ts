@@ -18,6 +18,7 @@ export class LeaderTracker {
   readonly #clock: Clock;
   readonly #electionMs: number;
   readonly #lost = new HandleList<() => void>();
+  readonly #changeListeners = new HandleList<() => void>();
   readonly #waiting = new Set<() => void>();
   #lead: MemberId = noMemberId;
   #isLeader = false;
@@ -56,6 +57,7 @@ export class LeaderTracker {
 
   /** @returns whether the leader is a different one than before */
   update(state: SoftState): boolean {
+    const listeners = state.lead === this.#lead ? undefined : this.#changeListeners.items();
     const newLeader = state.lead !== noMemberId && state.lead !== this.#lead;
     this.#lead = state.lead;
     const isLeader = state.state === StateType.Leader;
@@ -67,6 +69,7 @@ export class LeaderTracker {
       if (this.#changedMs.length > changesKept) this.#changedMs.shift();
       for (const fn of [...this.#waiting]) fn();
     }
+    for (const fn of listeners ?? []) fn();
     return newLeader;
   }
 
@@ -74,6 +77,12 @@ export class LeaderTracker {
   get changesLastHour(): number {
     const from = this.#clock.mono() - hourMs;
     return this.#changedMs.filter((at) => at >= from).length;
+  }
+
+  /** Runs `fn` whenever the leader is replaced or lost. Returns a function that unregisters `fn`. */
+  onChange(fn: () => void): () => void {
+    const number = this.#changeListeners.add(fn);
+    return () => this.#changeListeners.delete(number);
   }
 
   onLost(fn: () => void): () => void {

@@ -22,8 +22,6 @@ const forwardRetryMs = 50;
  * renews a lease, as etcd does.
  */
 const trustedTicks = 3;
-/** Maximum time that a lease request waits for the applied index to catch up. */
-const appliedWaitMs = 1000;
 
 export interface LeaseRequestRouterOptions extends Omit<MemberComponentOptions, 'cluster' | 'log' | 'wake'> {
   readonly lessor: Lessor;
@@ -48,6 +46,7 @@ export class LeaseRequestRouter {
   constructor(options: LeaseRequestRouterOptions) {
     this.#options = options;
     this.#turns = new CooperativeScheduler(options.clock);
+    options.leadership.onChange(() => this.#resumeAll());
   }
 
   /**
@@ -66,6 +65,10 @@ export class LeaseRequestRouter {
   /** Stops handling lease requests, and wakes those that are waiting for an entry to be applied, so that they end. */
   stop(): void {
     this.#stopped = true;
+    this.#resumeAll();
+  }
+
+  #resumeAll(): void {
     for (const w of this.#waitingApplied) w.done();
   }
 
@@ -191,7 +194,7 @@ export class LeaseRequestRouter {
           failed ?? (this.#stopped ? errors.stopped : this.#options.leadership.isLeader ? undefined : errors.notLeader),
         );
       };
-      const timer = this.#options.clock.after(appliedWaitMs, () => finish(errors.timeoutWaitAppliedIndex));
+      const timer = this.#options.clock.after(this.#options.timeoutMs, () => finish(errors.timeoutWaitAppliedIndex));
       const waiting = { index, done: () => finish(undefined) };
       this.#waitingApplied.add(waiting);
     };
@@ -232,10 +235,17 @@ export class LeaseRequestRouter {
           this.#options.clock.defer(attempt);
           return;
         }
-        there(lead, (error, value) => {
+        let isSettled = false;
+        const settle = (error: Status | undefined, value?: T): void => {
+          if (isSettled) return;
+          isSettled = true;
+          unregister();
           if (error === undefined || error === errors.leaseNotFound) done(error, value);
           else this.#options.clock.after(forwardRetryMs, attempt);
-        });
+        };
+        // A frozen or partitioned leader never responds, so do not wait for it once it is replaced.
+        const unregister = this.#options.leadership.onChange(() => settle(errors.leaderChanged));
+        there(lead, settle);
       });
     };
     attempt();

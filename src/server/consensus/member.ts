@@ -31,6 +31,8 @@ import { RaftTraceSpans } from './raft-spans.ts';
 import { ReadIndex } from './read-index.ts';
 import { ReadyLoop, type ReadyLoopHooks, type ReadyLoopOptions } from './ready-loop.ts';
 import { RequestIdGenerator } from './request-id.ts';
+import { SlowLeaderHandover } from './slow-leader.ts';
+import { StallMonitor, type StallState } from './stall-monitor.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 import type { MvccStore } from '../mvcc/mvcc-store.ts';
 
@@ -137,12 +139,14 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   readonly changes: MembershipChanger;
   readonly leases: LeaseRequestRouter;
   readonly loop: ReadyLoop;
+  readonly stall: StallMonitor;
 
   readonly #options: MemberOptions;
   readonly #raft: RaftMachine;
   readonly #ids: RequestIdGenerator;
   readonly #spans = new RaftTraceSpans();
   readonly #initialCampaign: InitialCampaign;
+  readonly #handover: SlowLeaderHandover;
   readonly #entries: EntryApplier;
   readonly #onStop = new HandleList<() => void>();
   #backend: Backend;
@@ -205,6 +209,9 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     this.#entries = this.#makeEntries();
     this.loop = this.#makeLoop();
     this.#initialCampaign = this.#makeInitialCampaign();
+    this.#handover = new SlowLeaderHandover(this.#componentOptions);
+    this.stall = new StallMonitor({ electionMs: config.electionMs, requestTimeoutMs: this.requestTimeoutMs }, this.log);
+    this.stall.onChange((state) => this.#stallChanged(state));
     this.#votersChanged();
   }
 
@@ -367,7 +374,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   /**
-   * Call this before shutdown: transfers leadership to the member that has been connected longest. `done` runs after
+   * Call this before shutdown: transfers leadership to another voter. `done` runs after
    * the transfer, or when there is nothing to transfer.
    */
   handOver(done: () => void): void {
@@ -392,15 +399,18 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     this.clock.after(config.electionMs, finish);
   }
 
-  /** The voter that has been connected longest; undefined when none is connected. */
+  /**
+   * The connected voter with the longest log, which is not the one whose disk or link is slow. Among equals, the one
+   * that has been connected longest.
+   */
   #successor(): MemberId | undefined {
     const { cluster, transport, memberId } = this.#options;
-    let best: { id: MemberId; since: number } | undefined;
-    for (const m of cluster.members()) {
-      const since = m.isLearner || m.id === memberId ? undefined : transport.activeSince(m.id);
-      if (since !== undefined && (best === undefined || since < best.since)) best = { id: m.id, since };
-    }
-    return best?.id;
+    const { progress } = this.#raft.status();
+    const voters = cluster.members().flatMap(({ id, isLearner }) => {
+      const since = isLearner || id === memberId ? undefined : transport.activeSince(id);
+      return since === undefined ? [] : [{ id, since, match: progress.get(id)?.match ?? 0 }];
+    });
+    return voters.sort((a, b) => b.match - a.match || a.since - b.since)[0]?.id;
   }
 
   get backend(): Backend {
@@ -448,12 +458,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   propose(request: RaftRequest, auth: AuthInfo | undefined, completion: ProposalCallback): void {
-    if (this.#tooBusy(this.config.priorityRequest && request.leaseRevoke !== undefined)) {
-      this.proposals.failed++;
-      completion.complete(errors.tooManyRequestsUnknown, undefined);
-      return;
-    }
-    this.proposals.propose(request, auth, completion);
+    if (this.#admits(completion, this.config.priorityRequest && request.leaseRevoke !== undefined))
+      this.proposals.propose(request, auth, completion);
   }
 
   proposeEncoded(
@@ -463,12 +469,16 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     completion: ProposalCallback,
     message?: unknown,
   ): void {
-    if (this.#tooBusy(false)) {
-      this.proposals.failed++;
-      completion.complete(errors.tooManyRequestsUnknown, undefined);
-      return;
-    }
-    this.proposals.proposeEncoded(field, request, auth, completion, message);
+    if (this.#admits(completion, false)) this.proposals.proposeEncoded(field, request, auth, completion, message);
+  }
+
+  /** Whether a request may be proposed; if not, fails it. After "no leader", clients can safely try another member. */
+  #admits(completion: ProposalCallback, priority: boolean): boolean {
+    const isStalled = this.stall.state !== 'none';
+    if (!isStalled && !this.#tooBusy(priority)) return true;
+    this.proposals.failed++;
+    completion.complete(isStalled ? errors.noLeader : errors.tooManyRequestsUnknown, undefined);
+    return false;
   }
 
   #tooBusy(priority: boolean): boolean {
@@ -477,7 +487,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   linearizableRead(done: (error: Status | undefined) => void): void {
-    this.reads.read(done);
+    if (this.stall.state === 'outdated') done(errors.noLeader);
+    else this.reads.read(done);
   }
 
   get readAgreedMs(): number {
@@ -541,6 +552,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
 
   /** Handles a message from another member. */
   step(message: Message): void {
+    if (message.type === MessageType.MsgTimeoutNow && this.stall.state !== 'none') return;
     if (message.type === MessageType.MsgApp || message.type === MessageType.MsgHeartbeat)
       this.#recordLeaderContact(message);
     this.loop.step(message);
@@ -772,15 +784,20 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     return this.#uncertainTerm === this.#raft.term || this.clock.mono() - this.loop.lastTickMs > this.config.electionMs;
   }
 
-  diskStalled(ms: number): void {
-    const to = this.#successor();
-    this.log.warn('leader cannot write to its disk; handing leadership over', {
-      'local-member-id': this.memberId,
-      'transferee-member-id': to ?? noMemberId,
-      took: formatDuration(ms),
-      'expected-duration': formatDuration(this.config.electionMs),
-    });
-    if (to !== undefined) this.#raft.transferLeader(to);
+  diskWait(walMs: number, storeMs: number): void {
+    const waitMs = Math.max(walMs, storeMs);
+    this.stall.update(waitMs, !this.#soleVoter && this.#raft.commit > this.loop.applied);
+    const isStalled = this.stall.state !== 'none';
+    // Probes compare the members' WALs, not their stores. So the store counts only once it is stalled, and a voter
+    // whose store is stalled as well ignores the transfer (see `step`).
+    this.#handover.check(!this.isLeader ? 0 : isStalled ? waitMs : walMs, isStalled);
+  }
+
+  #stallChanged(state: StallState): void {
+    if (state !== 'outdated') return;
+    // The other members may apply these proposals, so the error must not invite a retry.
+    this.proposals.failAll(errors.timeout);
+    this.reads.failAll(errors.noLeader);
   }
 
   confChangeInStore(entry: Entry): void {

@@ -30,8 +30,9 @@ interface ReadIndexRound {
 interface ConfirmedRound {
   readonly index: number;
   readonly readers: LinearizableReadCallback[];
-  /** When the ReadIndex round started and when raft answered; undefined if no round was needed. */
-  readonly round: { readonly startMs: number; readonly answeredMs: number } | undefined;
+  readonly startMs: number;
+  /** When raft answered the ReadIndex request; undefined if none was needed. */
+  readonly answeredMs: number | undefined;
 }
 
 export interface ReadIndexOptions {
@@ -69,7 +70,7 @@ export class ReadIndex {
     const index = this.#ownIndex();
     if (index !== undefined) {
       if (this.#options.applied() >= index) done(undefined);
-      else this.#confirmed.push({ index, readers: [done], round: undefined });
+      else this.#confirmed.push({ index, readers: [done], startMs: this.#options.clock.mono(), answeredMs: undefined });
       return;
     }
     this.#next.push(done);
@@ -109,7 +110,8 @@ export class ReadIndex {
       const confirmed: ConfirmedRound = {
         index: state.index,
         readers,
-        round: { startMs, answeredMs: this.#options.clock.mono() },
+        startMs,
+        answeredMs: this.#options.clock.mono(),
       };
       if (this.#options.applied() >= state.index) this.#release(confirmed);
       else this.#confirmed.push(confirmed);
@@ -133,24 +135,24 @@ export class ReadIndex {
   }
 
   /** Resumes the readers of a confirmed round. */
-  #release({ index, readers, round }: ConfirmedRound): void {
+  #release({ index, readers, startMs, answeredMs }: ConfirmedRound): void {
     const { clock, logger } = this.#options;
     const now = clock.mono();
     this.agreedMs = now;
     const applied = this.#options.applied();
     for (const done of readers) done(undefined);
     // Nearly every ReadIndex round returns here; only slow rounds are logged.
-    if (round === undefined || now - round.startMs <= slowTraceThresholdMs) return;
+    if (answeredMs === undefined || now - startMs <= slowTraceThresholdMs) return;
     logTraceIfSlow(logger, clock, {
       operation: 'linearizableReadLoop',
       detail: [
         ['readStateIndex', index],
         ['appliedIndex', applied],
       ],
-      startMs: round.startMs,
+      startMs,
       endMs: now,
       steps: [
-        { name: 'read index received', endMs: round.answeredMs },
+        { name: 'read index received', endMs: answeredMs },
         { name: 'applied index is now lower than readState.Index', endMs: now },
       ],
       everyStep: true,
@@ -184,6 +186,7 @@ export class ReadIndex {
 
   /** Resends an unanswered ReadIndex, and fails reads that have timed out. Called on every tick. */
   expire(): void {
+    this.#expireConfirmed();
     const round = this.#round;
     if (round === undefined) return;
     const now = this.#options.clock.mono();
@@ -204,6 +207,16 @@ export class ReadIndex {
     }
   }
 
+  /** Fails the reads for which this member has not applied enough entries within the timeout. */
+  #expireConfirmed(): void {
+    if (this.#confirmed.length === 0) return;
+    const beforeMs = this.#options.clock.mono() - this.#options.timeoutMs;
+    const expired = this.#confirmed.filter((c) => c.startMs <= beforeMs);
+    this.#confirmed = this.#confirmed.filter((c) => c.startMs > beforeMs);
+    this.failed += expired.length;
+    for (const { readers } of expired) for (const done of readers) done(errors.timeout);
+  }
+
   #sendReadIndex(round: ReadIndexRound): void {
     round.requestedMs = this.#options.clock.mono();
     this.#options.raft.readIndex(round.context);
@@ -212,10 +225,15 @@ export class ReadIndex {
 
   stop(): void {
     this.#stopped = true;
+    this.failAll(errors.stopped);
+  }
+
+  /** Fails all waiting reads. */
+  failAll(error: Status): void {
     const readers = [...this.#next, ...(this.#round?.readers ?? []), ...this.#confirmed.flatMap((c) => c.readers)];
     this.#next = [];
     this.#round = undefined;
     this.#confirmed = [];
-    for (const done of readers) done(errors.stopped);
+    for (const done of readers) done(error);
   }
 }

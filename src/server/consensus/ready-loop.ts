@@ -34,6 +34,7 @@ import {
   type MemberId,
   type Message,
   MessageType,
+  noMemberId,
   type Snapshot,
 } from '../../raft/types.ts';
 import type { Backend, BackendView } from '../../store/backend.ts';
@@ -43,6 +44,7 @@ import { CatchUpLogRetention } from './log-retention.ts';
 import { WalCatchUpSender } from './wal-catch-up-sender.ts';
 import { ForwardedProposalQueue } from './forwarded-proposals.ts';
 import type { PeerTransport, SnapshotTransferSource } from './peer-transport.ts';
+import { type PendingWrite, PendingWrites } from './pending-writes.ts';
 import type { RaftTraceSpans } from './raft-spans.ts';
 import { RowRepairPendingError } from '../mvcc/errors.ts';
 
@@ -60,6 +62,8 @@ const awaitedRowPauseMs = 4;
  * tolerates like a lossy network.
  */
 const inboxMax = 4096;
+/** A candidate waits at most this many additional election timeouts for voters whose disks are as slow as its own. */
+const voteGraceElectionsMax = 3;
 /**
  * The in-memory raft log is compacted after this many applied entries, after `logCompactBytes` bytes of them, and with
  * each raft snapshot. Each compaction copies the entries that remain.
@@ -168,23 +172,15 @@ export interface ReadyLoopHooks {
   /** Called when the process was suspended for longer than an election timeout (rule F-15). */
   suspended(ms: number): void;
   /**
-   * Called when this member is the leader, and a write has not become durable within an election timeout (rule F-11).
-   * At most one call per election timeout.
+   * Called on every tick, with the time for which the current WAL write has been in progress, and the time for which
+   * applying has been waiting for the store, ms. Time in which the process was suspended does not count.
    */
-  diskStalled(ms: number): void;
+  diskWait(walMs: number, storeMs: number): void;
   /**
    * Called instead of `applyConfChange` if the store already contains the effect of this configuration change, because
    * it came with a received snapshot. Only raft's configuration still has to be updated.
    */
   confChangeInStore(entry: Entry): void;
-}
-
-interface PendingReady {
-  readonly token: number;
-  readonly messages: readonly Message[];
-  done: boolean;
-  /** When the write started, approximated by the time of the last tick. */
-  sinceMs: number;
 }
 
 export class ReadyLoop {
@@ -197,8 +193,7 @@ export class ReadyLoop {
   #inbox: Message[] = [];
   #droppedMessages = 0;
   readonly #peerProposals: ForwardedProposalQueue;
-  /** Readys whose writes are in progress, oldest first. */
-  #pending: PendingReady[] = [];
+  readonly #pending = new PendingWrites();
   /** True while a test failpoint pauses the loop: no Ready is processed, and raft gets no ticks. */
   #held = false;
   /**
@@ -224,6 +219,7 @@ export class ReadyLoop {
   #applyPaused = false;
   /** Whether applying is paused until the store has written its backlog to disk. The store then calls back. */
   #waiting = false;
+  #storeWaitTicks = 0;
   #applied: number;
   #appliedTerm: number;
 
@@ -255,8 +251,8 @@ export class ReadyLoop {
   #lastTick: number;
   /** Time of raft's last tick. Raft gets no ticks while a failpoint holds the loop. */
   #raftTick: number;
-  /** Time of the last report of a stalled disk. */
-  #stallReportedMs = -Infinity;
+  /** The remaining time for which this candidate's election timer is paused, ms. */
+  #voteGraceMs = 0;
   readonly #heartbeatSent = new Map<MemberId, number>();
 
   constructor(options: ReadyLoopOptions) {
@@ -336,6 +332,7 @@ export class ReadyLoop {
    * and from the same cluster.
    */
   step(message: Message): void {
+    if (message.type === MessageType.MsgApp && this.#pending.isFull) return;
     if (this.#inbox.length >= inboxMax) {
       this.#droppedMessages++;
       return;
@@ -355,6 +352,10 @@ export class ReadyLoop {
     this.wake();
   }
 
+  reportActive(id: MemberId): void {
+    this.#raft.reportActive(id);
+  }
+
   /** Called when the transport has delivered a MsgSnap, or failed to. */
   reportSnapshot(id: MemberId, ok: boolean): void {
     this.#retention.end(id, { ok, nowMs: this.#clock.mono() });
@@ -370,15 +371,14 @@ export class ReadyLoop {
     const now = this.#clock.mono();
     const gap = now - this.#lastTick;
     this.#lastTick = now;
-    if (gap > this.#options.electionMs) {
-      // The process was suspended, so it could not observe writes completing: restart their timing from now.
-      for (const p of this.#pending) p.sinceMs = now;
-      this.#options.events.suspended(gap);
-    }
+    const { electionMs, heartbeatMs, events } = this.#options;
+    if (gap > electionMs) events.suspended(gap);
     if (this.#held) return;
     this.#raftTick = now;
-    this.#raft.tick();
-    this.#watchDisk(now);
+    this.#pending.tick();
+    if (this.#waiting) this.#storeWaitTicks++;
+    if (!this.#pausesElectionTimer()) this.#raft.tick();
+    events.diskWait(this.#pending.waitTicks * heartbeatMs, this.#storeWaitTicks * heartbeatMs);
     if (this.#droppedMessages > 0) {
       this.#options.logger.warn('dropped raft messages: too many arrived at once', {
         dropped: this.#droppedMessages,
@@ -394,16 +394,17 @@ export class ReadyLoop {
   }
 
   /**
-   * Reports a stalled disk. Otherwise the leader would keep sending heartbeats and remain leader, although it can
-   * neither apply entries nor respond. A member with a working disk should lead instead.
+   * Whether this tick is withheld from raft. An election takes two syncs in a row, the candidate's and a voter's, so
+   * with slow disks every election would time out. The timer therefore pauses while this member syncs, and for a
+   * candidate as long again.
    */
-  #watchDisk(now: number): void {
-    const oldest = this.#pending[0];
-    const { electionMs } = this.#options;
-    if (oldest === undefined || now - oldest.sinceMs <= electionMs || now - this.#stallReportedMs <= electionMs) return;
-    if (this.#raft.state !== StateType.Leader) return;
-    this.#stallReportedMs = now;
-    this.#options.events.diskStalled(now - oldest.sinceMs);
+  #pausesElectionTimer(): boolean {
+    const { electionMs, heartbeatMs } = this.#options;
+    const isSyncing = this.#pending.waitTicks > 1 && this.#raft.lead === noMemberId;
+    const graceMs = this.#voteGraceMs + (isSyncing ? heartbeatMs : -heartbeatMs);
+    const graceMsMax = this.#raft.state === StateType.Candidate ? voteGraceElectionsMax * electionMs : 0;
+    this.#voteGraceMs = Math.max(0, Math.min(graceMs, graceMsMax));
+    return isSyncing || this.#voteGraceMs > 0;
   }
 
   #turn(): void {
@@ -483,6 +484,7 @@ export class ReadyLoop {
       this.#waiting = true;
       backend.onCaughtUp(() => {
         this.#waiting = false;
+        this.#storeWaitTicks = 0;
         this.wake();
       });
     }
@@ -509,13 +511,9 @@ export class ReadyLoop {
 
   #handleDurable(rd: Ready): void {
     this.#backlog.log(rd.entries);
-    const pending: PendingReady = {
-      token: rd.token,
-      messages: rd.messagesAfterAppend,
-      done: false,
-      sinceMs: this.#lastTick,
-    };
-    this.#pending.push(pending);
+    const writesNothing = rd.entries.length === 0 && !rd.mustSync && rd.snapshot === undefined;
+    const pending: PendingWrite = { token: rd.token, messages: rd.messagesAfterAppend, isDurable: writesNothing };
+    this.#pending.add(pending);
     if (rd.snapshot !== undefined) {
       // Step 2 (see the top of this file): save the received snapshot.
       this.#saveReceivedSnapshot(rd, rd.snapshot, pending);
@@ -529,8 +527,8 @@ export class ReadyLoop {
     this.#applyQueue.push(rd.committedEntries);
   }
 
-  #save(rd: Ready, pending: PendingReady): void {
-    if (rd.entries.length === 0 && !rd.mustSync) {
+  #save(rd: Ready, pending: PendingWrite): void {
+    if (pending.isDurable) {
       if (rd.hardState !== undefined) this.#lazyHardState = rd.hardState;
       this.#durable(pending);
       return;
@@ -549,10 +547,11 @@ export class ReadyLoop {
   }
 
   /** Step 4: reports durable Readys to raft in the order in which they were taken. */
-  #durable(pending: PendingReady): void {
-    pending.done = true;
-    while (!this.#stopped && this.#pending[0]?.done === true) {
-      const first = this.#pending.shift() as PendingReady;
+  #durable(pending: PendingWrite): void {
+    pending.isDurable = true;
+    while (!this.#stopped) {
+      const first = this.#pending.takeDurable();
+      if (first === undefined) return;
       failpoint('raftBeforeAdvance');
       this.#raft.appendDone(first.token);
       if (first.messages.length > 0) this.#send(first.messages);
@@ -669,7 +668,7 @@ export class ReadyLoop {
    * Step 2: saves a received snapshot (rule D-8): file, then WAL record, then hard state. Nothing else is written to
    * the WAL meanwhile. The database file was already made durable when it arrived.
    */
-  #saveReceivedSnapshot(rd: Ready, snapshot: Snapshot, pending: PendingReady): void {
+  #saveReceivedSnapshot(rd: Ready, snapshot: Snapshot, pending: PendingWrite): void {
     const { log, snapshots, logger } = this.#options;
     const index = snapshot.metadata?.index ?? 0;
     invariant(index > this.#applied, 'a received snapshot is newer than what is applied', {

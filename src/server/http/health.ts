@@ -1,6 +1,7 @@
 /** `/health`, `/livez` and `/readyz`: a member's answers to health probes. */
 import { openEndedKeyRange } from '../../store/key-ranges.ts';
 import { alarmName } from '../alarm/alarm-store.ts';
+import { diskStalledStatus } from '../../api/status.ts';
 import type { Log } from '../../base/log.ts';
 import type { MetricFamily, Counter, Gauge } from '../../base/metrics.ts';
 import type { HttpRequest, HttpResponse } from '../../wire/http.ts';
@@ -137,7 +138,9 @@ export class HealthPages {
         else throw error;
       }
     };
+    // Liveness probes are serializable. They ignore a stall: a restart does not help, and all members may be stalled.
     if (serializable) read();
+    else if (this.#member.stall.state !== 'none') done(diskStalledStatus.message);
     else this.#member.linearizableRead((error) => (error === undefined ? read() : done(error.message)));
   }
 

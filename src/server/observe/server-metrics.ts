@@ -494,6 +494,14 @@ export class ServerMetrics {
     gauge('etcd_server_has_leader', 'Whether a leader is known.', () => (member.leader === 0n ? 0 : 1));
     gauge('etcd_server_is_leader', 'Whether this member is the leader.', () => (member.isLeader ? 1 : 0));
     gauge('etcd_server_is_learner', 'Whether this member is a learner.', () => (member.isLearner ? 1 : 0));
+    gauge('tsetcd_disk_stalled', 'Whether the member refuses requests because its disk completes no writes.', () =>
+      member.stall.state === 'none' ? 0 : 1,
+    );
+    gauge(
+      'tsetcd_disk_wait_seconds',
+      'Time for which the member has been waiting for its current disk write.',
+      () => member.stall.waitMs / 1000,
+    );
     counter('etcd_server_leader_changes_seen_total', 'Leader changes seen.', () => member.leadership.changes);
     gauge(
       'tsetcd_leader_changes_last_hour',

@@ -3,6 +3,7 @@ import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:h
 import { Agent as TlsAgent, request as secureRequest } from 'node:https';
 import { connect, type LookupFunction, type NetConnectOpts } from 'node:net';
 import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls';
+import { progressBytes } from '../../wire/limits.ts';
 import { buildClientTlsAlert, parseKeyLogSecret } from '../../wire/tls-alert.ts';
 import { formatTlsHandshakeError } from '../../wire/tls-error-messages.ts';
 
@@ -47,7 +48,7 @@ export interface PeerRequestOptions {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | string | undefined;
-  /** Timeout for the whole exchange, ms; undefined: none. */
+  /** Timeout for the response, ms, which starts again after each `progressBytes` of it; undefined: none. */
   readonly timeoutMs?: number | undefined;
   /** Maximum response size, in bytes. */
   readonly bytesMax: number;
@@ -82,6 +83,11 @@ class DeferredTimeout {
 
   constructor(ms: number, onLate: () => void) {
     this.#timer = setTimeout(() => (this.#turn = setImmediate(onLate)), ms).unref();
+  }
+
+  restart(): void {
+    clearImmediate(this.#turn);
+    this.#timer.refresh();
   }
 
   cancel(): void {
@@ -292,6 +298,7 @@ export class PeerClient {
         const parts: Buffer[] = [];
         let total = 0;
         response.on('data', (chunk: Buffer) => {
+          if (!over && (total % progressBytes) + chunk.length >= progressBytes) timer?.restart();
           total += chunk.length;
           if (total > options.bytesMax) {
             finish(new Error(`${options.method} ${url}${options.path}: the response is too large`), undefined);

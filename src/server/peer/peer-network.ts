@@ -147,6 +147,7 @@ export function createPeerNetwork(options: PeerNetworkOptions): PeerNetwork {
       transport.bind({
         step: fence.step,
         reportUnreachable: (id) => member.loop.reportUnreachable(id),
+        reportActive: (id) => member.loop.reportActive(id),
         reportSnapshot: (id, ok) => member.loop.reportSnapshot(id, ok),
         isRemoved: (id) => member.cluster.isDurablyRemoved(id),
         removed: fence.removed,

@@ -19,6 +19,9 @@ import { PeerProber } from './prober.ts';
 import { PeerStreamReader } from './stream-reader.ts';
 import { type PeerStreamKind, peerStreamLogNames, PeerStreamWriter } from './stream-writer.ts';
 
+/** A chunk of this size, a little less than a packet, holds more than heartbeats. */
+const longChunkBytes = 1024;
+
 export interface PeerOptions {
   readonly id: MemberId;
   readonly own: LocalMemberIdentity;
@@ -31,6 +34,8 @@ export interface PeerOptions {
   readonly receive: (m: Message, from: MemberId) => void;
   /** Called when a message could not be sent. */
   readonly unreachable: (id: MemberId) => void;
+  /** Called for each part of a long message, such as a forwarded proposal. */
+  readonly active?: (id: MemberId) => void;
   readonly onRemoved: () => void;
 }
 
@@ -98,7 +103,10 @@ export class Peer implements RaftMessageTarget {
           onMessage: (m) => options.receive(m, id),
           onUp: () => this.status.up(),
           onDown: (what, error) => this.status.down(what, error),
-          onReceived: (bytes) => metrics.received(id, bytes),
+          onReceived: (bytes) => {
+            metrics.received(id, bytes);
+            if (kind === 'message' && bytes >= longChunkBytes) options.active?.(id);
+          },
           onRemoved: options.onRemoved,
         }),
     );
@@ -187,8 +195,9 @@ export class Peer implements RaftMessageTarget {
   }
 
   heartbeat(): void {
-    this.#writers.msgapp.heartbeat();
-    this.#writers.message.heartbeat();
+    const { reaches } = this.link;
+    this.#writers.msgapp.heartbeat(reaches);
+    this.#writers.message.heartbeat(reaches);
   }
 
   stop(): void {

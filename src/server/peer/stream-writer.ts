@@ -1,9 +1,11 @@
 /**
  * The sending end of a raft stream, which is the response to a peer's GET request. All messages of one event-loop turn
- * are sent in one write.
+ * are sent together.
  */
 import type { Clock } from '../../base/clock.ts';
 import { failpoint } from '../../base/failpoint.ts';
+import { Queue } from '../../base/queue.ts';
+import { inflightBytesMax } from '../../raft/tracker/inflights.ts';
 import { type Message, MessageType } from '../../raft/types.ts';
 import type { HttpResponse } from '../../wire/http.ts';
 import { createPeerStreamEncoder, type PeerStreamEncoder } from './framing.ts';
@@ -18,14 +20,24 @@ export const peerStreamLogNames: Readonly<Record<PeerStreamKind, string>> = {
 
 /**
  * Maximum number of unsent bytes per peer; above this, messages are dropped as if the network had
- * lost them. Raft may have 512 messages of 1 MiB in flight, and a slow peer must not keep them all
- * in memory. Raft sends again what is missing.
+ * lost them. Raft sends again what is missing.
  */
-const bufferedBytesMax = 32 * 1024 * 1024;
+const bufferedBytesMax = 2 * inflightBytesMax;
+/** Maximum size of one write to the socket. Node reports progress only when a whole write is complete. */
+const writeBytesMax = 256 * 1024;
+/**
+ * The write timeout for a peer whose own streams work, ms. The kernel buffers megabytes, and accepts more only when a
+ * third of them are sent, which takes many seconds on a slow link. Such a peer reconnects if nothing arrives.
+ */
+const livePeerTimeoutMs = 60_000;
 
 interface AttachedStream {
   readonly response: HttpResponse;
   readonly encoder: PeerStreamEncoder;
+  /** Encoded bytes that wait for the socket to drain. */
+  readonly backlog: Queue<Uint8Array>;
+  backlogBytes: number;
+  needsDrain: boolean;
 }
 
 export interface PeerStreamWriterOptions {
@@ -61,7 +73,13 @@ export class PeerStreamWriter {
   /** Replaces the previous stream. The response's headers have already been sent. */
   attach(response: HttpResponse): void {
     this.#attached?.response.abort();
-    this.#attached = { response, encoder: createPeerStreamEncoder(this.kind) };
+    const encoder = createPeerStreamEncoder(this.kind);
+    const attached: AttachedStream = { response, encoder, backlog: new Queue(), backlogBytes: 0, needsDrain: false };
+    this.#attached = attached;
+    response.onDrain = () => {
+      attached.needsDrain = false;
+      if (this.#attached === attached) this.#writeBacklog(attached);
+    };
     this.#offeredBytes = 0;
     this.#lastProgressMs = this.#options.clock.mono();
     this.#options.onUp();
@@ -79,7 +97,8 @@ export class PeerStreamWriter {
   send(m: Message): boolean {
     const attached = this.#attached;
     if (attached === undefined) return false;
-    if (attached.response.bufferedBytes + attached.encoder.bytes > bufferedBytesMax) return false;
+    if (attached.response.bufferedBytes + attached.backlogBytes + attached.encoder.bytes > bufferedBytesMax)
+      return false;
     if (m.type === MessageType.MsgHeartbeat && failpoint('raftDropHeartbeat') !== undefined) return true;
     attached.encoder.message(m);
     return true;
@@ -89,13 +108,31 @@ export class PeerStreamWriter {
     const attached = this.#attached;
     if (attached === undefined || attached.encoder.bytes === 0) return;
     const bytes = attached.encoder.take();
-    attached.response.write(bytes);
-    this.#offeredBytes += bytes.length;
+    if (bytes.length <= writeBytesMax) attached.backlog.push(bytes);
+    else
+      for (let at = 0; at < bytes.length; at += writeBytesMax)
+        attached.backlog.push(bytes.subarray(at, at + writeBytesMax));
+    attached.backlogBytes += bytes.length;
+    this.#writeBacklog(attached);
     this.#options.onSent(bytes.length);
   }
 
-  /** Sends a heartbeat, and checks whether the peer still accepts data. */
-  heartbeat(): void {
+  #writeBacklog(attached: AttachedStream): void {
+    while (!attached.needsDrain) {
+      const bytes = attached.backlog.shift();
+      if (bytes === undefined) return;
+      attached.backlogBytes -= bytes.length;
+      this.#offeredBytes += bytes.length;
+      attached.needsDrain = !attached.response.write(bytes) && attached.response.bufferedBytes >= writeBytesMax;
+    }
+  }
+
+  /**
+   * Sends a heartbeat, and checks whether the peer still accepts data.
+   *
+   * @param isPeerLive  whether data arrives on the peer's streams to this member
+   */
+  heartbeat(isPeerLive = false): void {
     const attached = this.#attached;
     if (attached === undefined) return;
     const now = this.#options.clock.mono();
@@ -104,7 +141,7 @@ export class PeerStreamWriter {
     // nearly always has the last write buffered.
     if (buffered === 0 || buffered < this.#offeredBytes) this.#lastProgressMs = now;
     this.#offeredBytes = buffered;
-    if (now - this.#lastProgressMs > this.#options.writeTimeoutMs) {
+    if (now - this.#lastProgressMs > Math.max(this.#options.writeTimeoutMs, isPeerLive ? livePeerTimeoutMs : 0)) {
       this.close('i/o timeout');
       return;
     }

@@ -63,6 +63,8 @@ export interface TransportEvents {
   /** Handles a message for this member whose sender was not removed. */
   step(m: Message): void;
   reportUnreachable(id: MemberId): void;
+  /** See `RaftMachine.reportActive`. */
+  reportActive?(id: MemberId): void;
   reportSnapshot(id: MemberId, ok: boolean): void;
   /**
    * Whether member `id` was permanently removed from the cluster. Only such a member may be sent a "removed" response.
@@ -563,6 +565,7 @@ export class HttpTransport implements PeerTransport, FencingTransport {
         // Defer the report, since raft is currently emitting messages and must not be re-entered.
         this.#clock.defer(() => this.#events?.reportUnreachable(peer));
       },
+      active: (peer) => this.#events?.reportActive?.(peer),
       onRemoved: () => this.#removed(id),
     };
   }

@@ -10,7 +10,7 @@ import { UnaryCallAdmission, type AuthorizedHandler } from './unary-admission.ts
 import { varintSize, writeBigVarint, writeVarint } from '../../base/varint.ts';
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, type MethodDef } from '../../api/gen/methods.ts';
-import { errors, type Status } from '../../api/status.ts';
+import { diskStalledStatus, errors, type Status } from '../../api/status.ts';
 import type { TraceSpan } from '../../base/trace.ts';
 import type { GrpcHandlerTable, CallMetadata, UnaryCall } from '../../wire/call.ts';
 import type { ApplyResult, AuthInfo, ProposalCallback, RaftRequest } from '../../api/proposal.ts';
@@ -101,6 +101,7 @@ export class ServiceContext {
     this.audit = dependencies.audit;
     this.logins = new LoginBackoff(member.clock, member.random);
     this.health = new GrpcHealthState(member.log);
+    member.stall.onChange((state) => this.health.set(state === 'none', 'stall'));
     this.#authScope = { auth: member.auth };
     const ids = Buffer.alloc(22);
     let at = 0;
@@ -188,23 +189,25 @@ export class ServiceContext {
 
   /**
    * Registers a streaming method. The stream ends with "no leader" when the client required a
-   * leader and the member loses it, and with "server stopped" when the member stops.
+   * leader and the member loses it or is stalled, and with "server stopped" when the member stops.
+   *
+   * @param rule  `whileStalled`: the method does not depend on this member's disk
    */
   stream<Req, Res>(
     method: MethodDef<Req, Res>,
     handler: (scope: StreamCallScope<Req, Res>) => void,
-    rule?: { readonly learner?: boolean },
+    rule?: { readonly learner?: boolean; readonly whileStalled?: boolean },
   ): void {
-    const learner = rule?.learner ?? false;
+    const { learner = false, whileStalled = false } = rule ?? {};
     assertHasAuthRule(method as unknown as MethodDef);
     this.table.addStream<Req, Res>(method, (call) => {
-      const refused = this.#admit(call.metadata, this.member.isLearner && !learner);
+      const refused = this.#admit(call.metadata, this.member.isLearner && !learner, whileStalled);
       if (refused !== undefined) call.fail(refused);
-      else if (this.#knowsToken(call.metadata)) handler(new StreamCallScope(this, method, call));
+      else if (this.#knowsToken(call.metadata)) handler(new StreamCallScope(this, method, call, whileStalled));
       else {
         call.pause();
         this.#afterCatchUp(call, () => {
-          handler(new StreamCallScope(this, method, call));
+          handler(new StreamCallScope(this, method, call, whileStalled));
           call.resume();
         });
       }
@@ -227,14 +230,25 @@ export class ServiceContext {
     });
   }
 
-  #admit(metadata: CallMetadata, refuseAsLearner: boolean): Status | undefined {
+  #admit(metadata: CallMetadata, refuseAsLearner: boolean, whileStalled = false): Status | undefined {
     if (this.member.stopped) return errors.stopped;
     if (refuseAsLearner) return errors.notSupportedForLearner;
     if (metadata.size === 0) return undefined;
     const version = metadata.get('client-api-version')?.[0];
     if (version !== undefined && !isUtf8(version)) return errors.invalidClientAPIVersion;
-    if (metadata.get('hasleader')?.[0] === 'true' && this.member.leader === 0n) return errors.noLeader;
-    return undefined;
+    if (metadata.get('hasleader')?.[0] !== 'true') return undefined;
+    const isOutdated = this.member.stall.state === 'outdated' && !whileStalled;
+    return this.member.leader === 0n || isOutdated ? errors.noLeader : undefined;
+  }
+
+  /**
+   * For a call that waits for the disk without a timeout: fails it as soon as the disk is stalled. Returns a function to
+   * call when the wait is over.
+   */
+  failOnStall(call: Pick<UnaryCall, 'fail'>): () => void {
+    const { stall } = this.member;
+    if (stall.state !== 'none') call.fail(diskStalledStatus);
+    return stall.onChange(() => call.fail(diskStalledStatus));
   }
 
   /**

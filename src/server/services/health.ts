@@ -4,9 +4,11 @@ import { Code } from '../../api/status.ts';
 import type { Log } from '../../base/log.ts';
 import type { GrpcHandlerTable } from '../../wire/call.ts';
 
+type OutageCause = 'defragment' | 'stall';
+
 /** Whether the server accepts calls; watchers are notified of changes. */
 export class GrpcHealthState {
-  #serving = true;
+  readonly #outages = new Set<OutageCause>();
   readonly #log: Log;
   readonly #watchers = new Set<(status: number) => void>();
 
@@ -18,9 +20,16 @@ export class GrpcHealthState {
     return this.#serving ? Serving.SERVING : Serving.NOT_SERVING;
   }
 
-  set(on: boolean): void {
-    if (on === this.#serving) return;
-    this.#serving = on;
+  get #serving(): boolean {
+    return this.#outages.size === 0;
+  }
+
+  /** The server is serving unless some cause has turned it off. */
+  set(on: boolean, cause: OutageCause): void {
+    const wasServing = this.#serving;
+    if (on) this.#outages.delete(cause);
+    else this.#outages.add(cause);
+    if (this.#serving === wasServing) return;
     this.log();
     for (const notify of this.#watchers) notify(this.status);
   }

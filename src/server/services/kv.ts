@@ -82,7 +82,11 @@ class CompactionCall implements ProposalCallback {
     const applied = mustExist(result, 'what was not refused has a result');
     this.#call.workedMs = this.#context.member.clock.mono();
     const reply = (): void => this.#call.replyEncoded(this.#context.frame(applied));
-    if (this.#call.request.physical && applied.whenCompacted !== undefined) applied.whenCompacted(reply);
-    else reply();
+    if (!this.#call.request.physical || applied.whenCompacted === undefined) return reply();
+    const endWait = this.#context.failOnStall(this.#call);
+    applied.whenCompacted(() => {
+      endWait();
+      reply();
+    });
   }
 }

@@ -6,7 +6,8 @@ import type {
   LeaseKeepAliveResponse,
 } from '../../api/gen/etcdserverpb.ts';
 import { Lease } from '../../api/gen/methods.ts';
-import { errors } from '../../api/status.ts';
+import { errors, type Status } from '../../api/status.ts';
+import { Queue } from '../../base/queue.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import { leaseGrantCostBytes } from '../apply/quota.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
@@ -21,6 +22,8 @@ import type { QuotaGuard } from './quota-guard.ts';
  * sends one keepalive per lease every third of its TTL.
  */
 const keepAliveQueueMax = 1024;
+/** Maximum number of renewals of one stream that wait for the leader: 850 per second at a round trip of 150 ms. */
+const concurrentRenewalsMax = 128;
 const signBit = 1n << 63n;
 
 export function registerLeaseService(context: ServiceContext, quota: QuotaGuard): void {
@@ -33,9 +36,13 @@ export function registerLeaseService(context: ServiceContext, quota: QuotaGuard)
       ) && quota.admits(call, leaseGrantCostBytes),
   });
   context.unary(Lease.leaseRevoke, (call, info) => context.propose(call, info, { leaseRevoke: call.request }));
-  context.stream(Lease.leaseKeepAlive, (scope) => {
-    new KeepAliveSession(context, scope);
-  });
+  context.stream(
+    Lease.leaseKeepAlive,
+    (scope) => {
+      new KeepAliveSession(context, scope);
+    },
+    { whileStalled: true },
+  );
   context.unary(Lease.leaseTimeToLive, (call, info) => {
     const { ID, keys } = call.request;
     member.leaseTimeToLive(ID, keys, (error, lease) => {
@@ -76,12 +83,17 @@ export function pickUnusedLeaseId(member: MemberFacade): bigint {
   }
 }
 
-/** A keepalive stream. Its requests are handled one after the other, in order. */
+interface Renewal {
+  result: LeaseKeepAliveResponse | Status | undefined;
+}
+
+/** A keepalive stream. Its renewals run concurrently, and are answered in the order of the requests. */
 class KeepAliveSession {
   readonly #context: ServiceContext;
   readonly #scope: StreamCallScope<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   readonly #queue: GuardedStreamRequest<LeaseKeepAliveRequest>[] = [];
-  #busy = false;
+  readonly #renewals = new Queue<Renewal>();
+  #isProcessing = false;
   #full = false;
   #halfClosed = false;
 
@@ -105,31 +117,43 @@ class KeepAliveSession {
   }
 
   #processQueue(): void {
-    const { member } = this.#context;
+    // The leader usually completes a renewal synchronously, which must not re-enter the loop.
+    if (this.#isProcessing) return;
+    this.#isProcessing = true;
+    while (!this.#full && !this.#scope.over && (this.#respondToOldest() || this.#startRenewal()));
+    this.#isProcessing = false;
+    if (this.#halfClosed && this.#queue.length === 0 && this.#renewals.length === 0) this.#scope.end();
+  }
+
+  /** Returns false if the oldest renewal has no result yet. */
+  #respondToOldest(): boolean {
+    const result = this.#renewals.head?.result;
+    if (result === undefined) return false;
+    this.#renewals.shift();
+    if ('code' in result) this.#scope.fail(result);
+    else this.#full = !this.#scope.call.send(result);
+    return true;
+  }
+
+  /** Returns false if no request is waiting, or too many renewals are in progress. */
+  #startRenewal(): boolean {
+    const next = this.#renewals.length < concurrentRenewalsMax ? this.#queue.shift() : undefined;
+    if (next === undefined) return false;
     const { call } = this.#scope;
-    while (!this.#busy && !this.#full && !this.#scope.over) {
-      const next = this.#queue.shift();
-      if (next === undefined) {
-        if (this.#halfClosed) this.#scope.end();
-        return;
-      }
-      if (this.#queue.length === keepAliveQueueMax) call.resume();
-      const request = next.open();
-      if (request === undefined) return;
-      const id = request.ID;
-      // The header contains the revision before the renewal.
-      const header = this.#context.currentHeader();
-      let inTurn = true;
-      this.#busy = true;
-      const span = call.span?.child('lease_renew', { id });
-      member.renewLease(id, (error, ttl) => {
-        this.#busy = false;
-        span?.end();
-        if (error !== undefined && error !== errors.leaseNotFound) this.#scope.fail(error);
-        else if (!this.#scope.over) this.#full = !call.send({ header, ID: id, TTL: error === undefined ? ttl : 0 });
-        if (!inTurn) this.#processQueue();
-      });
-      inTurn = false;
-    }
+    if (this.#queue.length === keepAliveQueueMax) call.resume();
+    const renewal: Renewal = { result: undefined };
+    this.#renewals.push(renewal);
+    const id = next.open((refusal) => (renewal.result = refusal))?.ID;
+    if (id === undefined) return true;
+    // The header contains the revision before the renewal.
+    const header = this.#context.currentHeader();
+    const span = call.span?.child('lease_renew', { id });
+    this.#context.member.renewLease(id, (error, ttl) => {
+      span?.end();
+      renewal.result =
+        error === errors.leaseNotFound ? { header, ID: id, TTL: 0 } : (error ?? { header, ID: id, TTL: ttl });
+      this.#processQueue();
+    });
+    return true;
   }
 }

@@ -54,7 +54,7 @@ export class StreamCallScope<Req, Res> {
   onRequest: ((request: GuardedStreamRequest<Req>) => void) | undefined;
   #isClosed = false;
 
-  constructor(context: CallAuthorizer, method: MethodDef<Req, Res>, call: StreamCall<Req, Res>) {
+  constructor(context: CallAuthorizer, method: MethodDef<Req, Res>, call: StreamCall<Req, Res>, whileStalled = false) {
     this.call = call;
     this.#context = context;
     this.#method = method;
@@ -62,8 +62,14 @@ export class StreamCallScope<Req, Res> {
     call.onMessage = (message) => this.onRequest?.(new GuardedStreamRequest(this, message));
     call.onCancel = () => this.#close();
     this.onStreamEnd(member.onStop(() => this.fail(errors.stopped)));
-    if (call.metadata.get('hasleader')?.[0] === 'true')
-      this.onStreamEnd(member.onLeaderLost(() => this.fail(errors.noLeader)));
+    if (call.metadata.get('hasleader')?.[0] !== 'true') return;
+    this.onStreamEnd(member.onLeaderLost(() => this.fail(errors.noLeader)));
+    if (whileStalled) return;
+    this.onStreamEnd(
+      member.stall.onChange((state) => {
+        if (state === 'outdated') this.fail(errors.noLeader);
+      }),
+    );
   }
 
   /** Like ServiceContext.authorize, for one message of this stream. */

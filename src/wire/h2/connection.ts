@@ -345,7 +345,7 @@ export class Http2ServerConnection implements ConnectionLoad {
 
   #sweepStream(stream: Http2Stream, nowMs: number): void {
     const { limits } = this;
-    if (!stream.remoteClosed && nowMs - stream.startedMs > limits.bodyMs) {
+    if (!stream.remoteClosed && nowMs - stream.bodyProgressMs > limits.bodyMs) {
       const method = stream.head.call?.entry?.method;
       if (method === undefined ? stream.head.contentLength !== 0 && stream.localClosed : !method.requestStream) {
         this.resetStream(stream, stream.localClosed ? Http2ErrorCode.noError : Http2ErrorCode.cancel);

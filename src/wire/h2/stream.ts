@@ -25,7 +25,7 @@ import {
 import { HttpExchange } from './http-exchange.ts';
 import type { RequestHead } from './request-head.ts';
 import type { HttpHandler } from '../http.ts';
-import type { WireLimits } from '../limits.ts';
+import { progressBytes, type WireLimits } from '../limits.ts';
 
 /**
  * Parts up to this size are copied into the connection's buffer; larger ones are passed to the
@@ -80,6 +80,8 @@ export class Http2Stream implements CallTransport {
   /** The call's timeout. It is stored per stream, since the parsed request headers are shared by several requests. */
   readonly timeoutMs: number;
   readonly startedMs: number;
+  /** When the request body last advanced by `progressBytes`. */
+  bodyProgressMs: number;
   call: ServerCall | undefined = undefined;
   exchange: HttpExchange | undefined = undefined;
   sendWindow: number;
@@ -123,6 +125,7 @@ export class Http2Stream implements CallTransport {
     this.sendWindow = sendWindow;
     this.recvWindow = recvWindow;
     this.startedMs = nowMs;
+    this.bodyProgressMs = nowMs;
   }
 
   // ---- called when the peer sends something
@@ -199,6 +202,8 @@ export class Http2Stream implements CallTransport {
    */
   data(chunk: Uint8Array, flowBytes: number, endStream: boolean): boolean {
     this.#uncredited += flowBytes;
+    const isProgress = (this.#bodyBytes % progressBytes) + chunk.length >= progressBytes;
+    if (isProgress && !this.localClosed) this.bodyProgressMs = this.connection.nowMs;
     this.#bodyBytes += chunk.length;
     const { contentLength } = this.head;
     if (contentLength >= 0 && this.#bodyBytes > contentLength) return false;

@@ -22,6 +22,7 @@ const troubles: Readonly<Record<string, readonly [series: string, value: number]
   NoLeader: ['etcd_server_has_leader', 0],
   StoreNearlyFull: ['etcd_mvcc_db_total_size_in_bytes', 1.9e9],
   DiskNearlyFull: ['tsetcd_disk_free_bytes', 3e6],
+  DiskStalled: ['tsetcd_disk_stalled', 1],
   SlowDisk: ['etcd_disk_wal_fsync_duration_seconds_bucket', NaN],
   LeaderChanges: ['etcd_server_leader_changes_seen_total', 9],
   BackupJobDown: ['up', 0],

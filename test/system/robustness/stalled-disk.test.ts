@@ -1,8 +1,12 @@
 // F-11: a leader whose disk stalls hands leadership over before anybody has missed it; the cluster serves on, and the old leader follows later.
+import { execFile } from 'node:child_process';
 import { beforeAll, expect, it } from 'vitest';
+import { Health, HealthCheckResponse_ServingStatus as Serving } from '../../../src/api/gen/grpc-health.ts';
+import { Maintenance } from '../../../src/api/gen/methods.ts';
+import { Code } from '../../../src/api/status.ts';
 import { connect } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts } from '../../support/member.ts';
+import { freePorts, top } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
 let cluster: ProcessCluster;
@@ -43,4 +47,44 @@ it('a leader whose disk stalls hands over', async () => {
   await cluster.converged();
   expect((await cluster.client(leader).get('meanwhile/', { prefix: true })).count).toBe(20);
   client.close();
+}, 120_000);
+
+it('every interface reports the stalled disk of a follower, until the disk recovers', async () => {
+  const leader = await cluster.leader();
+  const follower = cluster.members.find((m) => m !== leader)!;
+  const client = cluster.client(follower);
+  const page = (path: string) => fetch(`http://${follower.endpoint}/${path}`);
+  const command = (...args: string[]) =>
+    new Promise<string>((resolve) =>
+      execFile(`${top}/bin/tsetcd`, [`--endpoints=${leader.endpoint}`, ...args], (_error, out) => resolve(out)),
+    );
+  const isUnavailable = (call: Promise<unknown>) =>
+    call.then(
+      () => false,
+      (error) => error.code === Code.Unavailable,
+    );
+  const isRefused = async (path: string) =>
+    (await fetch(`http://${follower.endpoint}/v3/${path}`, { method: 'POST', body: '{"key":"aw=="}' })).status === 503;
+  const reporters: Record<string, () => Promise<boolean>> = {
+    health: async () => (await page('health')).status === 503,
+    readyz: async () => (await page('readyz')).status === 503,
+    metrics: async () => (await (await page('metrics')).text()).includes('\ntsetcd_disk_stalled 1'),
+    grpcHealth: async () => (await client.call(Health.check, {})).status === Serving.NOT_SERVING,
+    put: () => isRefused('kv/put'),
+    read: () => isRefused('kv/range'),
+    defragment: () => isUnavailable(client.call(Maintenance.defragment, {})),
+    doctor: async () => (await command('doctor', '-w', 'json')).includes('"disk-stalled"'),
+    top: async () => (await command('top', '--once')).includes('is stalled'),
+  };
+  const reporting = async () =>
+    (await Promise.all(Object.entries(reporters).map(async ([name, ask]) => ((await ask()) ? [name] : [])))).flat();
+
+  const failpoint = `http://127.0.0.1:${control[cluster.members.indexOf(follower)]}/walBeforeSync`;
+  await fetch(failpoint, { method: 'PUT', body: '1*sleep(25000)' });
+  await cluster.client(leader).put('k', 'v');
+  await until('the stall', reporters['metrics']!);
+  expect((await page('livez')).status).toBe(200);
+  expect(await reporting()).toEqual(Object.keys(reporters));
+  await until('the recovery', async () => (await page('readyz')).ok, 60_000);
+  expect(await reporting()).toEqual([]);
 }, 120_000);

@@ -70,7 +70,7 @@ export function renderTopLines({ load, changes }: TopViewData, { rows, columns: 
     m.away === undefined
       ? []
       : [
-          `${nameOf(m)} ${m.role === 'away' ? 'is down' : 'is cut off'}: ${quoteIfUnprintable(argumentToBytes(m.away))}`,
+          `${nameOf(m)} ${m.role === 'away' ? 'is down' : m.isStalled === true ? 'is stalled' : 'is cut off'}: ${quoteIfUnprintable(argumentToBytes(m.away))}`,
         ],
   );
   return [head, '', ...lines, ...down, '', ...changeLines(changes, rows - lines.length - down.length - 3)];

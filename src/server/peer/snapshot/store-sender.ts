@@ -28,11 +28,6 @@ import {
  * waking threads than sending.
  */
 const chunkBytes = 1024 * 1024;
-/**
- * Maximum duration of a transfer, ms, since it keeps obsolete store files from being deleted. The next attempt resumes
- * where this one stopped.
- */
-export const storeTransferMsMax = 60 * 60 * 1000;
 
 export interface StoreSendOptions extends Pick<PeerUploadOptions, 'own' | 'client' | 'clock' | 'rate'> {
   readonly message: Message;
@@ -58,7 +53,6 @@ export function sendStoreFiles(
       body,
       close: () => files.release(),
       answersSlowly: true,
-      msMax: storeTransferMsMax,
     },
     (error, bytes, answer) => done(error, bytes, answer === undefined ? undefined : parseTransferOutcome(answer)),
   );

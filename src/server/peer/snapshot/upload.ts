@@ -55,13 +55,11 @@ export interface PeerUploadOptions {
   readonly close: () => void;
   /** Set if the peer may take minutes to process the body, and sends parts of its response meanwhile. */
   readonly answersSlowly?: boolean;
-  /** Maximum duration of the upload, ms. Default: unlimited. */
-  readonly msMax?: number | undefined;
 }
 
 /** Starts the upload. Calls `done` once, without an error if the peer responded. */
 export function uploadToPeer(options: PeerUploadOptions, done: UploadCallback): PeerUpload {
-  const { own, client, clock, path, rate, answersSlowly = false, msMax } = options;
+  const { own, client, clock, path, rate, answersSlowly = false } = options;
   const { url } = client;
   let over = false;
   let bytes = 0;
@@ -73,15 +71,10 @@ export function uploadToPeer(options: PeerUploadOptions, done: UploadCallback): 
   const watch = clock.every(stallTimeoutMs / 4, () => {
     if (request !== undefined && clock.mono() - movedMs > stallTimeoutMs) finish(new Error('i/o timeout'), undefined);
   });
-  const limit =
-    msMax === undefined
-      ? undefined
-      : clock.after(msMax, () => finish(new Error(`not done after ${msMax / 60_000} minutes`), undefined));
   const finish = (error: Error | undefined, answer: UploadResponse | undefined): void => {
     if (over) return;
     over = true;
     watch.cancel();
-    limit?.cancel();
     answerTimer?.cancel();
     options.close();
     if (error !== undefined) client.failed(url);

@@ -262,7 +262,7 @@ class Follower {
         },
         heartbeatLate() {},
         suspended() {},
-        diskStalled() {},
+        diskWait() {},
         confChangeInStore() {},
       },
     });

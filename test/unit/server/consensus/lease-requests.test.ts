@@ -176,7 +176,9 @@ describe('a leader', () => {
     expect(answers).toEqual([60]);
     loop.lastTickMs = clock.now;
     renew();
-    runFor(1000);
+    runFor(6999);
+    expect(answers).toEqual([60]);
+    runFor(1);
     expect(answers).toEqual([60, errors.timeoutWaitAppliedIndex]);
     requests.appliedTo(12);
     expect(answers).toHaveLength(2);

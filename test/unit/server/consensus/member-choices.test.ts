@@ -230,13 +230,6 @@ describe('an orderly stop hands leadership over', () => {
   });
 });
 
-it('a leader whose disk stalls hands over as well, if somebody is there', () => {
-  member.diskStalled(2000);
-  active.set(2n, 5);
-  member.diskStalled(2000);
-  expect(transferred).toEqual([2n]);
-});
-
 describe('leases end by this member', () => {
   const first = (term: number): boolean =>
     member.applyNormal({ Type: 0, Term: term, Index: 5, Data: new Uint8Array(0) }, Infinity);

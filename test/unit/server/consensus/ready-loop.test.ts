@@ -20,6 +20,7 @@ const snapshot = (index: number): Snapshot => ({
   metadata: { index, term: 1, confState: conf },
 });
 
+let walWaitMs: number;
 let steps: string[];
 /** What the disk has been asked and has not answered. */
 let disk: { what: string; done: () => void }[];
@@ -194,7 +195,7 @@ function build(
     snapshotOf: (index, term) => (told.push(`snapshot ${index} of term ${term}`), snapshot(index)),
     heartbeatLate: (to, ms) => void told.push(`heartbeat to ${to} late by ${ms}`),
     suspended: (ms) => void steps.push(`suspended ${ms}`),
-    diskStalled: (ms) => void steps.push(`stalled ${ms}`),
+    diskWait: (ms) => void (walWaitMs = ms),
     confChangeInStore: (e) => void steps.push(`conf in store ${e.Index}`),
   };
   loop = new ReadyLoop({
@@ -578,52 +579,37 @@ it('leaves the members to a received database that is ahead of its snapshot, and
   ]);
 });
 
-describe('a disk that stalls', () => {
+describe('the wait for the WAL', () => {
   const ticks = (n: number): void => {
     for (let i = 0; i < n; i++) {
       now += 100;
       tick();
     }
   };
-  const stalls = (): string[] => steps.filter((s) => s.startsWith('stalled'));
 
-  it('F-11: is told to a leader after an election timeout, and again after each', () => {
+  it('excludes the time that a write was queued behind another', () => {
     loop.start();
     ticks(3);
-    readies.push(ready({ token: 1, entries: [entry(1)] }));
+    readies.push(ready({ token: 1, entries: [entry(1)] }), ready({ token: 2, entries: [entry(2)] }));
     turn();
     ticks(10);
-    expect(stalls()).toEqual([]);
-    ticks(1);
-    expect(stalls()).toEqual(['stalled 1100']);
-    ticks(10);
-    expect(stalls()).toHaveLength(1);
-    ticks(1);
-    expect(stalls()).toHaveLength(2);
+    expect(walWaitMs).toBe(1000);
     answer('wal 1');
-    ticks(20);
-    expect(stalls()).toHaveLength(2);
+    ticks(2);
+    expect(walWaitMs).toBe(200);
+    answer('wal 2');
+    ticks(1);
+    expect(walWaitMs).toBe(0);
   });
 
-  it('is no business of a follower', () => {
-    state = StateType.Follower;
-    loop.start();
-    readies.push(ready({ token: 1, entries: [entry(1)] }));
-    turn();
-    ticks(40);
-    expect(stalls()).toEqual([]);
-  });
-
-  it('is not what a suspended process wakes up to', () => {
+  it('excludes the time that the process was suspended', () => {
     loop.start();
     readies.push(ready({ token: 1, entries: [entry(1)] }));
     turn();
     now += 5000;
     tick();
     expect(steps.filter((s) => s.startsWith('suspended'))).toEqual(['suspended 5000']);
-    expect(stalls()).toEqual([]);
-    ticks(11);
-    expect(stalls()).toHaveLength(1);
+    expect(walWaitMs).toBe(100);
   });
 });
 

@@ -38,6 +38,7 @@ const member = {
       return {};
     },
   },
+  stall: { state: 'none' },
   linearizableRead: (done: (error: Status | undefined) => void) => done(readError),
 } as unknown as Parts[0];
 const metrics = {

@@ -158,3 +158,30 @@ it('a new stream whose head is still on its way is not cut for the time before i
   writer.attach(asHttp(newer));
   expect([writer.attached, newer.aborted, told]).toEqual([true, false, ['up']]);
 });
+
+it('keeps a stream open while 20 MB drain at 2 Mbit/s', () => {
+  // Like Node's socket, this one reports nothing until all that was written is sent.
+  response.write = (bytes) => (response.bufferedBytes += bytes.length) < 16_384;
+  writer.attach(asHttp(response));
+  const entries = [{ Type: 0, Term: 1, Index: 1, Data: new Uint8Array(1_000_000) }];
+  for (let i = 0; i < 20; i++) writer.send({ ...message(), entries });
+  writer.flush();
+  let deliveredBytes = 0;
+  for (let sentBytes = 250_000; deliveredBytes < 20e6 && writer.attached; sentBytes += 250_000) {
+    clock.now += 1000;
+    if (sentBytes >= deliveredBytes + response.bufferedBytes) {
+      deliveredBytes += response.bufferedBytes;
+      response.bufferedBytes = 0;
+      asHttp(response).onDrain?.();
+    }
+    writer.heartbeat();
+  }
+  expect(told).toEqual(['up']);
+});
+
+it('waits a minute for the socket of a peer whose own streams work', () => {
+  response.write = (bytes) => (response.bufferedBytes += bytes.length) < 16_384;
+  writer.attach(asHttp(response));
+  for (; writer.attached; writer.heartbeat(true)) clock.now += 1000;
+  expect(clock.now).toBe(61_000);
+});

@@ -60,7 +60,7 @@ it('the server as a whole is serving, or not; single services are not known', ()
   expect(call('Check').answers).toEqual([{ status: 'SERVING' }]);
   expect(call('Check', 'etcdserverpb.KV').answers).toEqual([{ code: Code.NotFound, message: 'unknown service' }]);
   expect(call('List').answers).toEqual([{ statuses: { '': { status: 'SERVING' } } }]);
-  state.set(false);
+  state.set(false, 'defragment');
   expect(call('Check').answers).toEqual([{ status: 'NOT_SERVING' }]);
   expect(call('List').answers).toEqual([{ statuses: { '': { status: 'NOT_SERVING' } } }]);
 });
@@ -68,11 +68,11 @@ it('the server as a whole is serving, or not; single services are not known', ()
 it('who watches is told the state and each change of it, until it goes', () => {
   const { state, call } = server();
   const [one, other, unknown] = [call('Watch'), call('Watch'), call('Watch', 'odd')];
-  state.set(true);
-  state.set(false);
-  state.set(false);
+  state.set(true, 'defragment');
+  state.set(false, 'defragment');
+  state.set(false, 'defragment');
   one.cancel();
-  state.set(true);
+  state.set(true, 'defragment');
   expect(one.answers).toEqual([{ status: 'SERVING' }, { status: 'NOT_SERVING' }]);
   expect(other.answers).toEqual([{ status: 'SERVING' }, { status: 'NOT_SERVING' }, { status: 'SERVING' }]);
   expect(unknown.answers).toEqual([{ status: 'SERVICE_UNKNOWN' }]);
@@ -80,7 +80,7 @@ it('who watches is told the state and each change of it, until it goes', () => {
 
 it('each change is logged, and what does not change is not', () => {
   const { state, lines } = server();
-  for (const on of [true, false, false, true]) state.set(on);
+  for (const on of [true, false, false, true]) state.set(on, 'defragment');
   expect(lines()).toBe(2);
 });
 

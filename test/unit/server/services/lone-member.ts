@@ -1,6 +1,7 @@
 /**
  * A member without raft: real rooms on the model backend, proposals applied in the next turn. For tests of the services alone.
  */
+import { StallMonitor } from '../../../../src/server/consensus/stall-monitor.ts';
 import {
   DeleteRangeRequest,
   InternalRaftRequest,
@@ -181,6 +182,8 @@ export class LoneMember implements MemberFacade {
       keys: withKeys ? this.backend.leaseKeys(id) : [],
     });
   }
+
+  readonly stall = new StallMonitor({ electionMs: 1000, requestTimeoutMs: 7000 }, silentLog);
 
   onLeaderLost(fn: () => void): () => void {
     this.#losses.add(fn);
