@@ -8,6 +8,7 @@ import { controlPlane } from './control-plane.mjs';
 import { bench, etcdctl, last, median, ours, put, tool } from './loads.mjs';
 import { bin, node, top } from './members.mjs';
 import { muchAtOnce } from './much-at-once.mjs';
+import { outages } from './outages/faults.mjs';
 import { scale } from './scale.mjs';
 import { threeMembers } from './three-members.mjs';
 
@@ -288,6 +289,7 @@ export function workloadsFor(count) {
         };
       },
     },
+    ...outages,
   };
 }
 

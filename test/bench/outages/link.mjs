@@ -1,0 +1,63 @@
+// One direction of the network between two members, as a TCP relay with latency, limited bandwidth and cuts.
+
+/** Connections share the bandwidth in turns of this many bytes. */
+const quantumBytes = 8192;
+
+export class Link {
+  delayMs = 0;
+  mbitPerSecond = Infinity;
+  #busyUntilMs = 0;
+  /** While the link is cut: the relays that wait for it. */
+  #blocked;
+  #generation = 0;
+
+  /** Holds all data back, as TCP does while its packets are lost. */
+  cut() {
+    this.#blocked ??= [];
+  }
+
+  heal() {
+    const blocked = this.#blocked ?? [];
+    this.#blocked = undefined;
+    for (const resume of blocked) resume();
+  }
+
+  /** Silences the established connections for good, like a firewall that has lost its state. */
+  blackHole() {
+    this.#generation++;
+  }
+
+  async relay(from, to) {
+    const generation = this.#generation;
+    let delivered = Promise.resolve();
+    const deliver = async (action) => {
+      if (this.#blocked !== undefined) await new Promise((resume) => this.#blocked.push(resume));
+      if (generation !== this.#generation) return;
+      const dueMs = performance.now() + this.delayMs;
+      delivered = delivered.then(() => sleepUntil(dueMs)).then(action);
+    };
+    try {
+      for await (const chunk of from)
+        for (let at = 0; at < chunk.length; at += quantumBytes) {
+          const part = chunk.subarray(at, at + quantumBytes);
+          await this.#transmit(part.length);
+          await deliver(() => to.write(part));
+        }
+      await deliver(() => to.end());
+    } catch {
+      await deliver(() => to.destroy());
+    }
+  }
+
+  #transmit(bytes) {
+    if (this.mbitPerSecond === Infinity) return undefined;
+    // The allowance of 5 ms makes up for timers that fire late.
+    this.#busyUntilMs = Math.max(this.#busyUntilMs, performance.now() - 5) + bytes / (125 * this.mbitPerSecond);
+    return sleepUntil(this.#busyUntilMs);
+  }
+}
+
+function sleepUntil(dueMs) {
+  const ms = dueMs - performance.now();
+  return ms <= 0 ? undefined : new Promise((resolve) => setTimeout(resolve, Math.ceil(ms)));
+}
