@@ -16,6 +16,7 @@ const found: Readonly<Record<string, number>> = {
   'commit-of-an-older-term': 15,
   'commit-without-a-majority': 6,
   'read-without-a-quorum': 35,
+  'read-from-an-earlier-round': 3,
   'read-before-applied': 1,
   'lease-revoked-by-a-deposed-leader': 20,
   'lease-shortened-by-a-new-leader': 29,

@@ -304,6 +304,29 @@ export const bugs: readonly Bug[] = [
     },
   },
   {
+    name: 'read-from-an-earlier-round',
+    rule: 'G-KV-9: a read uses only a round that began after it arrived',
+    knobs: (knobs) => ({
+      ...knobs,
+      clients: 8,
+      thinkMs: 10,
+      reads: 0.8,
+      members: 3,
+      durationMs: 8000,
+      network: { delayMinMs: 0, delayMeanMs: 0.2, loss: 0, duplicate: 0, inOrder: true },
+    }),
+    built(_process, { raft, member: { reads } }, { network }) {
+      // One member is far away, so that the others complete writes during its rounds.
+      for (const from of [0, 1]) network.throttle(from, 2, { bytesPerMs: Infinity, extraDelayMs: 40 });
+      // Each response confirms the newest of the overlapping rounds.
+      let context: Uint8Array = new Uint8Array(0);
+      const readIndex = raft.readIndex.bind(raft);
+      const readStates = reads.readStates.bind(reads);
+      raft.readIndex = (newest) => readIndex((context = newest));
+      reads.readStates = (states) => readStates(states.map(({ index }) => ({ index, context })));
+    },
+  },
+  {
     name: 'read-before-applied',
     rule: 'G-KV-9: a linearizable read waits until its index is applied',
     built(process, { member }) {

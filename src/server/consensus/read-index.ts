@@ -1,7 +1,8 @@
 /**
  * Linearizable reads. A read runs as soon as this member has applied everything that was committed
  * when the read arrived. Many reads share one round of ReadIndex: those that arrive during a round
- * wait for the next one.
+ * wait for the next one. Over a slow network, rounds overlap, so that this wait is a fraction of a round trip. The clock
+ * decides only when a round begins: a read never uses a round that began before it arrived.
  *
  * A sole voter needs no round after it has committed an entry in its term. No other member can have
  * acknowledged a write, so its own commit index is sufficient.
@@ -18,6 +19,12 @@ export type LinearizableReadCallback = (error: Status | undefined) => void;
 
 /** Time after which an unanswered ReadIndex is sent again, since messages can get lost. */
 const retryMs = 500;
+/** Maximum number of rounds in progress. They are spread evenly over one round trip. */
+const roundsMax = 8;
+/** Below this round-trip time, more messages would cost more than they save, so rounds do not overlap, ms. */
+const overlapFromMs = 4;
+/** The round-trip time is that of the fastest among this many rounds, since the others also waited for a CPU. */
+const roundsPerEstimate = 32;
 
 interface ReadIndexRound {
   readonly id: bigint;
@@ -50,7 +57,10 @@ export interface ReadIndexOptions {
 export class ReadIndex {
   readonly #options: ReadIndexOptions;
   #next: LinearizableReadCallback[] = [];
-  #round: ReadIndexRound | undefined;
+  /** The rounds in progress, oldest first. */
+  readonly #rounds: ReadIndexRound[] = [];
+  #roundTripMs = 0;
+  readonly #roundTimesMs: number[] = [];
   #confirmed: ConfirmedRound[] = [];
   #stopped = false;
   failed = 0;
@@ -85,38 +95,42 @@ export class ReadIndex {
     return raft.termAt(commit) === raft.term ? commit : undefined;
   }
 
-  /** Starts a round for the waiting readers, unless one is under way. */
+  /** Starts a round for the waiting readers, unless it is too early for another. */
   feed(): void {
-    if (this.#round !== undefined || this.#next.length === 0) return;
+    if (this.#next.length === 0 || this.#rounds.length >= (this.#roundTripMs < overlapFromMs ? 1 : roundsMax)) return;
     const now = this.#options.clock.mono();
+    if (now - (this.#rounds.at(-1)?.startMs ?? -Infinity) < this.#roundTripMs / roundsMax) return;
     const id = this.#options.ids.id(this.#options.ids.nextLow());
     const context = Buffer.alloc(8);
     context.writeBigUInt64BE(id);
-    this.#round = { id, context, readers: this.#next, startMs: now, requestedMs: now };
+    this.#rounds.push({ id, context, readers: this.#next, startMs: now, requestedMs: now });
     this.#next = [];
     this.#options.raft.readIndex(context);
   }
 
   readStates(states: readonly ReadState[]): void {
     for (const state of states) {
-      const round = this.#round;
       const id = state.context.length === 8 ? Buffer.from(state.context).readBigUInt64BE() : -1n;
-      if (round === undefined || id !== round.id) {
+      const at = this.#rounds.findIndex((round) => round.id === id);
+      if (at < 0) {
         this.#late(id);
         continue;
       }
-      this.#round = undefined;
-      const { startMs, readers } = round;
-      const confirmed: ConfirmedRound = {
-        index: state.index,
-        readers,
-        startMs,
-        answeredMs: this.#options.clock.mono(),
-      };
-      if (this.#options.applied() >= state.index) this.#release(confirmed);
-      else this.#confirmed.push(confirmed);
+      const answeredMs = this.#options.clock.mono();
+      // The response also confirms earlier rounds, whose messages may have been lost.
+      for (const { startMs, readers } of this.#rounds.splice(0, at + 1)) {
+        this.#recordRoundTime(answeredMs - startMs);
+        const confirmed: ConfirmedRound = { index: state.index, readers, startMs, answeredMs };
+        if (this.#options.applied() >= state.index) this.#release(confirmed);
+        else this.#confirmed.push(confirmed);
+      }
       if (this.#next.length > 0) this.#options.wake();
     }
+  }
+
+  #recordRoundTime(ms: number): void {
+    if (this.#roundTimesMs.push(ms) === roundsPerEstimate)
+      this.#roundTripMs = Math.min(...this.#roundTimesMs.splice(0));
   }
 
   appliedTo(index: number): void {
@@ -164,7 +178,7 @@ export class ReadIndex {
    * those that arrive before that commit.
    */
   firstCommitInTerm(): void {
-    const round = this.#round;
+    const round = this.#rounds.at(-1);
     if (round !== undefined) {
       this.#options.logger.info('first commit in current term: resending ReadIndex request');
       this.#sendReadIndex(round);
@@ -172,32 +186,31 @@ export class ReadIndex {
   }
 
   /**
-   * Discards the ReadIndex request that was sent to the former leader, whose late response must be ignored (rule
+   * Discards the ReadIndex requests that were sent to the former leader, whose late responses must be ignored (rule
    * G-KV-9).
    */
   leaderChanged(): void {
-    const round = this.#round;
-    if (round === undefined) return;
-    this.#round = undefined;
+    for (const round of this.#rounds.splice(0)) this.#fail(round, errors.leaderChanged);
+  }
+
+  #fail(round: ReadIndexRound, error: Status): void {
     this.failed++;
-    for (const done of round.readers) done(errors.leaderChanged);
+    for (const done of round.readers) done(error);
     if (this.#next.length > 0) this.#options.wake();
   }
 
   /** Resends an unanswered ReadIndex, and fails reads that have timed out. Called on every tick. */
   expire(): void {
     this.#expireConfirmed();
-    const round = this.#round;
-    if (round === undefined) return;
+    const [oldest, round] = [this.#rounds[0], this.#rounds.at(-1)];
+    if (oldest === undefined || round === undefined) return;
     const now = this.#options.clock.mono();
-    if (now - round.startMs >= this.#options.timeoutMs) {
-      this.#round = undefined;
-      this.failed++;
+    if (now - oldest.startMs >= this.#options.timeoutMs) {
+      this.#rounds.shift();
       this.#options.logger.warn('timed out waiting for read index response (local node might have slow network)', {
         timeout: formatDuration(this.#options.timeoutMs),
       });
-      for (const done of round.readers) done(errors.timeout);
-      if (this.#next.length > 0) this.#options.wake();
+      this.#fail(oldest, errors.timeout);
     } else if (now - round.requestedMs >= retryMs) {
       this.#options.logger.warn('waiting for ReadIndex response took too long, retrying', {
         'sent-request-id': round.id,
@@ -230,9 +243,8 @@ export class ReadIndex {
 
   /** Fails all waiting reads. */
   failAll(error: Status): void {
-    const readers = [...this.#next, ...(this.#round?.readers ?? []), ...this.#confirmed.flatMap((c) => c.readers)];
+    const readers = [...this.#next, ...[...this.#rounds.splice(0), ...this.#confirmed].flatMap((c) => c.readers)];
     this.#next = [];
-    this.#round = undefined;
     this.#confirmed = [];
     for (const done of readers) done(error);
   }

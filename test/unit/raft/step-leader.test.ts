@@ -197,3 +197,11 @@ test.each([
   leader.node.transferLeader(to);
   expect([leader.run(), leader.node.status().leadTransferee]).toEqual([[], 0n]);
 });
+
+test('a leader keeps its quorum while a long message from a follower is arriving', () => {
+  const { node } = leaderOf(voters(1, 2, 3), { checkQuorum: true });
+  for (let i = 0; i < 50; i++, node.tick()) node.reportActive(2n);
+  expect(node.state).toBe(StateType.Leader);
+  for (let i = 0; i < 50; i++) node.tick();
+  expect(node.state).not.toBe(StateType.Leader);
+});

@@ -282,3 +282,15 @@ it('a close ends idle connections', async () => {
   client.close();
   await until('the connection to end', () => sockets.size === 0);
 });
+
+it('does not time out while a large response keeps arriving', async () => {
+  answer = (_request, response) => {
+    let left = 25;
+    const timer = setInterval(() => (left-- > 0 ? response.write(Buffer.alloc(20_000)) : response.end()), 50);
+    response.on('close', () => clearInterval(timer));
+  };
+  const received = await new Promise((resolve) =>
+    client.request({ ...get, timeoutMs: 1000, bytesMax: 1e6 }, (error, got) => resolve(error ?? got?.body.length)),
+  );
+  expect(received).toBe(500_000);
+});

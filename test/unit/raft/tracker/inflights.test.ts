@@ -39,3 +39,11 @@ test('equals a plain queue over any use', () => {
     }
   }
 });
+
+test('is full while 16 MiB are unacknowledged, however few the messages are', () => {
+  const flight = new Inflights(512);
+  for (let index = 1; !flight.full; index++) flight.add(index, 1 << 20);
+  expect(flight.count).toBe(16);
+  flight.freeUpTo(1);
+  expect(flight.full).toBe(false);
+});

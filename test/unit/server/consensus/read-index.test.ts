@@ -94,3 +94,45 @@ it('a question without an answer is put again, and given up', () => {
   expect(reads.slow).toBe(1);
   expect(lines[0]?.message).toMatch(/^ignored out-of-date read index response; /);
 });
+
+const confirm = (round: number, index = 5): void => reads.readStates([{ index, context: asked.at(round)! }]);
+function readAfter(ms: number): void {
+  now += ms;
+  reads.read((error) => answers.push(error));
+  reads.feed();
+}
+/** Completes enough rounds for an estimate of the round-trip time, and leaves one round in progress. */
+function learnRoundTrip(ms: number): void {
+  for (let i = 0; i < 32; i++) {
+    now += ms;
+    confirm(-1);
+    readAfter(0);
+  }
+  [asked, answers] = [asked.slice(-1), []];
+}
+
+it('fails a confirmed read whose index is not applied within the timeout', () => {
+  confirm(0, 9);
+  now = 7000;
+  reads.expire();
+  expect(answers).toEqual([errors.timeout]);
+});
+
+it.each([
+  { roundTripMs: 1, rounds: 1 },
+  { roundTripMs: 20, rounds: 8 },
+  { roundTripMs: 400, rounds: 3 },
+])('begins $rounds rounds within 100 ms at a round trip of $roundTripMs ms', ({ roundTripMs, rounds }) => {
+  learnRoundTrip(roundTripMs);
+  for (let i = 0; i < 100; i++) readAfter(1);
+  expect(asked).toHaveLength(rounds);
+});
+
+it('a response confirms its own round and earlier ones, but no later round', () => {
+  learnRoundTrip(20);
+  readAfter(5);
+  readAfter(5);
+  confirm(1);
+  reads.leaderChanged();
+  expect(answers).toEqual([undefined, undefined, errors.leaderChanged]);
+});
