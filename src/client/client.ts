@@ -1,4 +1,5 @@
 /** The client's typed calls, sent through a `FailoverConnection`. */
+import { isUtf8 } from 'node:buffer';
 import {
   AlarmType as AlarmTypeValue,
   Compare_CompareResult as CompareResult,
@@ -33,8 +34,9 @@ import { mayWriteHaveApplied } from './retry.ts';
 import type { SchemaOutput, StandardSchema } from './view/parse.ts';
 import { View, type ViewOptions } from './view/view.ts';
 import { WatchClient, type Watcher } from './watch.ts';
-import { clientClock } from './timers.ts';
+import { clientClock, withSharedTimeout } from './timers.ts';
 import { sleep } from '../base/sleep.ts';
+import { pageKeys, readPages } from './pages.ts';
 
 /** A key or value. Strings are encoded as UTF-8. */
 export type Bytes = string | Uint8Array;
@@ -73,6 +75,7 @@ function formatJson(key: Bytes, value: unknown): string {
   return text;
 }
 
+const updateActions = Object.freeze({ skip: Symbol('skip'), remove: Symbol('remove') });
 /** Maximum backoff of `update` after a write conflict, ms. */
 const conflictPauseMsMax = 50;
 /** Timeout for revoking the lease of a failed put, ms. */
@@ -120,6 +123,16 @@ export interface GetOptions extends KeyRangeOptions, CallOptions {
   readonly keysOnly?: boolean | undefined;
   /** Returns only `count`, without any keys. */
   readonly countOnly?: boolean | undefined;
+}
+
+/** The options of `Client.pages`. */
+export interface PageOptions extends CallOptions {
+  /** The maximum number of keys in a page. Default 1000. */
+  readonly pageSize?: number | undefined;
+  /** Reads the keys as of this revision. Default: the revision at the first page. */
+  readonly revision?: number | undefined;
+  /** Returns keys without their values. */
+  readonly keysOnly?: boolean | undefined;
 }
 
 /** The options of `Client.put` and `op.put`. */
@@ -182,6 +195,12 @@ const getOptions = {
   keysOnly: true,
   countOnly: true,
 } as const satisfies OptionSchema<GetOptions>;
+const pageOptions = {
+  ...callOptionSchema,
+  pageSize: 'number',
+  revision: 'number',
+  keysOnly: 'boolean',
+} as const satisfies OptionSchema<PageOptions>;
 const putOptions = {
   ...callOptionSchema,
   lease: true,
@@ -509,6 +528,23 @@ export class Client {
   }
 
   /**
+   * Reads a large prefix in pages, sorted by key. All pages show one revision, which is in their `header`. A page is
+   * read only when the loop asks for it, and `timeoutMs` applies to each page.
+   *
+   *   for await (const { kvs } of client.pages('logs/', { pageSize: 500 })) show(kvs);
+   *
+   * @throws EtcdError with the reason `compacted` if that revision is compacted meanwhile
+   */
+  pages(prefix: Bytes, options: PageOptions = {}): AsyncGenerator<ClientGetResponse, void, void> {
+    validateOptions(options, pageOptions, 'pages');
+    const { pageSize: limit = pageKeys, revision, keysOnly } = options;
+    if (!Number.isSafeInteger(limit) || limit < 1)
+      throw new TypeError(`the pageSize must be a whole number of keys, at least 1, not ${String(limit)}`);
+    const range = toRequestKeyRange(toBytes(prefix, 'prefix'), { prefix: true });
+    return readPages(this, { ...range, limit, revision, keysOnly }, options);
+  }
+
+  /**
    * Loads a prefix into memory, and keeps it up to date until the view or the client is closed.
    *
    *   const config = await client.view('config/', { schema: z.number() });
@@ -586,9 +622,10 @@ export class Client {
     if (options.lease !== undefined || options.ignoreLease === true)
       throw new TypeError('give either ttl or lease, not both');
     const { timeoutMs, signal, metadata } = options;
+    const left = withSharedTimeout({ timeoutMs, signal, metadata });
     const { ID: lease } = await this.grantLease(ttl, undefined, { timeoutMs, signal, metadata });
     try {
-      return await this.put(key, value, { ...options, ttl: undefined, lease });
+      return await this.put(key, value, { ...options, ...left(), ttl: undefined, lease });
     } catch (error) {
       // If the put may have taken effect, the key may now have the new lease. Revoking that lease
       // would delete the key, even one that existed before.
@@ -606,6 +643,7 @@ export class Client {
    *
    * @returns the value that was written
    * @throws any error from `change`, or EtcdError. A write whose outcome is unknown is not retried.
+   * @throws TypeError if the result would corrupt a value that is not UTF-8; use `stm` for binary values
    */
   async update(
     key: Bytes,
@@ -614,12 +652,61 @@ export class Client {
   ): Promise<string> {
     validateOptions(options, callOptionSchema, 'update');
     if (typeof change !== 'function') throw new TypeError('update needs a function: client.update(key, (old) => …)');
+    return this.#readModifyWrite(key, options, async (old) => {
+      const text = old?.value.toString();
+      const result = await change(text);
+      const isBinary = old !== undefined && !isUtf8(old.value);
+      if (isBinary && result !== text && typeof result === 'string' && result.includes('\ufffd'))
+        throw new TypeError(`the value of ${keyDisplayName(key)} is not UTF-8, so update would corrupt it: use stm`);
+      const value = isBinary && result === text ? old.value : result;
+      return { result, write: op.put(key, value, { ignoreLease: old !== undefined }) };
+    });
+  }
+
+  /**
+   * Like `update`, for a JSON value. `change` may also return `skip` to write nothing, or `remove` to delete the key.
+   * `T` is not checked at run time.
+   *
+   *   await client.updateJson<number>('stock', (count, { skip, remove }) => {
+   *     if (count === undefined) return skip;
+   *     return count > 1 ? count - 1 : remove;
+   *   });
+   *
+   * @returns the key's value afterwards; undefined if it does not exist
+   * @throws any error from `change`, SyntaxError if the value is not valid JSON, TypeError if `change` returns
+   * undefined, or EtcdError
+   */
+  async updateJson<T = unknown>(
+    key: Bytes,
+    change: (
+      value: T | undefined,
+      actions: { readonly skip: symbol; readonly remove: symbol },
+    ) => T | symbol | Promise<T | symbol>,
+    options: CallOptions = {},
+  ): Promise<T | undefined> {
+    validateOptions(options, callOptionSchema, 'updateJson');
+    if (typeof change !== 'function')
+      throw new TypeError('updateJson needs a function: client.updateJson(key, (old) => …)');
+    return this.#readModifyWrite<T | undefined>(key, options, async (old) => {
+      const result = await change(old && parseJson<T>(old), updateActions);
+      // Parse again, since `change` may have modified its argument.
+      if (result === updateActions.skip) return { result: old && parseJson<T>(old) };
+      if (result === updateActions.remove) return { result: undefined, write: op.delete(key) };
+      return { result: result as T, write: op.putJson(key, result, { ignoreLease: old !== undefined }) };
+    });
+  }
+
+  async #readModifyWrite<T>(
+    key: Bytes,
+    options: CallOptions,
+    modify: (old: KeyValue | undefined) => Promise<{ readonly result: T; readonly write?: MessageInit<RequestOp> }>,
+  ): Promise<T> {
+    const left = withSharedTimeout(options);
     for (let attempt = 0; ; attempt++) {
-      const old = await this.getOne(key, options);
-      const value = await change(old?.value.toString());
+      const old = await this.getOne(key, left());
+      const { result, write } = await modify(old);
       const isUnchanged = compare.modRevision(key, '=', old?.modRevision ?? 0);
-      const write = op.put(key, value, { ignoreLease: old !== undefined });
-      if ((await this.txn().if(isUnchanged).then(write).commit(options)).succeeded) return value;
+      if (write === undefined || (await this.txn().if(isUnchanged).then(write).commit(left())).succeeded) return result;
       await sleep(clientClock, Math.random() * Math.min(conflictPauseMsMax, 2 ** attempt));
     }
   }

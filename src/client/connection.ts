@@ -49,6 +49,8 @@ const streamProbeMs = 2000;
 const leaderWaitMs = 7000;
 /** Pause between rounds over members that have no leader, ms: one heartbeat interval. */
 const leaderPollMs = 100;
+/** A write up to this size takes well under a second to send, even at 2 Mbit/s. */
+const quickWriteBytesMax = 64 * 1024;
 const authService = '/etcdserverpb.Auth/';
 
 /** The state of a call whose first attempt has failed. */
@@ -67,6 +69,7 @@ interface RetryState {
 }
 
 export class FailoverConnection implements CallLayer {
+  logins = 0;
   readonly #options: ClientOptions;
   readonly #balancer: EndpointBalancer;
   #token: string | undefined;
@@ -268,7 +271,7 @@ export class FailoverConnection implements CallLayer {
 
   /**
    * Sends a call to a member. If the member hangs, it gets no further calls, and a read is also sent to
-   * another member: the first response wins.
+   * another member: the first response wins. A write fails with etcd's timeout error, since its outcome is unknown.
    * @param elsewhere  sends the call to another member; undefined for writes, which must not be applied twice
    */
   async #callEndpoint<Req, Res>(
@@ -287,16 +290,23 @@ export class FailoverConnection implements CallLayer {
     const { signal, release } = combineAbortSignals(options.signal, over.signal);
     let moved = false;
     return new Promise<Res>((resolve, reject) => {
-      const end = this.#monitor(slot, callProbeMs, (cause) => {
-        // A hung member may still complete a write, but a write with a token from before a restore cannot succeed.
-        if (elsewhere === undefined && cause === 'member') return;
+      const leave = (): void => {
         moved = true;
         if (elsewhere === undefined) reject(new RpcError(errors.timeout));
         else elsewhere(signal).then(resolve, reject);
+      };
+      let end = this.#monitor(slot, callProbeMs, (cause) => {
+        if (elsewhere !== undefined || cause === 'token') leave();
+        // Leaving fails a write, so probe a second time. Large and administrative writes may be slow by themselves.
+        else if (
+          needsLeader(method as MethodDef, request) &&
+          method.request.encode(request).length <= quickWriteBytesMax
+        )
+          end = this.#monitor(slot, leaderPollMs, leave);
       });
       slot.channel
         .unary(method, request, { ...options, signal })
-        .finally(end)
+        .finally(() => end())
         .then(
           (answer) => {
             this.#balancer.succeeded(slot);
@@ -538,6 +548,7 @@ export class FailoverConnection implements CallLayer {
     // Mark the other endpoints that this login tried as failed, so that they get no calls for a while.
     for (const slot of tried) if (slot !== answer.slot) this.#balancer.failed(slot);
     this.#token = answer.token;
+    this.logins++;
     if (answer.token !== '') tokens?.save(answer.token);
   }
 

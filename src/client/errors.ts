@@ -104,6 +104,15 @@ export function unreachableDeadlineError(
   );
 }
 
+/** The error of a wait whose client was closed. */
+export const clientClosedError = (): EtcdError =>
+  new EtcdError(new RpcError(channelClosedStatus, { unsent: true }), '');
+
+/** Whether a read or a watch failed because the store no longer has its revision, after a compaction or a restore. */
+export const isHistoryLost = (error: unknown): boolean =>
+  (error instanceof EtcdError || error instanceof WatchCanceledError) &&
+  ['compacted', 'futureRev'].includes(error.reason);
+
 /** The error of a call that found no member within `ms`. */
 export function unreachableError(endpoints: readonly string[], ms: number, cause: Status): EtcdError {
   const message = `no member could be reached at ${endpoints.join(', ')} within ${ms / 1000} s: ${cause.message}`;

@@ -89,12 +89,14 @@ export {
   type Bytes,
   type DeleteOptions,
   type GetOptions,
+  type PageOptions,
   type PutOptions,
   type KeyRangeOptions,
   type WatchClientOptions,
 } from './client.ts';
 export { Election, observe } from './concurrency/election.ts';
 export { Mutex } from './concurrency/mutex.ts';
+export { Semaphore } from './concurrency/semaphore.ts';
 export { withLock, type LockOptions } from './concurrency/with-lock.ts';
 export { Session, type SessionOptions, type WaitOptions } from './concurrency/session.ts';
 export { stm, type StmView } from './concurrency/stm.ts';

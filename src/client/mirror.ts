@@ -1,21 +1,11 @@
-/**
- * Mirrors a prefix: first all key-value pairs at one revision (the base), then every later change, without gaps or
- * duplicates.
- *
- *   const source = new Syncer(client, { prefix: 'app/' });
- *   for await (const page of source.base()) …
- *   for await (const batch of source.updates()) …
- */
+/** The source side of a mirror, as in etcd's Go client. */
 import type { RangeResponse } from '../api/gen/etcdserverpb.ts';
-import { KV } from '../api/gen/methods.ts';
-import { keyAfter, prefixEnd } from '../base/bytes.ts';
+import { prefixEnd } from '../base/bytes.ts';
 import { toBytes, checkClient, type Bytes, type Client } from './client.ts';
 import { validateOptions, type OptionSchema } from './known-options.ts';
 import type { Watcher } from './watch.ts';
-import { responseRevision } from './revision.ts';
-
-/** Pairs per page, as in etcd's client. */
-const pageLimit = 1000;
+import { readPages } from './pages.ts';
+import type { StorePosition } from './watch-continuity.ts';
 
 /** The options of a `Syncer`. */
 export interface SyncerOptions {
@@ -40,6 +30,7 @@ export class Syncer {
   readonly #key: Uint8Array;
   readonly #end: Uint8Array;
   #revision: number;
+  #base: StorePosition | undefined;
 
   constructor(client: Client, options: SyncerOptions = {}) {
     checkClient(client, 'a Syncer');
@@ -61,19 +52,14 @@ export class Syncer {
    * @throws EtcdError with the reason `compacted` if that revision is compacted meanwhile
    */
   async *base(): AsyncGenerator<RangeResponse, void, void> {
-    let key = this.#key;
-    for (;;) {
-      const page = await this.#client.call(KV.range, {
-        key,
-        rangeEnd: this.#end,
-        revision: this.#revision,
-        limit: pageLimit,
-      });
-      if (this.#revision === 0) this.#revision = responseRevision(page);
+    for await (const page of readPages(this.#client, {
+      key: this.#key,
+      rangeEnd: this.#end,
+      revision: this.#revision,
+    })) {
+      this.#revision = page.header.revision;
+      this.#base = page.header;
       yield page;
-      const last = page.kvs.at(-1);
-      if (!page.more || last === undefined) return;
-      key = keyAfter(last.key);
     }
   }
 
@@ -81,6 +67,11 @@ export class Syncer {
   updates(): Watcher {
     if (this.#revision === 0)
       throw new TypeError('read the initial snapshot first, or specify a revision to watch from');
-    return this.#client.watchRange({ key: this.#key, rangeEnd: this.#end }, { startRevision: this.#revision + 1 });
+    const watcher = this.#client.watchRange(
+      { key: this.#key, rangeEnd: this.#end },
+      { startRevision: this.#revision + 1 },
+    );
+    watcher.observe(this.#base);
+    return watcher;
   }
 }

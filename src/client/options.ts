@@ -14,7 +14,10 @@ export type BalancerPolicy = (typeof balancerPolicies)[number];
 export type ChannelFactory = (endpoint: ChannelTarget, options: ChannelOptions) => Channel;
 
 /** Monotonic time, and timers that keep the process running. */
-export type LeaseClock = Pick<Clock, 'mono' | 'after'>;
+export type LeaseClock = Pick<Clock, 'mono' | 'after'> & {
+  /** How far a test has advanced this clock, ms. */
+  readonly skippedMs?: number;
+};
 
 /** Stores an auth token, so that other clients of the same user can reuse it instead of logging in. */
 export interface TokenStore {

@@ -1,35 +1,45 @@
 /** Retry helpers for operations that must keep waiting during a cluster outage instead of failing. */
-import { Code, RpcError } from '../api/status.ts';
 import { clientClock } from './timers.ts';
 import { sleep } from '../base/sleep.ts';
+import { decideRecovery, mayWriteHaveApplied, retryBackoffMs } from './retry.ts';
+import { reportRetry } from './diagnostics.ts';
 
 /** Pause between attempts during an outage, ms. */
 const retryMs = 500;
 
-/** Whether a call or a new watch gave up because no member answered. */
-export const isClusterOutageError = (error: unknown): error is RpcError =>
-  error instanceof RpcError && (error.code === Code.Unavailable || error.code === Code.DeadlineExceeded);
+/** Whether a step of a recipe failed for a reason that may pass, such as an unreachable or overloaded cluster. */
+export const isClusterOutageError = (error: unknown): boolean => decideRecovery(error, 'task') === 'retry';
 
-/** Pauses before the next attempt. Resolves early when the signal fires. */
-export const sleepBeforeOutageRetry = (signal: AbortSignal | undefined): Promise<void> =>
-  sleep(clientClock, retryMs, signal);
-
-/** Whether a call or a new watch gave up because it could not be sent to any member. */
-export const isUnreachableError = (error: unknown): boolean => isClusterOutageError(error) && error.unsent;
+/** Reports a failed attempt, and pauses before the next one. Resolves early when the signal fires. */
+export function pauseBeforeRetry(
+  operation: string,
+  error: unknown,
+  signal: AbortSignal | undefined,
+  ms = retryMs,
+): Promise<void> {
+  reportRetry(operation, error);
+  return sleep(clientClock, ms, signal);
+}
 
 /**
- * Repeats `attempt` for as long as no member can be reached.
- * @throws any other error from `attempt`
- * @throws the signal's reason if it is aborted
+ * Repeats `attempt` for as long as an outage lasts. `again` is true once an earlier attempt may have been applied, so a
+ * write must be idempotent.
+ * @throws any other error from `attempt`, or the signal's reason
  */
-export async function retryWhileUnreachable<T>(attempt: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  for (;;) {
+export async function retryDuringOutage<T>(
+  operation: string,
+  attempt: (again: boolean) => Promise<T>,
+  signal?: AbortSignal,
+): Promise<T> {
+  for (let again = false, pauseMs = retryBackoffMs; ; pauseMs = Math.min(2 * pauseMs, retryMs)) {
     try {
-      return await attempt();
+      return await attempt(again);
     } catch (error) {
-      if (!isUnreachableError(error)) throw error;
+      signal?.throwIfAborted();
+      if (!isClusterOutageError(error)) throw error;
+      again ||= mayWriteHaveApplied(error);
+      await pauseBeforeRetry(operation, error, signal, pauseMs);
     }
-    await sleepBeforeOutageRetry(signal);
     signal?.throwIfAborted();
   }
 }

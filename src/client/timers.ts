@@ -3,6 +3,8 @@ import { errors, RpcError } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import { sleep } from '../base/sleep.ts';
 import { timerMsMax } from '../wire/channel-options.ts';
+import type { CallOptions } from '../wire/channel.ts';
+import { EtcdError } from './errors.ts';
 
 export const clientClock: Pick<Clock, 'mono' | 'after'> = {
   mono: () => performance.now(),
@@ -13,8 +15,8 @@ export const clientClock: Pick<Clock, 'mono' | 'after'> = {
 };
 
 /** Like `sleep`, but rejects with Canceled when the signal is aborted. */
-export async function sleepOrCancel(ms: number, signal?: AbortSignal): Promise<void> {
-  await sleep(clientClock, ms, signal);
+export async function sleepOrCancel(ms: number, signal?: AbortSignal, clock = clientClock): Promise<void> {
+  await sleep(clock, ms, signal);
   if (signal?.aborted === true) throw new RpcError(errors.contextCanceled);
 }
 
@@ -26,4 +28,18 @@ export async function waitAtMost<T>(ms: number, work: Promise<T>): Promise<T | u
   } finally {
     done.abort();
   }
+}
+
+/**
+ * Lets several calls share one timeout. The returned function gives call options with the remaining time, and throws
+ * EtcdError once no time remains.
+ */
+export function withSharedTimeout(options: CallOptions = {}): () => CallOptions {
+  if (typeof options.timeoutMs !== 'number') return () => options;
+  const end = performance.now() + options.timeoutMs;
+  return () => {
+    const timeoutMs = end - performance.now();
+    if (timeoutMs <= 0) throw new EtcdError(new RpcError(errors.contextDeadlineExceeded, { unsent: true }), '');
+    return { ...options, timeoutMs };
+  };
 }

@@ -412,6 +412,8 @@ function batchBytes(batch: WatchBatch): number {
 /** What is known about the member of one stream, and about the progress requests sent to it. */
 interface StreamProgress {
   readonly slot: BalancerEndpoint;
+  /** The connection's number of logins when the stream was opened. */
+  readonly logins: number | undefined;
   readonly requests: WatchProgressTracker;
   /**
    * Whether this member sends progress notifications only after the events that they cover. Determined from its version
@@ -564,7 +566,17 @@ export class WatchClient {
       this.remove(watcher);
       watcher.end(new WatchCanceledError(storeReplacedMessage, 0));
     }
-    if (!signal.aborted && watchers.some((w) => w.nextRevision <= revision)) await this.#requestProgressSilently();
+    if (signal.aborted || this.#progress === undefined || watchers.every((w) => w.nextRevision > revision)) return;
+    // etcd's proxy resumes its own watches with the token of this stream, and does not report that a member refused it.
+    // So a stream with an outdated token is trusted only while it answers progress requests.
+    const { slot, logins, wanted } = this.#progress;
+    if (wanted > 0 && logins !== this.#connection.logins) this.#reopen(slot);
+    else await this.#requestProgressSilently();
+  }
+
+  #reopen(slot: BalancerEndpoint): void {
+    this.#drop();
+    this.#onEnd(slot, stuckStatus);
   }
 
   async #requestProgressSilently(): Promise<void> {
@@ -692,6 +704,7 @@ export class WatchClient {
         const order = this.#connection.versionOf === undefined ? 'ordered' : 'unknown';
         this.#progress = {
           slot,
+          logins: this.#connection.logins,
           requests: new WatchProgressTracker(),
           order,
           waiting: 0,
@@ -701,10 +714,7 @@ export class WatchClient {
         };
         this.#streamEnded = new AbortController();
         this.#scheduleCheck(checkIntervalMs);
-        this.#stopMonitor = this.#connection.monitor?.(slot, () => {
-          this.#drop();
-          this.#onEnd(slot, stuckStatus);
-        });
+        this.#stopMonitor = this.#connection.monitor?.(slot, () => this.#reopen(slot));
         stream.onMessage = (m) => this.#onMessage(m);
         stream.onEnd = (status) => this.#onEnd(slot, status);
         for (const w of this.#watchers) if (!w.paused) this.#create(w);

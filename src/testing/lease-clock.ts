@@ -12,10 +12,10 @@ interface PendingTimer {
 }
 
 export class TestLeaseClock {
-  #skippedMs = 0;
+  skippedMs = 0;
   readonly #timers = new Set<PendingTimer>();
 
-  readonly mono = (): number => performance.now() + this.#skippedMs;
+  readonly mono = (): number => performance.now() + this.skippedMs;
 
   after(ms: number, fn: () => void): Timer {
     const timer: PendingTimer = { at: this.mono() + ms, fn };
@@ -29,7 +29,7 @@ export class TestLeaseClock {
     const now = this.mono();
     let ms = msMax;
     for (const { at } of this.#timers) ms = Math.min(ms, Math.max(0, at - now));
-    this.#skippedMs += ms;
+    this.skippedMs += ms;
     for (const timer of [...this.#timers]) {
       if (!this.#timers.has(timer)) continue;
       if (timer.at - now <= ms) this.#fire(timer);

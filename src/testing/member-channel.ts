@@ -16,6 +16,7 @@ const refusedStatus: Status = { code: Code.Unavailable, message: 'connection ref
 
 export class TestMemberChannel implements Channel {
   readonly endpoint: string;
+  onCall: ((path: string, response: Promise<unknown>) => void) | undefined;
   readonly #reach: () => RunningServer | undefined;
   readonly #onClose: () => void;
   /** A channel that fails every call; used while the member is unreachable. */
@@ -43,7 +44,9 @@ export class TestMemberChannel implements Channel {
   }
 
   unary<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>, options?: CallOptions): Promise<Res> {
-    return this.#dial().unary(method, request, options);
+    const response = this.#dial().unary(method, request, options);
+    this.onCall?.(method.path, response);
+    return response;
   }
 
   stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): ClientStream<Req, Res> {

@@ -16,6 +16,7 @@ import { buildEmbeddedConfig } from '../server/start/embedded.ts';
 import { TestClusterMember } from './cluster-member.ts';
 import { TestLeaseClock } from './lease-clock.ts';
 import { TestMemberChannel } from './member-channel.ts';
+import { waitAtMost } from '../client/timers.ts';
 
 const membersMax = 9;
 /** Longest wait for the cluster to settle, ms. It takes milliseconds, unless the machine is overloaded. */
@@ -25,6 +26,10 @@ const settleMsMax = 30_000;
  * response.
  */
 const turnsPerTick = 8;
+/** How many consecutive calls of a client may finish before time advances, such as a login and the call after it. */
+const callRoundsMax = 8;
+/** Longest wait for one of these calls, ms. */
+const callWaitMsMax = 3000;
 
 /** The options of `startCluster`. */
 export interface ClusterOptions {
@@ -67,6 +72,8 @@ export class TestCluster {
   readonly #members: TestClusterMember[] = [];
   readonly #clients = new Set<Client>();
   readonly #channels = new Set<TestMemberChannel>();
+  /** The calls and password lookups in progress that time must wait for. */
+  readonly #pending = new Set<Promise<unknown>>();
   readonly #clock = new RealClock();
   readonly #leaseClock = new TestLeaseClock();
   /** Keeps the process alive while the cluster runs, since the members' own timers do not. */
@@ -156,11 +163,18 @@ export class TestCluster {
       const channel: TestMemberChannel = new TestMemberChannel(text, this.#clock, reach, () =>
         this.#channels.delete(channel),
       );
+      channel.onCall = (path, response) => {
+        // The calls of the Lock and Election services may wait for a lease to expire.
+        if (member?.isConnected === true && path.startsWith('/etcdserverpb.')) void this.#track(response);
+      };
       this.#channels.add(channel);
       return channel;
     };
     const endpoints = only === undefined ? this.members : [this.#find(only).name];
-    const client = new Client({ ...rest, endpoints, connect, leaseClock: this.#leaseClock });
+    const given = rest.password;
+    const password =
+      typeof given === 'function' ? (refused?: string) => this.#track(Promise.resolve(given(refused))) : given;
+    const client = new Client({ ...rest, password, endpoints, connect, leaseClock: this.#leaseClock });
     for (const other of this.#clients) if (other.connection.closed) this.#clients.delete(other);
     this.#clients.add(client);
     return client;
@@ -233,9 +247,9 @@ export class TestCluster {
   }
 
   /**
-   * Advances the clock for leases. Leases that expire are revoked, and their keys deleted. `client` and the clients
-   * from `connect` keep renewing their leases meanwhile, unless they are partitioned. Clients connected over TCP do not
-   * see the time jump, so their leases expire.
+   * Advances the clock for leases and `runPeriodically`. Leases that expire are revoked, and their keys deleted.
+   * `client` and the clients from `connect` keep renewing their leases meanwhile, unless they are partitioned.
+   * Clients connected over TCP do not see the time jump, so their leases expire.
    */
   advanceTime(ms: number): Promise<void> {
     return this.#act(async () => {
@@ -302,11 +316,24 @@ export class TestCluster {
     for (const channel of this.#channels) channel.connect().catch(() => undefined);
   }
 
-  /** Lets renewals that are under way arrive, and revokes the leases that have expired. */
+  #track<T>(work: Promise<T>): Promise<T> {
+    const forget = (): unknown => this.#pending.delete(work);
+    this.#pending.add(work);
+    work.then(forget, forget);
+    return work;
+  }
+
+  /** Lets calls and renewals that are under way arrive, and revokes the leases that have expired. */
   async #settleLeases(): Promise<void> {
     await this.#turns();
     const leader = this.#leader?.server?.member;
     if (leader === undefined) return;
+    for (let round = 0; round < callRoundsMax && this.#pending.size > 0; round++) {
+      const calls = Promise.allSettled(this.#pending);
+      this.#pending.clear();
+      await waitAtMost(callWaitMsMax, calls);
+      await this.#turns();
+    }
     await new Promise((resolve) => leader.linearizableRead(resolve));
     await this.#turns();
     await Promise.allSettled(leader.lessor.due(Infinity).map((ID) => proposeAsRoot(leader, { leaseRevoke: { ID } })));

@@ -2,17 +2,16 @@
  * Leader election with the key layout of etcd's Go client, so that both libraries can take part in the same election.
  */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
-import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { Event_EventType as EventType, type KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { ClientGetResponse } from '../responses.ts';
-import { toBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
-import { LeaseExpiredError, WatchCanceledError } from '../errors.ts';
+import { toBytes, checkClient, compare, op, type Bytes, type Client, toRequestKeyRange } from '../client.ts';
+import { LeaseExpiredError } from '../errors.ts';
 import { LockKeyMonitor } from './lock-key-monitor.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import { withLateWriteCleanup } from './late-writes.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
-import { retryWhileUnreachable, isUnreachableError } from '../outage.ts';
 import { releaseLocalLock, setLocalLockKey, releaseLocalLockAfterDelete, acquireLocalLock } from './local-lock.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { combineAbortSignals } from '../signals.ts';
@@ -21,10 +20,10 @@ import {
   joinLockQueue,
   lockWaiterKey,
   isRetryableDeleteError,
-  waitForEarlierWaiters,
   waiterKeyDeleteTimeoutMs,
+  waitForTurn,
 } from './wait-queue.ts';
-import { responseRevision } from '../revision.ts';
+import { isSameKeyValue, RangeFollower } from '../range-follower.ts';
 
 /**
  * Leader election under a prefix. The owner of the oldest key is the leader, and that key holds the leader's value.
@@ -105,9 +104,12 @@ export class Election {
       if (own !== undefined && !equalBytes(own.value, wanted)) await this.proclaim(wanted);
     }
     try {
-      await waitForEarlierWaiters(client, this.#prefix, revision, { signal });
-      const own = await client.getOne(key, { signal });
-      if (own?.createRevision !== revision) throw new LeaseExpiredError('election: session is expired');
+      await waitForTurn(
+        client,
+        this.#prefix,
+        { key, revision, expiredMessage: 'election: session is expired' },
+        { signal },
+      );
     } catch (error) {
       await this.resign({ timeoutMs: waiterKeyDeleteTimeoutMs }).catch(() => this.#forget(key));
       signal.throwIfAborted();
@@ -188,7 +190,7 @@ export class Election {
 export function getElectionLeader(
   client: Client,
   prefix: Uint8Array,
-  options: CallOptions = {},
+  options: CallOptions & { readonly revision?: number } = {},
 ): Promise<ClientGetResponse> {
   return client.get(prefix, { ...options, prefix: true, sort: { by: 'CREATE', order: 'ASCEND' }, limit: 1 });
 }
@@ -224,60 +226,35 @@ export function observeLeaderWithHeaders(
 async function* responses(
   client: Client,
   prefix: Uint8Array,
-  options: WaitOptions,
+  { signal }: WaitOptions,
 ): AsyncGenerator<LeaderObservation, void, void> {
-  let lastReported: KeyValue | undefined;
-  while (options.signal?.aborted !== true) {
-    const read = (): Promise<ClientGetResponse> => getElectionLeader(client, prefix, { signal: options.signal });
-    const response = await (lastReported === undefined ? read() : retryWhileUnreachable(read, options.signal)).catch(
-      (error: unknown) => {
-        if (options.signal?.aborted !== true) throw error;
-      },
-    );
-    if (response === undefined) return;
-    const [leader] = response.kvs;
-    const seen = responseRevision(response);
-    try {
-      const found =
-        leader === undefined
-          ? await firstPut(client, prefix, seen + 1, options)
-          : { kv: leader, header: response.header };
-      if (found === undefined) return;
-      const isReported =
-        lastReported?.modRevision === found.kv.modRevision && equalBytes(lastReported.key, found.kv.key);
-      lastReported = found.kv;
-      if (!isReported) yield found;
-      // Continue after the last revision seen rather than after the leader's last change, which may
-      // be compacted by now.
-      const startRevision = (leader === undefined ? found.kv.modRevision : seen) + 1;
-      let deposed = false;
-      for await (const { events, raw } of client.watch(found.kv.key, { startRevision, signal: options.signal })) {
-        for (const { type, kv } of events) {
-          deposed = type === 1;
-          if (deposed) break;
-          lastReported = kv;
-          if (kv !== undefined) yield { kv, header: raw.header };
-        }
-        if (deposed) break;
+  let leader: KeyValue | undefined;
+  const follower = new RangeFollower(client, {
+    operation: 'observe',
+    signal,
+    async read() {
+      const { kvs, header } = await getElectionLeader(client, prefix, { signal });
+      // Without a leader, the next key that is written under the prefix is the leader's.
+      return { header, kv: kvs[0], watch: kvs[0] ? { key: kvs[0].key } : toRequestKeyRange(prefix, { prefix: true }) };
+    },
+    mayResume: async (revision) =>
+      isSameKeyValue((await getElectionLeader(client, prefix, { signal, revision })).kvs[0], leader),
+  });
+  for await (const step of follower) {
+    if ('state' in step) {
+      const { kv, header } = step.state;
+      if (kv !== undefined && !isSameKeyValue(kv, leader)) yield { kv, header };
+      leader = kv;
+      continue;
+    }
+    for (const { type, kv } of step.batch.events) {
+      if (leader !== undefined && !equalBytes(kv.key, leader.key)) continue;
+      if (type === EventType.DELETE) {
+        follower.reread();
+        break;
       }
-      if (!deposed) return;
-    } catch (error) {
-      // No member was reachable, or the history was compacted meanwhile: read the current leader again.
-      if (isUnreachableError(error)) continue;
-      if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
+      leader = kv;
+      yield { kv, header: step.batch.raw.header };
     }
   }
-}
-
-async function firstPut(
-  client: Client,
-  prefix: Uint8Array,
-  from: number,
-  options: WaitOptions,
-): Promise<LeaderObservation | undefined> {
-  const watcher = client.watch(prefix, { prefix: true, startRevision: from, noDelete: true, signal: options.signal });
-  // Leaving the loop ends the watch.
-  for await (const batch of watcher)
-    for (const e of batch.events) if (e.kv !== undefined) return { kv: e.kv, header: batch.raw.header };
-  return undefined;
 }

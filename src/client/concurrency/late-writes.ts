@@ -9,6 +9,8 @@ import { releaseLocalLock, acquireLocalLockForCleanup } from './local-lock.ts';
 import type { Session } from './session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { deleteAbandonedKey } from './wait-queue.ts';
+import { followKey } from '../range-follower.ts';
+import { retryDuringOutage } from '../outage.ts';
 
 /** How long to watch for a late write, ms. TCP retransmits unacknowledged data for about this long. */
 const lateMsMax = 15 * 60_000;
@@ -41,21 +43,22 @@ async function deleteIfWrittenLate(session: Session, key: Uint8Array): Promise<v
   timer.unref?.();
   const { signal, release } = combineAbortSignals(session.lost, over.signal);
   try {
-    for await (const { events } of client.watch(key, { noDelete: true, signal }))
-      for (const { kv } of events) {
-        // Skip the event if its key no longer exists. Most puts come from this session acquiring the lock again, and it
-        // soon deletes the key itself.
-        if (
-          kv === undefined ||
-          (await client.getOne(key, { keysOnly: true, signal }))?.createRevision !== kv.createRevision
-        )
-          continue;
-        const me = {};
-        if (!(await acquireLocalLockForCleanup(session, key, kv.createRevision, me, signal))) continue;
-        const asCreated = compare.createRevision(key, '=', kv.createRevision);
-        await deleteAbandonedKey(session, (options) => client.txn().if(asCreated).then(op.delete(key)).commit(options));
-        releaseLocalLock(session, key, me);
-      }
+    for await (const kv of followKey(
+      client,
+      { key, only: 'put' },
+      { operation: 'unlock', signal, retries: 'outages' },
+    )) {
+      // Skip the event if its key no longer exists. Most puts come from this session acquiring the lock again, and it
+      // soon deletes the key itself.
+      if (kv === undefined) continue;
+      const stored = await retryDuringOutage('unlock', () => client.getOne(key, { signal }), signal);
+      if (stored?.createRevision !== kv.createRevision) continue;
+      const me = {};
+      if (!(await acquireLocalLockForCleanup(session, key, kv.createRevision, me, signal))) continue;
+      const asCreated = compare.createRevision(key, '=', kv.createRevision);
+      await deleteAbandonedKey(session, (options) => client.txn().if(asCreated).then(op.delete(key)).commit(options));
+      releaseLocalLock(session, key, me);
+    }
   } catch {
     // The session or the client was closed, or the user has no permission to watch the key.
   } finally {

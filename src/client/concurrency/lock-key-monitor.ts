@@ -5,11 +5,9 @@
  */
 import type { Client } from '../client.ts';
 import type { Session, WaitOptions } from './session.ts';
-import { LeaseExpiredError, WatchCanceledError } from '../errors.ts';
-import type { Watcher } from '../watch.ts';
-import { isUnreachableError } from '../outage.ts';
-import { responseRevision } from '../revision.ts';
+import { LeaseExpiredError } from '../errors.ts';
 import { allowManyAbortListeners } from '../signals.ts';
+import { followKey } from '../range-follower.ts';
 
 export class LockKeyMonitor {
   readonly key: Uint8Array;
@@ -17,7 +15,7 @@ export class LockKeyMonitor {
   readonly revision: number;
   readonly #session: Session;
   readonly #lost = new AbortController();
-  #watcher: Watcher | undefined;
+  readonly #stopped = new AbortController();
   #leaving = false;
 
   constructor(session: Session, key: Uint8Array, revision: number) {
@@ -59,7 +57,8 @@ export class LockKeyMonitor {
    * @throws errors from `remove`; the key is then still held
    */
   async giveUp(remove: () => Promise<unknown>): Promise<void> {
-    this.#leaving = true;
+    // A lock whose lease has run out unnoticed is lost, not released.
+    this.#leaving = !this.lost.aborted;
     try {
       await remove();
       this.end();
@@ -101,33 +100,18 @@ export class LockKeyMonitor {
 
   #stop(): void {
     this.#session.lost.removeEventListener('abort', this.#lose);
-    this.#watcher?.cancel();
+    this.#stopped.abort();
   }
 
   async #watch(client: Client): Promise<void> {
-    let from = this.revision + 1;
-    while (!this.#lost.signal.aborted) {
-      this.#watcher = client.watch(this.key, { startRevision: from, noPut: true });
-      try {
-        for await (const { events } of this.#watcher)
-          if (events.length > 0) this.#end(new LeaseExpiredError("the lock's key was deleted"));
-        // The watch ended without an error, so stop monitoring. If the client was closed, the session reports the loss.
-        return;
-      } catch (error) {
-        // Keep retrying during an outage: the lock counts as lost only when the session's TTL runs out.
-        if (isUnreachableError(error)) continue;
-        if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) {
-          this.#end(new LeaseExpiredError("the lock's key can no longer be watched", { cause: error }));
-          return;
-        }
-      }
-      try {
-        const { kvs, header } = await client.get(this.key, { signal: this.#lost.signal });
-        if (kvs[0]?.createRevision !== this.revision) this.#end(new LeaseExpiredError("the lock's key was deleted"));
-        from = responseRevision({ header }) + 1;
-      } catch {
-        // Ignore a failed read: the loop retries, and the session's timeout still reports the lock as lost.
-      }
+    const { key, revision } = this;
+    const options = { operation: 'lock', revision, signal: this.#stopped.signal };
+    try {
+      // During an outage, the lock counts as lost only when the session's TTL runs out.
+      for await (const kv of followKey(client, { key, only: 'delete' }, options))
+        if (kv?.createRevision !== revision) this.#end(new LeaseExpiredError("the lock's key was deleted"));
+    } catch (cause) {
+      this.#end(new LeaseExpiredError("the lock's key can no longer be watched", { cause }));
     }
   }
 }

@@ -28,14 +28,15 @@ import {
   lockWaiterKey,
   findPrecedingWaiter,
   isRetryableDeleteError,
-  waitForEarlierWaiters,
+  waitForTurn,
+  type LockQueueOptions,
 } from './wait-queue.ts';
 
 /**
  * Matches a waiter's key after the lock's prefix. The keys of a lock named `jobs/nightly` also lie under the prefix of
- * the lock `jobs`, but must not count as its waiters.
+ * the lock `jobs`, but must not count as its waiters. Those of a `Semaphore` with the same name do.
  */
-const waiterSuffixPattern = /^[0-9a-f]+$/;
+const waiterSuffixPattern = /^(permit-[0-9a-f]+\/)?[0-9a-f]+$/;
 
 /**
  * A distributed lock, granted in order of arrival. Create one `Mutex` for each task; they may share a session.
@@ -52,6 +53,8 @@ export class Mutex {
   readonly #prefix: Uint8Array;
   /** This holder's key in the store. */
   readonly key: Uint8Array;
+  /** How many may hold the lock together. @internal */
+  protected holders = 1;
   #held: LockKeyMonitor | undefined;
   /**
    * Set while the latest `lock` or `tryLock` has not succeeded. `unlock` then checks that it does not delete the key
@@ -100,15 +103,8 @@ export class Mutex {
       const { revision, owner } = await this.#enqueue({ signal });
       this.#forget(revision);
       if (owner !== undefined && owner.createRevision !== revision) {
-        await waitForEarlierWaiters(this.#session.client, this.#prefix, revision, {
-          signal,
-          waiterKeyPattern: waiterSuffixPattern,
-        });
-        // This waiter's own key may have expired with its lease just before it reached the front of the queue. It then
-        // does not hold the lock.
-        const own = await this.#session.client.getOne(this.key, { signal });
-        if (own === undefined || own.createRevision !== revision)
-          throw new LeaseExpiredError('mutex: session is expired');
+        const own = { key: this.key, revision, expiredMessage: 'mutex: session is expired' };
+        await waitForTurn(this.#session.client, this.#prefix, own, this.#queueOptions(signal));
       }
       this.#own(revision);
     } catch (error) {
@@ -135,14 +131,10 @@ export class Mutex {
       const { revision, owner } = await this.#enqueue(options);
       this.#forget(revision);
       const isFirst = owner === undefined || owner.createRevision === revision;
+      const queue = this.#queueOptions(options.signal);
       if (
         isFirst ||
-        (
-          await findPrecedingWaiter(this.#session.client, this.#prefix, revision, {
-            ...options,
-            waiterKeyPattern: waiterSuffixPattern,
-          })
-        ).waiterKey === undefined
+        (await findPrecedingWaiter(this.#session.client, this.#prefix, revision, queue)).blockers.length === 0
       ) {
         this.#own(revision);
         return true;
@@ -182,6 +174,10 @@ export class Mutex {
     }
     this.#held = undefined;
     releaseLocalLock(this.#session, this.key, this);
+  }
+
+  #queueOptions(signal: AbortSignal | undefined): LockQueueOptions {
+    return { signal, waiterKeyPattern: waiterSuffixPattern, holders: this.holders };
   }
 
   #enqueue(options: WaitOptions): ReturnType<typeof joinLockQueue> {

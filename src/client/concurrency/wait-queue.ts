@@ -7,6 +7,7 @@ import {
   RangeRequest_SortTarget as SortTarget,
   type RequestOp,
   type TxnResponse,
+  type ResponseHeader,
 } from '../../api/gen/etcdserverpb.ts';
 import * as rpc from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
@@ -15,12 +16,15 @@ import { Code, RpcError } from '../../api/status.ts';
 import { copyBytes, equalBytes, prefixEnd, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { compare, op, type Client } from '../client.ts';
-import { WatchCanceledError } from '../errors.ts';
-import { retryWhileUnreachable } from '../outage.ts';
+import { LeaseExpiredError } from '../errors.ts';
+import { isClusterOutageError, pauseBeforeRetry } from '../outage.ts';
 import { rethrowAsLeaseExpired, type Session, type WaitOptions } from './session.ts';
 import { responseRevision } from '../revision.ts';
-import { clientClock, sleepOrCancel } from '../timers.ts';
-import { sleep } from '../../base/sleep.ts';
+import { waitAtMost } from '../timers.ts';
+import { quote } from '../../base/text/quote.ts';
+import { waitForState } from '../range-follower.ts';
+import { pageKeys } from '../pages.ts';
+import { originalCode } from '../retry.ts';
 
 export const lockWaiterKey = (prefix: Uint8Array, lease: bigint): Uint8Array =>
   Buffer.concat([prefix, utf8Bytes(lease.toString(16))]);
@@ -96,13 +100,10 @@ export async function deleteWaiterKey(
 
 /** How long to wait for the deletion of an abandoned key, ms. After that, the deletion continues in the background. */
 export const waiterKeyDeleteTimeoutMs = 1000;
-/** Delay before retrying the deletion of an abandoned key, ms. */
-const retryDelayMs = 500;
 
-/** After these errors, the key may still exist, and a retry may succeed. */
-const transientErrors: ReadonlySet<Code> = new Set([Code.Unavailable, Code.DeadlineExceeded, Code.ResourceExhausted]);
+/** Whether the key may still exist, and a retry may succeed, if only after space has been freed. */
 export const isRetryableDeleteError = (error: unknown): boolean =>
-  error instanceof RpcError && transientErrors.has(error.code);
+  isClusterOutageError(error) || (error instanceof RpcError && originalCode(error) === Code.ResourceExhausted);
 
 /**
  * Deletes an abandoned key, which would otherwise block all later waiters for as long as the session lives. Retries
@@ -118,21 +119,19 @@ export async function deleteAbandonedKey(
       return;
     } catch (error) {
       if (!isRetryableDeleteError(error) || lost.aborted) return;
+      await pauseBeforeRetry('unlock', error, lost);
     }
-    await sleep(clientClock, retryDelayMs, lost);
   }
 }
 
 /** Waits for `done`, but not longer than `waiterKeyDeleteTimeoutMs`. Returns whether it is done. */
 export async function awaitKeyDeletionBriefly(done: Promise<void>): Promise<boolean> {
-  const over = new AbortController();
-  const late = sleepOrCancel(waiterKeyDeleteTimeoutMs, over.signal).then(
-    () => false,
-    () => false,
+  return (
+    (await waitAtMost(
+      waiterKeyDeleteTimeoutMs,
+      done.then(() => true),
+    )) ?? false
   );
-  const isDone = await Promise.race([done.then(() => true), late]);
-  over.abort();
-  return isDone;
 }
 
 /**
@@ -146,86 +145,79 @@ export function leaveLockQueue(session: Session, key: Uint8Array): Promise<boole
 export interface LockQueueOptions extends WaitOptions {
   /** Matches the part of a waiter's key after the prefix. Set it if unrelated keys may share the prefix. */
   readonly waiterKeyPattern?: RegExp | undefined;
+  /** How many keys at the front of the queue hold the lock together. Default 1. */
+  readonly holders?: number | undefined;
 }
 
-/** Keys read at a time when looking for a predecessor. */
-const pageKeys = 1000;
-
 /**
- * The newest key of the queue that is older than `revision`, with the revision at which it was
- * read.
+ * Finds the keys that keep the key created at `revision` from holding the lock: its nearest `holders` predecessors, or
+ * none if it has fewer. `waiterKey` is the nearest of them.
  */
 export async function findPrecedingWaiter(
   client: Client,
   prefix: Uint8Array,
   revision: number,
-  { signal, waiterKeyPattern }: LockQueueOptions,
-): Promise<{ readonly waiterKey: KeyValue | undefined; readonly asOf: number }> {
-  for (let newest = revision - 1, limit = 1; ;) {
-    const older = await client.call(
-      rpc.KV.range,
-      {
-        key: prefix,
-        rangeEnd: prefixEnd(prefix),
-        sortOrder: SortOrder.DESCEND,
-        sortTarget: SortTarget.CREATE,
-        limit,
-        keysOnly: true,
-        maxCreateRevision: newest,
-      },
-      { signal },
-    );
-    const waiterKey = older.kvs.find(
-      (kv) => waiterKeyPattern?.test(utf8Text(kv.key.subarray(prefix.length))) !== false,
-    );
-    const last = older.kvs.at(-1);
-    if (waiterKey !== undefined || last === undefined || older.kvs.length < limit)
-      return { waiterKey, asOf: responseRevision(older) };
-    // More keys may share the create revision of the page's last key, so the next page starts at that revision again.
-    // If that revision filled the whole page, double the limit.
-    limit = Math.max(pageKeys, last.createRevision === newest ? 2 * limit : 0);
-    newest = last.createRevision;
+  { signal, waiterKeyPattern, holders = 1 }: LockQueueOptions,
+): Promise<{
+  readonly waiterKey?: KeyValue;
+  readonly blockers: KeyValue[];
+  readonly header: ResponseHeader | undefined;
+}> {
+  const range = { key: prefix, rangeEnd: prefixEnd(prefix), keysOnly: true };
+  const order = { sortOrder: SortOrder.DESCEND, sortTarget: SortTarget.CREATE, maxCreateRevision: revision - 1 };
+  const isWaiter = ({ key }: KeyValue): boolean =>
+    waiterKeyPattern?.test(utf8Text(key.subarray(prefix.length))) !== false;
+  for (let limit = holders; ; limit = Math.max(pageKeys, 2 * limit)) {
+    const { kvs, header } = await client.call(rpc.KV.range, { ...range, ...order, limit }, { signal });
+    const blockers = kvs.filter(isWaiter).slice(0, holders);
+    if (blockers.length === holders) return { waiterKey: blockers[0] as KeyValue, blockers, header };
+    if (kvs.length < limit) return { blockers: [], header };
   }
 }
 
 /**
- * Waits until the queue has no key older than `revision`.
+ * Waits until the key created at `revision` is at the front of the queue.
+ * @param inspect  called after each read, with the keys that still block the way
  * @throws the signal's reason
  */
-export async function waitForEarlierWaiters(
+export function waitForEarlierWaiters(
   client: Client,
   prefix: Uint8Array,
   revision: number,
   options: LockQueueOptions,
+  inspect?: (blockers: readonly KeyValue[]) => Promise<void>,
 ): Promise<void> {
-  for (;;) {
-    const { waiterKey, asOf } = await retryWhileUnreachable(
-      () => findPrecedingWaiter(client, prefix, revision, options),
-      options.signal,
-    );
-    if (waiterKey === undefined) return;
-    try {
-      await retryWhileUnreachable(() => waitForKeyDeletion(client, waiterKey.key, asOf, options), options.signal);
-    } catch (error) {
-      // If the watch's revision was compacted during a disconnect, read again to see whether the key still exists.
-      if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
-    }
-  }
+  return waitForState(client, { operation: 'lock', signal: options.signal, retries: 'outages' }, async () => {
+    const { blockers, header } = await findPrecedingWaiter(client, prefix, revision, options);
+    await inspect?.(blockers);
+    if (blockers.length === 0) return { result: undefined };
+    return { header, rereadOn: blockers.map(({ key }) => ({ key: copyBytes(key), only: 'delete' })) };
+  });
 }
 
 /**
- * Waits until a key is deleted.
- * @param revision  a revision at which the key existed.
- * @throws the signal's reason; WatchCanceledError after a compaction
+ * Like `waitForEarlierWaiters`, but also checks the waiter's own key, which may have expired or been lost in a restore,
+ * and warns about keys that will never expire.
+ * @throws LeaseExpiredError with `expiredMessage`
  */
-export async function waitForKeyDeletion(
+export function waitForTurn(
   client: Client,
-  key: Uint8Array,
-  revision: number,
-  options: WaitOptions,
+  prefix: Uint8Array,
+  own: { readonly key: Uint8Array; readonly revision: number; readonly expiredMessage: string },
+  options: LockQueueOptions,
 ): Promise<void> {
-  const watcher = client.watch(copyBytes(key), { startRevision: revision, noPut: true, signal: options.signal });
-  // Leaving the loop ends the watch.
-  for await (const batch of watcher) if (batch.events.length > 0) return;
-  options.signal?.throwIfAborted();
+  const { signal } = options;
+  let hasWarned = false;
+  return waitForEarlierWaiters(client, prefix, own.revision, options, async (blockers) => {
+    if ((await client.getOne(own.key, { signal }))?.createRevision !== own.revision)
+      throw new LeaseExpiredError(own.expiredMessage);
+    // A response without values may also omit the leases, so read the key itself.
+    const suspect = hasWarned ? undefined : blockers.find(({ lease }) => lease === 0n);
+    if (suspect === undefined || (await client.getOne(suspect.key, { signal }))?.lease !== 0n) return;
+    hasWarned = true;
+    process.emitWarning(
+      `the lock or election ${quote(prefix)} is blocked by the key ${quote(suspect.key)}, which has no lease and will never expire: delete it, and store data under another prefix`,
+      { code: 'TSETCD_BLOCKED_BY_KEY' },
+    );
+  });
 }

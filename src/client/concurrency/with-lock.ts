@@ -3,16 +3,27 @@ import { checkClient, type Bytes, type Client } from '../client.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import { Mutex } from './mutex.ts';
-import { isClusterOutageError, sleepBeforeOutageRetry } from '../outage.ts';
+import { isClusterOutageError, pauseBeforeRetry } from '../outage.ts';
 import { Session, type WaitOptions } from './session.ts';
+import { Semaphore } from './semaphore.ts';
+import { combineAbortSignals } from '../signals.ts';
 
 /** The options of `withLock`. */
 export interface LockOptions extends WaitOptions {
   /** How long the lock stays held after its holder crashes, in seconds. Default 10. */
   readonly ttlSeconds?: number | undefined;
+  /** Admits this many holders at once, as a `Semaphore` does. Default 1. */
+  readonly limit?: number | undefined;
 }
 
-const lockOptions = { ...waitOptionSchema, ttlSeconds: true } as const satisfies OptionSchema<LockOptions>;
+const lockOptions = {
+  ...waitOptionSchema,
+  ttlSeconds: true,
+  limit: 'number',
+  ifAvailable: 'boolean',
+} as const satisfies OptionSchema<LockOptions & { ifAvailable: boolean }>;
+/** Timeout for checking that the lock is still held after the work, ms. Without a response, the lease's TTL decides. */
+const finalCheckMs = 1000;
 const defaultTtlSeconds = 10;
 
 /**
@@ -29,17 +40,30 @@ const defaultTtlSeconds = 10;
  * @throws any error from `work`, or LeaseExpiredError if the lock was lost before `work` finished: another process may
  * have started the same work
  */
+export function withLock<T>(
+  client: Client,
+  name: Bytes,
+  work: (lock: Mutex) => T | Promise<T>,
+  options?: LockOptions & { readonly ifAvailable?: false | undefined },
+): Promise<T>;
+/** With `ifAvailable`, skips `work` and returns undefined if the lock is taken. An outage is then an error. */
+export function withLock<T>(
+  client: Client,
+  name: Bytes,
+  work: (lock: Mutex) => T | Promise<T>,
+  options: LockOptions & { readonly ifAvailable: boolean },
+): Promise<T | undefined>;
 export async function withLock<T>(
   client: Client,
   name: Bytes,
   work: (lock: Mutex) => T | Promise<T>,
-  options: LockOptions = {},
-): Promise<T> {
+  options: LockOptions & { readonly ifAvailable?: boolean | undefined } = {},
+): Promise<T | undefined> {
   checkClient(client, 'withLock');
   validateOptions(options, lockOptions, 'withLock');
   if (typeof work !== 'function')
     throw new TypeError('withLock needs a function: withLock(client, name, async (lock) => { … })');
-  const { signal, ttlSeconds = defaultTtlSeconds } = options;
+  const { signal, ttlSeconds = defaultTtlSeconds, limit = 1, ifAvailable = false } = options;
   // Revoking the lease deletes the lock's key. If no member responds, the lease expires instead.
   const close = (session: Session): Promise<void> =>
     session.close({ timeoutMs: ttlSeconds * 1000 }).catch(() => undefined);
@@ -50,24 +74,36 @@ export async function withLock<T>(
     let lock: Mutex;
     try {
       session ??= await Session.create(client, { ttlSeconds, signal });
-      lock = new Mutex(session, name);
-      await lock.lock({ signal });
+      lock = limit === 1 ? new Mutex(session, name) : new Semaphore(session, name, limit);
+      await (ifAvailable ? lock.tryLock({ signal }) : lock.lock({ signal }));
     } catch (error) {
       if (session !== undefined) await close(session);
       session = undefined;
       signal?.throwIfAborted();
-      if (client.connection.closed || !(error instanceof LeaseExpiredError || isClusterOutageError(error))) throw error;
-      await sleepBeforeOutageRetry(signal);
+      const mayPass = error instanceof LeaseExpiredError || isClusterOutageError(error);
+      if (ifAvailable || client.connection.closed || !mayPass) throw error;
+      await pauseBeforeRetry('withLock', error, signal);
       continue;
     }
     try {
-      // Read before `work` runs, since `work` may call `unlock`.
-      const { lost } = lock;
-      const result = await work(lock);
-      lost.throwIfAborted();
-      return result;
+      return lock.revision === 0 ? undefined : await runWhileLocked(client, lock, work);
     } finally {
       await close(session);
     }
   }
+}
+
+/** @throws LeaseExpiredError if the lock was lost before `work` finished or released it */
+async function runWhileLocked<T>(client: Client, lock: Mutex, work: (lock: Mutex) => T | Promise<T>): Promise<T> {
+  // `unlock` marks `lock.lost` as aborted without an event, so this signal fires only for a real loss.
+  const { signal: lost } = combineAbortSignals(lock.lost);
+  const result = await work(lock);
+  lost.throwIfAborted();
+  if (lock.revision === 0) return result;
+  // Synchronous work keeps timers and watch events from reporting a loss, so check the lease's deadline and the key.
+  lock.lost.throwIfAborted();
+  const stored = await client.get(lock.key, { timeoutMs: finalCheckMs }).catch(() => undefined);
+  if (stored !== undefined && lock.revision !== 0 && stored.kvs[0]?.createRevision !== lock.revision)
+    throw new LeaseExpiredError("the lock's key was deleted");
+  return result;
 }

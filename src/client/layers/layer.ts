@@ -38,6 +38,8 @@ export interface CallLayer {
    * @internal
    */
   readonly monitor?: ((slot: BalancerEndpoint, onStuck: () => void) => () => void) | undefined;
+  /** The number of successful logins so far. @internal */
+  readonly logins?: number | undefined;
   /** Logs in now rather than with the first call. @throws EtcdError */
   login(timeoutMs: number): Promise<void>;
   /**
@@ -101,6 +103,11 @@ export abstract class PassThroughLayer implements CallLayer {
   /** @internal */
   get monitor(): CallLayer['monitor'] {
     return this.below.monitor;
+  }
+
+  /** @internal */
+  get logins(): number | undefined {
+    return this.below.logins;
   }
 
   login(timeoutMs: number): Promise<void> {

@@ -32,9 +32,11 @@ import { Session } from '../concurrency/session.ts';
 import { EtcdError } from '../errors.ts';
 import { type CallLayer, PassThroughLayer } from './layer.ts';
 import { combineAbortSignals } from '../signals.ts';
-import type { Watcher } from '../watch.ts';
 import { responseRevision } from '../revision.ts';
-import { sleepOrCancel } from '../timers.ts';
+import { sleepOrCancel, waitAtMost, withSharedTimeout } from '../timers.ts';
+import { followKey } from '../range-follower.ts';
+import { interruptibleGenerator } from '../interruptible-generator.ts';
+import { reportRetry } from '../diagnostics.ts';
 
 /** Maximum number of keys owned at a time: each costs a watch here, and a key in the store. */
 const ownedMax = 4096;
@@ -54,7 +56,8 @@ const timerMsMax = 2 ** 31 - 1;
 interface OwnedKey {
   /** The create revision of the leasing key. */
   readonly revision: number;
-  readonly watcher: Watcher;
+  /** Aborted when the key is no longer owned. */
+  readonly ended: AbortController;
   /** The cached key-value pair; undefined if the key does not exist. */
   kv: KeyValue | undefined;
   /**
@@ -242,21 +245,24 @@ export class LeasingLayer extends PassThroughLayer {
   }
 
   #own(id: string, key: Uint8Array, created: number, kv: KeyValue | undefined): void {
-    const watcher = this.#client.watch(this.#leasingKey(key), { startRevision: created + 1 });
-    const owned: OwnedKey = { revision: created, watcher, kv, changing: 0, stale: false };
+    const owned: OwnedKey = { revision: created, ended: new AbortController(), kv, changing: 0, stale: false };
     this.#owned.set(id, owned);
-    watcher.onBatch = ({ events }) => {
-      for (const e of events) {
-        if (e.type === 1) this.#lose(id, owned);
-        else if (e.kv !== undefined && utf8Text(e.kv.value) === revokeMarker) {
-          this.#lose(id, owned);
-          this.#cooldowns.set(id, performance.now() + reacquireCooldownMs);
-          this.#releaseKey(key, e.kv.modRevision);
-        }
-      }
-    };
-    // The watch ended, so later changes would go unnoticed: forget the cached value.
-    watcher.onEnd = () => this.#lose(id, owned);
+    // Once the leasing key is no longer followed, later changes would go unnoticed: forget the cached value.
+    const forget = (): void => this.#lose(id, owned);
+    this.#followOwnership(id, key, owned).then(forget, forget);
+  }
+
+  async #followOwnership(id: string, key: Uint8Array, owned: OwnedKey): Promise<void> {
+    const options = { operation: 'leasing', revision: owned.revision, signal: owned.ended.signal };
+    for await (const marker of followKey(this.#client, { key: this.#leasingKey(key) }, options)) {
+      // Even if the marker is unchanged, a restore may have undone a write of this client.
+      owned.stale = true;
+      if (marker?.createRevision !== owned.revision) return;
+      if (utf8Text(marker.value) !== revokeMarker) continue;
+      this.#lose(id, owned);
+      this.#cooldowns.set(id, performance.now() + reacquireCooldownMs);
+      return this.#releaseKey(key, marker.modRevision);
+    }
   }
 
   #releaseKey(key: Uint8Array, revision: number): void {
@@ -268,17 +274,18 @@ export class LeasingLayer extends PassThroughLayer {
         ],
         success: [{ requestDeleteRange: { key: leasingKey } }],
       })
-      .catch(() => {
+      .catch((error: unknown) => {
         // No member responded. A writer is waiting for the release, so retry.
-        if (!this.#released && !this.below.closed) setTimeout(() => this.#releaseKey(key, revision), 200).unref();
+        if (this.#released || this.below.closed) return;
+        reportRetry('leasing', error);
+        setTimeout(() => this.#releaseKey(key, revision), 200).unref();
       });
   }
 
   #lose(id: string, owned: OwnedKey): void {
     if (this.#owned.get(id) !== owned) return;
     this.#owned.delete(id);
-    owned.watcher.onEnd = undefined;
-    owned.watcher.cancel();
+    owned.ended.abort();
   }
 
   #forgetAll(): void {
@@ -404,20 +411,18 @@ export class LeasingLayer extends PassThroughLayer {
           },
           left(),
         );
-        if (response.succeeded && !own) await this.#waitDeleted(leasingKey, responseRevision(response) + 1, left());
+        if (response.succeeded && !own) await this.#waitDeleted(leasingKey, responseRevision(response), left());
       }
     }
   }
 
-  async #waitDeleted(leasingKey: Uint8Array, startRevision: number, { timeoutMs, signal }: CallOptions): Promise<void> {
-    const watcher = this.#client.watch(leasingKey, { startRevision, noPut: true, signal });
-    const timer = timeoutMs === undefined ? undefined : setTimeout(() => watcher.cancel(), timeoutMs);
-    try {
-      for await (const { events } of watcher) if (events.length > 0) return;
-      signal?.throwIfAborted();
-    } finally {
-      clearTimeout(timer);
-    }
+  /** Resolves once the key may have been deleted, or at the timeout. The caller then tries its write again. */
+  async #waitDeleted(key: Uint8Array, revision: number, { timeoutMs, signal }: CallOptions): Promise<void> {
+    const changes = interruptibleGenerator(signal, (stop) =>
+      followKey(this.#client, { key, only: 'delete' }, { operation: 'leasing', revision, signal: stop }),
+    );
+    await waitAtMost(timeoutMs ?? timerMsMax, changes.next()).finally(() => changes.return());
+    signal?.throwIfAborted();
   }
 
   #afterPut(
@@ -487,20 +492,6 @@ export class LeasingLayer extends PassThroughLayer {
     );
     return this.#session;
   }
-}
-
-/**
- * Lets several calls share one timeout. The returned function gives call options with the remaining time, and throws
- * EtcdError once no time remains.
- */
-function withSharedTimeout(options: CallOptions = {}): () => CallOptions {
-  if (options.timeoutMs === undefined) return () => options;
-  const end = performance.now() + options.timeoutMs;
-  return () => {
-    const timeoutMs = end - performance.now();
-    if (timeoutMs <= 0) throw new EtcdError(new RpcError(errors.contextDeadlineExceeded), '');
-    return { ...options, timeoutMs };
-  };
 }
 
 /**

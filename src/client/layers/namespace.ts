@@ -38,6 +38,8 @@ import type { BalancerEndpoint } from '../balancer.ts';
 import { toBytes, checkClient, Client, type Bytes } from '../client.ts';
 import { EtcdError } from '../errors.ts';
 import { type CallLayer, PassThroughLayer } from './layer.ts';
+import { BorrowedLayer } from './borrowed.ts';
+import { validateOptions } from '../known-options.ts';
 
 const zeroKey = new Uint8Array(1);
 
@@ -286,14 +288,21 @@ class NamespaceStream<Req, Res> implements ClientStream<Req, Res> {
 
 /**
  * Returns a client that adds `prefix` to every key that it sends, and removes it from every key that it receives. It
- * shares the connection of `client`: closing one closes both.
+ * shares the connection of `client`: closing one closes both. With `closeParent: false`, closing the returned client
+ * ends only its own calls, watches and keepalives.
  *
  *   await withNamespace(client, 'tenant-7/').put('a', '1'); // writes tenant-7/a
  */
-export function withNamespace(client: Client, prefix: Bytes): Client {
+export function withNamespace(
+  client: Client,
+  prefix: Bytes,
+  options: { readonly closeParent?: boolean | undefined } = {},
+): Client {
   checkClient(client, 'withNamespace');
+  validateOptions(options, { closeParent: 'boolean' }, 'withNamespace');
   const before = toBytes(prefix, 'prefix');
+  const parent = options.closeParent === false ? new Client(new BorrowedLayer(client.connection)) : client;
   return before.length === 0
-    ? client
-    : new Client(new NamespaceLayer(client.connection, new NamespaceTranslator(before)));
+    ? parent
+    : new Client(new NamespaceLayer(parent.connection, new NamespaceTranslator(before)));
 }

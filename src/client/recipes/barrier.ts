@@ -4,8 +4,8 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, checkClient, type Bytes, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import type { Session, WaitOptions } from '../concurrency/session.ts';
-import { waitForKeyEvent, createKeyIfAbsent, withAbortReason } from './keys.ts';
-import { responseRevision } from '../revision.ts';
+import { createKeyIfAbsent } from './keys.ts';
+import { waitForState } from '../range-follower.ts';
 
 /**
  * A barrier that blocks processes until it is released.
@@ -46,17 +46,10 @@ export class Barrier {
   /** Resolves once the barrier is not held. @throws the signal's reason */
   async wait(options: WaitOptions = {}): Promise<void> {
     validateOptions(options, waitOptionSchema, 'wait');
-    return withAbortReason(options.signal, async () => {
-      for (;;) {
-        const { kvs, header } = await this.#client.get(this.#key, { signal: options.signal, keysOnly: true });
-        if (kvs.length === 0) return;
-        await waitForKeyEvent(
-          this.#client,
-          [{ key: this.#key, type: 'delete' }],
-          responseRevision({ header }),
-          options,
-        );
-      }
+    const [key, { signal }] = [this.#key, options];
+    return waitForState(this.#client, { operation: 'barrier', signal }, async () => {
+      const { kvs, header } = await this.#client.get(key, { signal, keysOnly: true });
+      return kvs.length === 0 ? { result: undefined } : { header, rereadOn: [{ key, only: 'delete' }] };
     });
   }
 }

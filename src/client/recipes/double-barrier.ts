@@ -6,7 +6,7 @@
  *   job/ready          written when all have entered, deleted by the last to leave
  */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { equalBytes } from '../../base/bytes.ts';
+import { equalBytes, prefixEnd } from '../../base/bytes.ts';
 import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import { op, type Bytes } from '../client.ts';
 import { validateOptions, waitOptionSchema } from '../known-options.ts';
@@ -15,8 +15,8 @@ import { withLateWriteCleanup } from '../concurrency/late-writes.ts';
 import { leaveLockQueue } from '../concurrency/wait-queue.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { combineAbortSignals } from '../signals.ts';
-import { waitForKeyEvent, createKeyIfAbsent, keyWithPrefix, uniqueTimestampName, withAbortReason } from './keys.ts';
-import { responseRevision } from '../revision.ts';
+import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
+import { type RangeState, waitForState } from '../range-follower.ts';
 
 /** Thrown by `DoubleBarrier.enter` if the barrier already has its full number of processes. */
 export class BarrierFullError extends Error {
@@ -84,26 +84,26 @@ export class DoubleBarrier {
     }
   }
 
-  async #untilReady(key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
-    for (;;) {
-      const { waiters, ready, revision: at } = await this.#readWaiters(signal);
+  #untilReady(key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
+    return waitForState(this.#session.client, { operation: 'barrier', signal, retries: 'outages' }, async () => {
+      const { waiters, ready, header } = await this.#readWaiters(signal);
       // Ignore a `ready` key that is older than our own key: it was left by an earlier use of the barrier.
-      if (ready !== undefined && ready.modRevision > revision) return;
+      if (ready !== undefined && ready.modRevision > revision) return { result: undefined };
       const position = waiters.findIndex((kv) => equalBytes(kv.key, key));
       if (position < 0) throw new LeaseExpiredError('barrier: session is expired');
       if (position >= this.#count) throw new BarrierFullError('barrier: too many participants');
       if (waiters.length >= this.#count) {
         // Every process writes the `ready` key, since the last process to arrive may crash before writing it.
         await this.#session.client.put(this.#ready, '', { signal });
-        return;
+        return { result: undefined };
       }
-      const changes = [
-        { key: this.#waiters, prefix: true, type: 'put' },
-        { key: this.#ready, type: 'put' },
-        { key, type: 'delete' },
+      const rereadOn = [
+        { key: this.#waiters, rangeEnd: prefixEnd(this.#waiters), only: 'put' },
+        { key: this.#ready, only: 'put' },
+        { key, only: 'delete' },
       ] as const;
-      await waitForKeyEvent(this.#session.client, changes, at, { signal });
-    }
+      return { header, rereadOn };
+    });
   }
 
   /**
@@ -116,37 +116,37 @@ export class DoubleBarrier {
     const key = this.#key;
     if (key === undefined) throw new ErrorWithReason('barrier: not entered', { reason: 'notEntered' });
     const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
-    await withAbortReason(signal, () => this.#untilLeft(key, signal)).finally(release);
+    await this.#untilLeft(key, signal).finally(release);
     this.#key = undefined;
   }
 
-  async #untilLeft(key: Uint8Array, signal: AbortSignal): Promise<void> {
+  #untilLeft(key: Uint8Array, signal: AbortSignal): Promise<void> {
     const { client } = this.#session;
-    for (;;) {
-      const { waiters, revision } = await this.#readWaiters(signal);
+    return waitForState(this.#session.client, { operation: 'barrier', signal, retries: 'outages' }, async () => {
+      const { waiters, header } = await this.#readWaiters(signal);
       const first = waiters[0];
       const last = waiters.at(-1);
-      if (first === undefined || last === undefined) return;
+      if (first === undefined || last === undefined) return { result: undefined };
       const isFirst = equalBytes(first.key, key);
       if (isFirst && waiters.length === 1) {
         await client.txn().then(op.delete(this.#ready), op.delete(key)).commit({ signal });
-        return;
+        return { result: undefined };
       }
       // The first process keeps its key until all others have left, and the others wait for that key to be deleted.
       if (!isFirst) await client.delete(key, { signal });
-      await waitForKeyEvent(client, [{ key: isFirst ? last.key : first.key, type: 'delete' }], revision, { signal });
-    }
+      return { header, rereadOn: [{ key: isFirst ? last.key : first.key, only: 'delete' }] };
+    });
   }
 
   /** Reads the keys of the processes that have entered, in order of arrival, and the `ready` key. */
   async #readWaiters(
     signal: AbortSignal,
-  ): Promise<{ waiters: readonly KeyValue[]; ready: KeyValue | undefined; revision: number }> {
+  ): Promise<{ waiters: readonly KeyValue[]; ready: KeyValue | undefined; header: RangeState['header'] }> {
     const { responses, header } = await this.#session.client
       .txn()
       .then(op.get(this.#waiters, { prefix: true, sort: { by: 'CREATE', order: 'ASCEND' } }), op.get(this.#ready))
       .commit({ signal });
     const [waiters = [], ready = []] = responses.map((r) => r.responseRange?.kvs ?? []);
-    return { waiters, ready: ready[0], revision: responseRevision({ header }) };
+    return { waiters, ready: ready[0], header };
   }
 }

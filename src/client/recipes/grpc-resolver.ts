@@ -6,13 +6,17 @@
 import { Code } from '../../api/status.ts';
 import { checkClient, type Client } from '../client.ts';
 import { type ServiceEndpoint, watchService } from './services.ts';
-import { clientClock } from '../timers.ts';
-import { sleep } from '../../base/sleep.ts';
+import { clientClosedError } from '../errors.ts';
+import { pauseBeforeRetry } from '../outage.ts';
 
 /** Pause before the next attempt when no member answered, ms. */
 const retryDelayMs = 1000;
 
+/** In grpc-js, `pick_first` keeps its connection when the list becomes empty. Changing the policy closes it. */
+const emptyServiceConfig = { ok: true, value: { loadBalancingConfig: [{ round_robin: {} }], methodConfig: [] } };
+
 interface Target {
+  readonly authority?: string | undefined;
   readonly path: string;
 }
 type Address = { readonly host: string; readonly port: number } | { readonly path: string };
@@ -39,7 +43,7 @@ export interface GrpcModule {
 type Listener = (
   endpoints: { readonly ok: true; readonly value: Endpoint[] } | { readonly ok: false; readonly error: StatusLike },
   attributes: Record<string, unknown>,
-  serviceConfig: null,
+  serviceConfig: typeof emptyServiceConfig | null,
   note: string,
 ) => boolean;
 
@@ -59,12 +63,14 @@ export function registerGrpcResolver(grpc: GrpcModule, client: Client, scheme = 
     #running: AbortController | undefined;
 
     constructor(target: Target, listener: Listener) {
-      this.#service = target.path.replace(/^\//, '');
+      // Only in the short form `etcd:/NAME` does the path begin with a slash that is not part of the name.
+      this.#service = target.authority === undefined ? target.path.replace(/^\//, '') : target.path;
       this.#listener = listener;
     }
 
     static getDefaultAuthority(target: Target): string {
-      return target.path.replace(/^\//, '');
+      // An HTTP/2 authority allows only the characters of a host and port.
+      return target.path.replace(/^\//, '').replace(/[^\w.:~-]/g, '-');
     }
 
     /**
@@ -87,21 +93,26 @@ export function registerGrpcResolver(grpc: GrpcModule, client: Client, scheme = 
         try {
           for await (const found of watchService(client, this.#service, { signal })) {
             if (signal.aborted) return;
-            const note = found.length === 0 ? `no endpoint of "${this.#service}" is registered` : '';
-            this.#listener({ ok: true, value: found.flatMap(parseGrpcEndpoint) }, {}, null, note);
+            const value = found.flatMap(parseGrpcEndpoint);
+            const config = value.length === 0 ? emptyServiceConfig : null;
+            const note = value.length === 0 ? `no endpoint of "${this.#service}" is registered` : '';
+            this.#listener({ ok: true, value }, {}, config, note);
+            // An empty list only removes the connections. Calls wait until an error is reported too.
+            if (value.length === 0) this.#fail(note, config);
           }
+          throw clientClosedError();
         } catch (error) {
           if (signal.aborted) return;
-          const details = `the endpoints of "${this.#service}" cannot be looked up: ${String(error)}`;
-          this.#listener(
-            { ok: false, error: { code: Code.Unavailable, details, metadata: new grpc.Metadata() } },
-            {},
-            null,
-            '',
-          );
+          this.#fail(`the endpoints of "${this.#service}" cannot be looked up: ${String(error)}`, null);
+          if (client.connection.closed) return;
+          await pauseBeforeRetry('grpcResolver', error, signal, retryDelayMs);
         }
-        await sleep(clientClock, retryDelayMs, signal);
       }
+    }
+
+    #fail(details: string, config: Parameters<Listener>[2]): void {
+      const error = { code: Code.Unavailable, details, metadata: new grpc.Metadata() };
+      this.#listener({ ok: false, error }, {}, config, '');
     }
   }
   grpc.experimental.registerResolver(scheme, EtcdResolver as never);

@@ -1,12 +1,10 @@
 /** Recreates a key, such as a service registration, if it is deleted while its session is still alive. */
 import { type Bytes, compare, op } from '../client.ts';
-import { LeaseExpiredError, WatchCanceledError } from '../errors.ts';
-import { responseRevision } from '../revision.ts';
+import { LeaseExpiredError, type EtcdError } from '../errors.ts';
 import { rethrowAsLeaseExpired, type Session } from '../concurrency/session.ts';
 import { combineAbortSignals } from '../signals.ts';
-import { waitForKeyEvent } from './keys.ts';
-import { clientClock } from '../timers.ts';
-import { sleep } from '../../base/sleep.ts';
+import { followKey } from '../range-follower.ts';
+import { pauseBeforeRetry } from '../outage.ts';
 
 /** Pause after a failure, ms. */
 const retryMs = 1000;
@@ -33,20 +31,31 @@ export async function recreateKeyWhenDeleted(
   const { client, lease } = session;
   const { key, value } = written;
   const { signal, release } = combineAbortSignals(session.lost, stop);
-  for (let { revision } = written; !signal.aborted && !client.connection.closed;) {
+  const write = client
+    .txn()
+    .if(compare.version(key, '=', 0))
+    .then(op.put(key, value, { lease }));
+  const operation = 'registerService';
+  for (
+    let revision: number | undefined = written.revision;
+    !signal.aborted && !client.connection.closed;
+    revision = undefined
+  ) {
     try {
-      await waitForKeyEvent(client, [{ key, type: 'delete' }], revision, { signal });
-      const write = client
-        .txn()
-        .if(compare.version(key, '=', 0))
-        .then(op.put(key, value, { lease }));
-      revision = responseRevision(await write.commit({ signal }).catch(rethrowAsLeaseExpired));
+      for await (const kv of followKey(client, { key, only: 'delete' }, { operation, revision, signal }))
+        if (kv === undefined) await write.commit({ signal }).catch(rethrowAsLeaseExpired);
     } catch (error) {
       // The lease was revoked. End the session now, since it would not notice that until its next renewal.
       if (error instanceof LeaseExpiredError) session.orphan();
       // A user with only write permission cannot watch the key. Wait longer in that case, since the member logs every
       // rejected attempt.
-      await sleep(clientClock, error instanceof WatchCanceledError ? watchRefusedDelayMs : retryMs, signal);
+      if (!signal.aborted)
+        await pauseBeforeRetry(
+          operation,
+          error,
+          signal,
+          (error as EtcdError).reason === 'permissionDenied' ? watchRefusedDelayMs : retryMs,
+        );
     }
   }
   release();

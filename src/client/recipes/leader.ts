@@ -47,7 +47,7 @@ export async function runAsLeader(
     throw new TypeError('runAsLeader needs a job: runAsLeader(client, name, async (signal) => { … })');
   const prefix = toBytes(name, 'name');
   const value = toBytes(options.value ?? `${hostname()}:${process.pid}`, 'value');
-  await runSessionLoop(client, options, async (session) => {
+  await runSessionLoop(client, 'runAsLeader', options, async (session) => {
     const election = new Election(session, prefix);
     await election.campaign(value, { signal: options.signal });
     const ended = new AbortController();

@@ -9,9 +9,9 @@ import { Mutex } from '../concurrency/mutex.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import type { WaitOptions } from '../concurrency/session.ts';
 import { combineAbortSignals } from '../signals.ts';
-import { retryWriteUntilAcked } from './keys.ts';
 import { type SessionLoopOutcome, runSessionLoop } from './sessions.ts';
 import { sleepOrCancel } from '../timers.ts';
+import { retryDuringOutage } from '../outage.ts';
 
 /** Maximum length of one sleep, ms: Node's timers last at most 24 days, and the clock may be adjusted meanwhile. */
 const sleepMsMax = 60_000;
@@ -65,7 +65,7 @@ export async function runPeriodically(
     throw new TypeError('runPeriodically needs a task: runPeriodically(client, name, { everyMs }, async () => { … })');
   if (!(options.everyMs > 0)) throw new TypeError(`everyMs must be a number above 0, not ${String(options.everyMs)}`);
   const key = toBytes(name, 'name');
-  await runSessionLoop(client, options, async (session) => {
+  await runSessionLoop(client, 'runPeriodically', options, async (session) => {
     const mutex = new Mutex(session, key);
     await mutex.lock({ signal: options.signal });
     const ended = new AbortController();
@@ -91,15 +91,17 @@ async function runWhileHeld(
   task: (run: PeriodicRun) => Promise<void> | void,
   signal: AbortSignal,
 ): Promise<SessionLoopOutcome> {
+  const { leaseClock } = client.connection;
+  const wallMs = (): number => Date.now() + Math.round(leaseClock?.skippedMs ?? 0);
   while (!signal.aborted) {
     const last = await client.getOne(key, { signal });
-    const now = Date.now();
+    const now = wallMs();
     const next = last === undefined ? now : Number(utf8Text(last.value)) + everyMs;
     // The last run may have been recorded by a machine whose clock is ahead, so never wait longer than one interval. If
     // the run is overdue by a whole interval, schedule it for now.
     const due = Number.isNaN(next) || next < now - everyMs ? now : Math.min(next, now + everyMs);
-    for (let left = due - now; left > 0; left = due - Date.now())
-      await sleepOrCancel(Math.min(left, sleepMsMax), signal);
+    for (let left = due - now; left > 0; left = due - wallMs())
+      await sleepOrCancel(Math.min(left, sleepMsMax), signal, leaseClock);
     // Record the run's due time before starting the task. Retry if the response is lost: the write may have been
     // applied, and giving up would then leave a run recorded that never started.
     const begin = (): Promise<{ readonly succeeded: boolean }> =>
@@ -108,7 +110,7 @@ async function runWhileHeld(
         .if(mutex.isOwner())
         .then(op.put(key, String(due)))
         .commit({ signal });
-    const { succeeded } = await retryWriteUntilAcked(begin, signal);
+    const { succeeded } = await retryDuringOutage('runPeriodically', begin, signal);
     if (!succeeded) break;
     try {
       await task({ signal, due: new Date(due), revision: mutex.revision });

@@ -8,24 +8,19 @@
  *                       the next call of `take` puts the item back
  */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { bytesToLatin1, utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import { bytesToLatin1, utf8Bytes, utf8Text, prefixEnd } from '../../base/bytes.ts';
 import type { ClientTxnResponse } from '../responses.ts';
 import { toBytes, checkClient, compare, op, type Bytes, type Client } from '../client.ts';
 import { validateOptions, waitOptionSchema } from '../known-options.ts';
 import { checkSession, rethrowAsLeaseExpired, type Session, type WaitOptions } from '../concurrency/session.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { combineAbortSignals } from '../signals.ts';
-import {
-  type KeyEventFilter,
-  waitForKeyEvent,
-  deleteIfUnchanged,
-  keyWithPrefix,
-  uniqueTimestampName,
-  retryWriteUntilAcked,
-  withAbortReason,
-} from './keys.ts';
+import { deleteIfUnchanged, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { Message } from './message.ts';
 import { responseRevision } from '../revision.ts';
+import { mayWriteHaveApplied } from '../retry.ts';
+import { type WatchedRange, waitForState } from '../range-follower.ts';
+import { isClusterOutageError, pauseBeforeRetry, retryDuringOutage } from '../outage.ts';
 
 /** An item returned by `Queue.take`. It goes back to the queue unless `done` is called. */
 export class TakenItem extends Message {
@@ -76,9 +71,14 @@ export abstract class QueueConsumer {
   async dequeue(options: WaitOptions = {}): Promise<Message> {
     validateOptions(options, waitOptionSchema, 'dequeue');
     for (;;) {
-      const kv = await withAbortReason(options.signal, () => this.#first(options, false));
+      const kv = await this.#first(options, false);
       // Do not pass the abort signal: once the item is deleted, the caller must receive it.
-      if (await deleteIfUnchanged(this.client, kv)) return new Message(kv.value, kv.modRevision);
+      const isRemoved = await deleteIfUnchanged(this.client, kv).catch(async (error: unknown) => {
+        if (!isClusterOutageError(error) || mayWriteHaveApplied(error)) throw error;
+        await pauseBeforeRetry('queue', error, options.signal);
+        return false;
+      });
+      if (isRemoved) return new Message(kv.value, kv.modRevision);
     }
   }
 
@@ -92,7 +92,7 @@ export abstract class QueueConsumer {
     validateOptions(options, waitOptionSchema, 'take');
     for (;;) {
       const { signal, release } = combineAbortSignals(options.signal, session.lost);
-      const kv = await withAbortReason(signal, () => this.#first({ signal }, true)).finally(release);
+      const kv = await this.#first({ signal }, true).finally(release);
       const name = kv.key.subarray(this.prefix.length);
       const [taken, taker] = [Buffer.concat([this.#taken, name]), Buffer.concat([this.#taker, name])];
       // Store a unique value with the claim, so that a retry can recognise that its earlier attempt succeeded although
@@ -106,7 +106,7 @@ export abstract class QueueConsumer {
           .else(op.get(taker))
           .commit()
           .catch(rethrowAsLeaseExpired);
-      const { succeeded, header, responses } = await retryWriteUntilAcked(move, session.lost);
+      const { succeeded, header, responses } = await retryDuringOutage('queue', move, session.lost);
       const found = succeeded ? undefined : responses[0]?.responseRange?.kvs[0];
       if (!succeeded && (found === undefined || utf8Text(found.value) !== mark)) continue;
       const mine = compare.createRevision(taker, '=', found?.createRevision ?? responseRevision({ header }));
@@ -122,7 +122,7 @@ export abstract class QueueConsumer {
           // attempt, whose response was lost, can have deleted the `taker` key.
           return outcome.succeeded || (again && !session.lost.aborted);
         };
-        if (!(await retryWriteUntilAcked(end, session.lost)))
+        if (!(await retryDuringOutage('queue', end, session.lost)))
           throw new LeaseExpiredError('the item went back to the queue: its session was lost');
       });
     }
@@ -137,18 +137,19 @@ export abstract class QueueConsumer {
     const aside = withTaken
       ? [this.#taken, this.#taker].map((key) => op.get(key, { prefix: true, keysOnly: true }))
       : [];
-    for (;;) {
-      const { responses, header } = await this.client
-        .txn()
-        .then(op.get(this.prefix, { prefix: true, sort: { by: this.#sort, order: 'ASCEND' }, limit: 1 }), ...aside)
-        .commit(options);
-      const [items = [], taken = [], takers = []] = responses.map((r) => r.responseRange?.kvs ?? []);
-      if (await this.#putBack(taken, takers)) continue;
-      if (items[0] !== undefined) return items[0];
-      const changes: KeyEventFilter[] = [{ key: this.prefix, prefix: true, type: 'put' }];
-      if (withTaken) changes.push({ key: this.#taker, prefix: true, type: 'delete' });
-      await waitForKeyEvent(this.client, changes, responseRevision({ header }), options);
-    }
+    const rereadOn: WatchedRange[] = [{ key: this.prefix, rangeEnd: prefixEnd(this.prefix), only: 'put' }];
+    if (withTaken) rereadOn.push({ key: this.#taker, rangeEnd: prefixEnd(this.#taker), only: 'delete' });
+    return waitForState<KeyValue>(this.client, { operation: 'queue', signal: options.signal }, async () => {
+      for (;;) {
+        const { responses, header } = await this.client
+          .txn()
+          .then(op.get(this.prefix, { prefix: true, sort: { by: this.#sort, order: 'ASCEND' }, limit: 1 }), ...aside)
+          .commit(options);
+        const [items = [], taken = [], takers = []] = responses.map((r) => r.responseRange?.kvs ?? []);
+        if (!(await this.#putBack(taken, takers)))
+          return items[0] === undefined ? { header, rereadOn } : { result: items[0] };
+      }
+    });
   }
 
   /** Requeues the items whose consumers have died. */

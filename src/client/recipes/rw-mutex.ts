@@ -9,7 +9,7 @@ import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { type Bytes, compare } from '../client.ts';
 import { checkSession, type Session, type WaitOptions } from '../concurrency/session.ts';
-import { isRetryableDeleteError, waitForEarlierWaiters, leaveLockQueue } from '../concurrency/wait-queue.ts';
+import { isRetryableDeleteError, leaveLockQueue, waitForTurn } from '../concurrency/wait-queue.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { LockKeyMonitor } from '../concurrency/lock-key-monitor.ts';
@@ -95,11 +95,8 @@ export class RWMutex {
         )) === undefined
       )
         key = keyWithPrefix(this.#prefix, kind + uniqueTimestampName());
-      await waitForEarlierWaiters(client, keyWithPrefix(this.#prefix, before), revision, { signal });
-      // This waiter's own key may have expired with its lease just before it reached the front of the queue. It then
-      // does not hold the lock.
-      if ((await client.getOne(key, { signal }))?.createRevision !== revision)
-        throw new LeaseExpiredError('session is expired');
+      const own = { key, revision, expiredMessage: 'session is expired' };
+      await waitForTurn(client, keyWithPrefix(this.#prefix, before), own, { signal });
       this.#held = new LockKeyMonitor(this.#session, key, revision);
     } catch (error) {
       await leaveLockQueue(this.#session, key);

@@ -7,15 +7,15 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { checkClient, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import { Session, type WaitOptions } from '../concurrency/session.ts';
-import { EtcdError } from '../errors.ts';
+import { EtcdError, isHistoryLost } from '../errors.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
-import { isClusterOutageError } from '../outage.ts';
+import { pauseBeforeRetry } from '../outage.ts';
 import { recreateKeyWhenDeleted } from './keep-key.ts';
 import { keyWithPrefix } from './keys.ts';
 import { responseRevision } from '../revision.ts';
 import type { View, ViewOptions } from '../view/view.ts';
-import { clientClock } from '../timers.ts';
-import { sleep } from '../../base/sleep.ts';
+import { decideRecovery } from '../retry.ts';
+import { reportRetry } from '../diagnostics.ts';
 
 /** How long an endpoint stays registered after its process crashes, in seconds. */
 const ttlSecondsDefault = 10;
@@ -82,11 +82,12 @@ export async function registerService(
   const stay = async (): Promise<void> => {
     while (!over.signal.aborted && !client.connection.closed) {
       await recreateKeyWhenDeleted(session, { key, value, revision }, over.signal);
+      if (!over.signal.aborted && !client.connection.closed) reportRetry('registerService', session.lost.reason);
       while (session.lost.aborted && !over.signal.aborted && !client.connection.closed) {
         try {
           session = await enter(over.signal);
-        } catch {
-          await sleep(clientClock, retryDelayMs, over.signal);
+        } catch (error) {
+          if (!over.signal.aborted) await pauseBeforeRetry('registerService', error, over.signal, retryDelayMs);
         }
       }
     }
@@ -134,7 +135,7 @@ async function* follow(
 ): AsyncGenerator<ServiceEndpoint[], void, void> {
   let refusal: Error | undefined;
   const onStale = (_: boolean, cause?: Error): void => {
-    if (!(cause instanceof EtcdError) || isClusterOutageError(cause)) return;
+    if (!(cause instanceof EtcdError) || isHistoryLost(cause) || decideRecovery(cause, 'stream') === 'retry') return;
     refusal = cause;
     view?.close();
   };
@@ -143,7 +144,7 @@ async function* follow(
   });
   if (view === undefined) return;
   try {
-    const changes = view[Symbol.asyncIterator]();
+    const changes = view.changes();
     do yield listEndpoints(view);
     while ((await changes.next()).done !== true && !signal.aborted);
     if (refusal !== undefined) throw refusal;
@@ -156,6 +157,8 @@ async function* follow(
 export interface Service {
   /** The registered endpoints, sorted by address. During an outage, the last known ones. */
   readonly endpoints: readonly ServiceEndpoint[];
+  /** Whether `endpoints` may be out of date, as `View.stale` is. Always set by `discoverService`. */
+  readonly stale?: boolean;
   /** Returns the next endpoint in round-robin order, or undefined if there is none. */
   pick(): ServiceEndpoint | undefined;
   /** Stops watching for changes. */
@@ -179,6 +182,9 @@ export async function discoverService(client: Client, service: string, options: 
   return {
     get endpoints() {
       return current();
+    },
+    get stale() {
+      return view.stale;
     },
     pick: () => current()[picks++ % current().length],
     close: () => view.close(),

@@ -1,8 +1,9 @@
 /** The retry loop of recipes that continue with a new session after losing one. */
 import type { Client } from '../client.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { isClusterOutageError, sleepBeforeOutageRetry } from '../outage.ts';
+import { isClusterOutageError, pauseBeforeRetry } from '../outage.ts';
 import { Session } from '../concurrency/session.ts';
+import { reportRetry } from '../diagnostics.ts';
 
 const ttlSecondsDefault = 10;
 /** Timeout for revoking a session's lease, ms. If revoking fails, the lease is left to expire. */
@@ -25,6 +26,7 @@ export type SessionLoopOutcome = 'done' | 'again' | { readonly error: unknown };
  */
 export async function runSessionLoop(
   client: Client,
+  operation: string,
   options: SessionLoopOptions,
   work: (session: Session) => Promise<SessionLoopOutcome>,
 ): Promise<void> {
@@ -38,10 +40,11 @@ export async function runSessionLoop(
     } catch (error) {
       if (isStopped()) return;
       if (!isClusterOutageError(error) && !(error instanceof LeaseExpiredError)) throw error;
-      await sleepBeforeOutageRetry(signal);
+      await pauseBeforeRetry(operation, error, signal);
       continue;
     }
     if (outcome === 'done') return;
     if (outcome !== 'again') throw outcome.error;
+    if (!isStopped()) reportRetry(operation, new LeaseExpiredError('the session or its key was lost'));
   }
 }

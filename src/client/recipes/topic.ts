@@ -11,6 +11,7 @@ import {
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
   type RangeResponse,
+  type ResponseHeader,
 } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import * as rpc from '../../api/gen/methods.ts';
@@ -19,15 +20,17 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, checkClient, checkTtl, compare, op, type Bytes, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import type { WaitOptions } from '../concurrency/session.ts';
-import { WatchCanceledError } from '../errors.ts';
+import { isHistoryLost } from '../errors.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
-import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName, retryWriteUntilAcked } from './keys.ts';
+import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { Message } from './message.ts';
-import { retryWhileUnreachable, isUnreachableError, sleepBeforeOutageRetry } from '../outage.ts';
+import { retryDuringOutage } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
+import { RangeFollower } from '../range-follower.ts';
 
 /** Messages that `trim` deletes in one transaction; members accept 128 operations by default. */
 const trimBatch = 100;
+const supersededMessage = 'another process has subscribed under this name, or the subscription was deleted';
 
 /** The options of `Topic.subscribe`. */
 export interface SubscribeOptions extends WaitOptions {
@@ -92,38 +95,24 @@ export class Topic {
   }
 
   async *#follow(subscriber: string, from: 'now' | 'oldest', signal: AbortSignal): AsyncGenerator<Message, void, void> {
-    const stopped = (): boolean => signal.aborted;
-    let position: SubscriberPosition | undefined;
-    while (!stopped()) {
-      try {
-        position ??= await this.#position(subscriber, from, signal);
-        const watcher = this.#client.watch(this.#messages, {
-          prefix: true,
-          startRevision: position.revision + 1,
-          noDelete: true,
-          signal,
-        });
-        for await (const { events } of watcher)
-          yield* deliver(
-            events.map(({ kv }) => kv),
-            position,
-            signal,
-          );
-        return;
-      } catch (error) {
-        if (stopped()) return;
-        if (position !== undefined && isUnreachableError(error)) {
-          await sleepBeforeOutageRetry(signal);
-          continue;
-        }
-        if (!(error instanceof WatchCanceledError) || error.compactRevision === 0) throw error;
-      }
-      if (position === undefined) continue;
-      // The subscriber's position has been compacted. Read the stored messages instead, then resume watching from the
-      // revision of that read.
-      const kept = await this.#kept(position.revision, signal);
-      yield* deliver(kept.kvs, position, signal);
-      position.revision = kept.header?.revision ?? position.revision;
+    const watch = { key: this.#messages, rangeEnd: prefixEnd(this.#messages), only: 'put' } as const;
+    try {
+      const position = await this.#position(subscriber, from, signal);
+      const follower = new RangeFollower(this.#client, {
+        operation: 'subscribe',
+        signal,
+        from: { header: { revision: position.revision }, watch },
+        read: async (cause) => {
+          const header = await position.reload();
+          // Replay the history from the position if the store still has it, since that needs less memory.
+          if (!isHistoryLost(cause)) return { header: { ...header, revision: position.revision }, kvs: [], watch };
+          return { ...(await this.#kept(position.revision, signal)), watch };
+        },
+      });
+      for await (const step of follower)
+        yield* deliver('state' in step ? step.state.kvs : step.batch.events.map(({ kv }) => kv), position, signal);
+    } catch (error) {
+      if (!signal.aborted) throw error;
     }
   }
 
@@ -160,7 +149,7 @@ export class Topic {
   #kept(revision: number, signal: AbortSignal | undefined): Promise<RangeResponse> {
     const sort = { sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.MOD };
     const range = { key: this.#messages, rangeEnd: prefixEnd(this.#messages), minModRevision: revision + 1, ...sort };
-    return retryWhileUnreachable(() => this.#client.call(rpc.KV.range, range, { signal }), signal);
+    return this.#client.call(rpc.KV.range, range, { signal });
   }
 
   /**
@@ -228,14 +217,25 @@ class SubscriberPosition {
       const now = responses[0]?.responseRange?.kvs[0];
       return again && now !== undefined && utf8Text(now.value) === value ? now.modRevision : undefined;
     };
-    const written = await retryWriteUntilAcked(send, this.#signal);
+    const written = await retryDuringOutage('subscribe', send, this.#signal);
     if (written !== undefined) this.#written = written;
     return written !== undefined;
   }
 
   async move(revision: number): Promise<void> {
-    if (!(await retryWhileUnreachable(() => this.write(revision), this.#signal)))
-      throw new SupersededError('another process has subscribed under this name, or the subscription was deleted');
+    if (!(await this.write(revision))) throw new SupersededError(supersededMessage);
     this.revision = revision;
+  }
+
+  /** Returns to the stored position, which is an earlier one after a restore. */
+  async reload(): Promise<ResponseHeader> {
+    const {
+      kvs: [stored],
+      header,
+    } = await this.#client.get(this.#key, { signal: this.#signal });
+    if (stored === undefined || stored.modRevision > this.#written) throw new SupersededError(supersededMessage);
+    this.#written = stored.modRevision;
+    this.revision = Number(utf8Text(stored.value));
+    return header;
   }
 }

@@ -5,8 +5,10 @@ import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-o
 import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { allowManyAbortListeners, combineAbortSignals } from '../signals.ts';
 import { ViewContents, type KeyChange, type ViewKeyUpdate } from './contents.ts';
-import { ViewSynchronizer, type KeyRange, type ViewSource } from './synchronizer.ts';
+import { ViewSynchronizer } from './synchronizer.ts';
 import { type InvalidValueError, type ParseValue, createSchemaParser, type StandardSchema } from './parse.ts';
+import type { FollowSource, RangeState } from '../range-follower.ts';
+import type { KeyRange } from '../pages.ts';
 
 /** The options of `Client.view`. Without `schema` or `parse`, values are strings. */
 export interface ViewOptions<T> {
@@ -51,7 +53,7 @@ export interface ViewChange<T> {
  *
  *   const limits = await client.view('limits/', { schema: z.object({ max: z.number() }) });
  *   limits.get('limits/uploads')?.max;
- *   for await (const { changes } of limits) show(changes);
+ *   for await (const { changes } of limits.changes()) show(changes);
  */
 export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<ViewChange<T>> {
   readonly #options: ViewOptions<T>;
@@ -68,7 +70,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
   #isLoaded = false;
   #stale = false;
 
-  private constructor(source: ViewSource, range: KeyRange, options: ViewOptions<T>) {
+  private constructor(source: FollowSource, range: KeyRange, options: ViewOptions<T>) {
     const { schema, parse = (text) => text as T } = options;
     this.#options = options;
     this.#contents = new ViewContents(schema === undefined ? parse : createSchemaParser(schema));
@@ -84,13 +86,14 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
   }
 
   /** Called by `Client.view`. @internal */
-  static async open<T>(source: ViewSource, range: KeyRange, options: ViewOptions<T>): Promise<View<T>> {
+  static async open<T>(source: FollowSource, range: KeyRange, options: ViewOptions<T>): Promise<View<T>> {
     validateOptions(options, knownOptions, 'view');
     if (options.schema !== undefined && options.parse !== undefined)
       throw new TypeError('give a view either a schema or a parse function, not both');
     const view = new View(source, range, options);
+    let loaded: RangeState;
     try {
-      await view.#synchronizer.load();
+      loaded = await view.#synchronizer.load();
       options.signal?.throwIfAborted();
     } catch (error) {
       view.close();
@@ -98,7 +101,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
       throw error;
     }
     view.#isLoaded = true;
-    void view.#synchronizer.follow().then(() => view.close());
+    void view.#synchronizer.follow(loaded).then(() => view.close());
     return view;
   }
 
@@ -164,7 +167,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
    * Yields changes from now on, until the view is closed. Changes that arrive while the loop's body runs are merged
    * into one, so a slow loop needs no more memory than the view. Leaving the loop does not close the view.
    */
-  [Symbol.asyncIterator](): AsyncGenerator<ViewChange<T>, void, void> {
+  changes(): AsyncGenerator<ViewChange<T>, void, void> {
     const pending = new Map<string, KeyChange<T>>();
     const merge = (changes: readonly KeyChange<T>[]): void => {
       for (const change of changes) {
@@ -178,6 +181,11 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
       left.addEventListener('abort', () => this.#subscribers.delete(merge));
       return this.#drain(pending, left);
     });
+  }
+
+  /** The same as `changes`, which TypeScript 5 needs in a program that also iterates over the keys. */
+  [Symbol.asyncIterator](): AsyncGenerator<ViewChange<T>, void, void> {
+    return this.changes();
   }
 
   /** Stops updating the view. The values remain readable. */

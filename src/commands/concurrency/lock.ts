@@ -6,31 +6,41 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { runChildCommand } from '../process/child.ts';
 import { writeStderr } from '../process/output.ts';
 import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
-import { exitOnHangup, createStopSignal, timerMsMax } from '../process/signals.ts';
+import { exitOnHangup, createStopSignal } from '../process/signals.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { bytesToArgument, quote, argumentToBytes } from '../../base/text/quote.ts';
 import { holdLockUntilStopped } from './hold.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import {
+  connectDespiteOutage,
+  firstCheckMsMin,
+  noAnswerError,
+  startWaitLimit,
+  type WaitLimit,
+} from '../cli/wait-limit.ts';
+import { retryDuringOutage } from '../../client/outage.ts';
+import { waiterKeyDeleteTimeoutMs } from '../../client/concurrency/wait-queue.ts';
 
-/** Waits for the lock as long as the flags allow. @throws CommandError if it is still held then */
-async function acquireLock(
-  { flags }: CommandInvocation<{ timeout: 'duration'; try: 'bool' }>,
-  mutex: Mutex,
-  stop: AbortSignal,
-): Promise<void> {
-  const own = (name: 'timeout' | 'try'): boolean => flags.has(name) && flags.given(name);
-  const limitMs = own('timeout') ? flags.duration('timeout') : Infinity;
-  if ((own('try') && flags.bool('try')) || limitMs <= 0) {
-    if (await mutex.tryLock({ signal: stop })) return;
-    throw new CommandError(ExitCode.Error, 'the lock is held by another client', { reason: 'lockHeld' });
-  }
-  if (limitMs === Infinity) return mutex.lock({ signal: stop });
-  const late = AbortSignal.timeout(Math.min(limitMs, timerMsMax));
+/** Connects and creates a session. @throws the reason of `noAnswer` */
+async function openSession(
+  inv: Pick<CommandInvocation, 'client'>,
+  ttlSeconds: number,
+  { ms, noAnswer }: WaitLimit,
+): Promise<Session> {
+  if (ms === Infinity) return Session.create(await inv.client(), { ttlSeconds });
+  const client = await connectDespiteOutage(inv, noAnswer);
+  return retryDuringOutage('lock', () => Session.create(client, { ttlSeconds, signal: noAnswer }), noAnswer);
+}
+
+/** Waits for the lock until the limit. @throws CommandError if it is still held then */
+async function acquireLock(mutex: Mutex, { ms, late, noAnswer }: WaitLimit, stop: AbortSignal): Promise<void> {
   try {
+    if (ms < firstCheckMsMin && (await mutex.tryLock({ signal: AbortSignal.any([stop, noAnswer]) }))) return;
+    if (ms <= 0) throw new CommandError(ExitCode.Error, 'the lock is held by another client', { reason: 'lockHeld' });
     await mutex.lock({ signal: AbortSignal.any([stop, late]) });
   } catch (error) {
-    if (!late.aborted || stop.aborted) throw error;
-    throw new CommandError(ExitCode.Error, `the lock was held by another client for ${limitMs / 1000} s`, {
+    if (error !== late.reason) throw error;
+    throw new CommandError(ExitCode.Error, `the lock was held by another client for ${ms / 1000} s`, {
       reason: 'lockTimedOut',
     });
   }
@@ -66,7 +76,7 @@ export const lockCommand = defineCommand({
       name: 'timeout',
       type: 'duration',
       value: 'TIME',
-      usage: 'wait for the lock at most this long, such as 30s',
+      usage: 'wait for the lock at most this long, including the time to connect, such as 30s',
       tsetcdOnly: true,
     },
     { name: 'try', type: 'bool', usage: 'fail immediately if the lock is held', tsetcdOnly: true },
@@ -82,17 +92,21 @@ export const lockCommand = defineCommand({
     const [name, ...words] = inv.args;
     if (name === undefined) throw badArgsError('lock takes a lock name argument and an optional command to execute');
     exitOnHangup();
-    const client = await inv.client();
+    inv.readEnvironment();
+    const { flags } = inv;
+    const timeoutMs = inv.isTsetcd && flags.given('timeout') ? flags.duration('timeout') : Infinity;
+    const limit = startWaitLimit(inv, inv.isTsetcd && flags.bool('try') ? 0 : timeoutMs);
     let running = false;
     let stop: AbortSignal | undefined;
     try {
-      const session = await Session.create(client, { ttlSeconds: inv.flags.int('ttl') });
+      const session = await openSession(inv, flags.int('ttl'), limit);
       stop = createStopSignal(() => running);
       const mutex = new Mutex(session, argumentToBytes(name));
       try {
-        await acquireLock(inv, mutex, stop);
+        await acquireLock(mutex, limit, stop);
       } catch (error) {
-        if (error instanceof OperationError) await session.close().catch(() => undefined);
+        if (error instanceof OperationError)
+          await session.close({ timeoutMs: waiterKeyDeleteTimeoutMs }).catch(() => undefined);
         throw error;
       }
       if (words.length > 0) {
@@ -117,7 +131,7 @@ export const lockCommand = defineCommand({
       await mutex.unlock();
       return;
     } catch (error) {
-      throw waitErrorToCommandError(error, stop);
+      throw error === limit.noAnswer.reason ? noAnswerError() : waitErrorToCommandError(error, stop);
     }
   },
 });

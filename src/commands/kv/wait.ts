@@ -1,13 +1,12 @@
-import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes } from '../../base/bytes.ts';
-import { WatchCanceledError } from '../../client/errors.ts';
-import type { Watcher } from '../../client/watch.ts';
-import { rpcErrorToCommandError } from '../cli/rpc-failure.ts';
+import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { timerMsMax } from '../process/signals.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
+import { connectDespiteOutage, noAnswerError, startWaitLimit } from '../cli/wait-limit.ts';
+import { followKey } from '../../client/range-follower.ts';
+import { writeStderr } from '../process/output.ts';
 
 export const waitCommand = defineCommand({
   name: 'wait',
@@ -17,6 +16,7 @@ export const waitCommand = defineCommand({
   summary: 'Wait until a key exists, has a value or is deleted',
   about: [
     'Exits as soon as the key exists, has the given value, or is deleted; immediately if that is already true. Exits with status 1 on timeout.',
+    'It keeps waiting while the cluster is starting, unreachable or being restored.',
   ],
   examples: [
     { command: 'wait jobs/import/done --for=10m', about: 'until the key exists' },
@@ -46,37 +46,28 @@ export const waitCommand = defineCommand({
       return kv !== undefined && (value === undefined || equalBytes(kv.value, value));
     };
     const limitMs = flags.given('for') ? flags.duration('for') : Infinity;
-    const client = await inv.client();
-    let watcher: Watcher | undefined;
-    let isLate = limitMs <= 0;
-    const stop = (): void => {
-      isLate = true;
-      watcher?.cancel();
-    };
-    const timer = limitMs === Infinity || isLate ? undefined : setTimeout(stop, Math.min(limitMs, timerMsMax));
+    inv.readEnvironment();
+    const { late, noAnswer } = startWaitLimit(inv, limitMs);
+    const stop = new AbortController();
+    let hasRead = false;
+    noAnswer.addEventListener('abort', () => stop.abort());
+    late.addEventListener('abort', () => hasRead && stop.abort());
+    const notice = setTimeout(() => writeStderr('no member has answered yet; still waiting\n'), inv.commandTimeoutMs);
     try {
-      for (;;) {
-        const { kvs, header } = await inv.call(KV.range, { key });
-        if (isSo(kvs[0])) return;
-        if (isLate) break;
-        watcher = client.watchRange(
-          { key, rangeEnd: new Uint8Array(0) },
-          { startRevision: (header?.revision ?? 0) + 1 },
-        );
-        try {
-          for await (const { events } of watcher)
-            if (events.some(({ type, kv }) => isSo(type === 1 ? undefined : kv))) return;
-          break;
-        } catch (error) {
-          // The history was compacted while disconnected, so read the key again.
-          if (!(error instanceof WatchCanceledError) || error.compactRevision === 0)
-            throw rpcErrorToCommandError(error);
-        }
+      const client = await connectDespiteOutage(inv, noAnswer);
+      const options = { operation: 'wait', signal: stop.signal, retries: 'outages', replays: true } as const;
+      for await (const kv of followKey(client, { key }, options)) {
+        hasRead = true;
+        clearTimeout(notice);
+        if (isSo(kv)) return;
+        if (late.aborted) break;
       }
+    } catch (error) {
+      if (!noAnswer.aborted) throw waitErrorToCommandError(error, undefined);
     } finally {
-      clearTimeout(timer);
-      watcher?.cancel();
+      clearTimeout(notice);
     }
+    if (!hasRead) throw noAnswerError();
     throw new CommandError(
       ExitCode.Error,
       `${quote(name)} did not reach the expected state within ${limitMs / 1000} s`,

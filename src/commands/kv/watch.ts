@@ -19,6 +19,8 @@ import { formatIsoTime, RevisionInfoFetcher } from './revision-info.ts';
 import { parseInteractiveWatchArgs, parseWatchArgs, parseWatchRange, type WatchArgs } from './watch-request.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
+import { waitAtMost } from '../../client/timers.ts';
+import { firstCheckMsMin } from '../cli/wait-limit.ts';
 
 /** Runs the command for one event; returns etcdctl's exit code when it fails. */
 async function execForEvent(
@@ -147,8 +149,11 @@ async function followWatch(
     enough.forMs <= 0
       ? undefined
       : setTimeout(() => {
-          late = true;
-          watcher.cancel();
+          const end = (): void => {
+            late = true;
+            watcher.cancel();
+          };
+          waitAtMost(Math.max(0, firstCheckMsMin - enough.forMs), watcher.ready).then(end, () => undefined);
         }, enough.forMs);
   // In `tsetcd shell`, Ctrl-C ends the watch, not the shell.
   const stop = inv.program.shell === undefined ? undefined : createStopSignal();

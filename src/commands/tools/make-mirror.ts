@@ -2,7 +2,7 @@ import { Cluster, KV } from '../../api/gen/methods.ts';
 import type { RequestOp } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { errors, RpcError } from '../../api/status.ts';
-import { hasPrefix, keyAfter } from '../../base/bytes.ts';
+import { hasPrefix } from '../../base/bytes.ts';
 import { Client } from '../../client/client.ts';
 import { WatchCanceledError } from '../../client/errors.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -17,9 +17,11 @@ import { type KeyRange, prefixRange } from '../kv/key-range.ts';
 import { quote, argumentToBytes } from '../../base/text/quote.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
+import { readPages } from '../../client/pages.ts';
+import { retryDuringOutage } from '../../client/outage.ts';
+import { WatchClient } from '../../client/watch.ts';
+import type { StorePosition } from '../../client/watch-continuity.ts';
 
-/** Keys per read during the initial copy. */
-const pageKeys = 1000;
 /** Interval at which the number of copied keys is printed, ms. */
 const reportMs = 30_000;
 
@@ -35,7 +37,7 @@ async function connectDestination(inv: CommandInvocation<MirrorFlags>, endpoint:
   const user = flags.string('dest-user');
   const login = user === '' ? {} : await resolveUserAndPassword(user, flags.string('dest-password'));
   const { username: _u, password: _p, token: _t, ...source } = await clientOptionsFromFlags(flags);
-  const client = new Client({ ...source, endpoints: [endpoint], tls, ...login });
+  const client = new Client({ ...source, endpoints: inv.isTsetcd ? endpoint.split(',') : [endpoint], tls, ...login });
   try {
     if (user !== '') await client.connection.login(flags.duration('dial-timeout'));
   } catch (error) {
@@ -63,6 +65,8 @@ class Mirror {
   copied = 0;
   /** Called after each copied key. */
   onCopied: (copied: number) => void = () => undefined;
+  /** Whether to wait out a failure of either cluster, and to detect a restore of the source. etcdctl does neither. */
+  recovers = true;
   readonly #source: Client;
   readonly #target: Client;
   readonly #prefix: Uint8Array;
@@ -83,32 +87,39 @@ class Mirror {
     return prefixRange(this.#prefix);
   }
 
-  /** Copies everything at one revision, and resolves with that revision. */
-  async base(): Promise<number> {
-    const { rangeEnd } = this.#range;
-    let { key } = this.#range;
-    let revision = 0;
-    for (;;) {
-      const page = await this.#source.call(KV.range, { key, rangeEnd, limit: pageKeys, revision });
-      if (revision === 0) revision = page.header?.revision ?? 0;
-      for (const kv of page.kvs) {
-        await this.#target.call(KV.put, { key: this.#keyAt(kv.key), value: kv.value });
-        this.onCopied(++this.copied);
-      }
-      const last = page.kvs.at(-1);
-      if (!page.more || last === undefined) return revision;
-      key = keyAfter(last.key);
-    }
+  /** Sends a call. The mirror's writes are idempotent, and it has only one in progress, so they can be repeated too. */
+  #send<T>(call: () => Promise<T>): Promise<T> {
+    return this.recovers ? retryDuringOutage('make-mirror', call) : call();
   }
 
-  /** Copies changes, one revision after the other, until the watch ends. */
-  async changes(from: number, opsMax: number): Promise<void> {
-    const watcher = this.#source.watchRange(this.#range, { startRevision: from });
+  /** Copies everything at one revision, and resolves with that position. */
+  async base(): Promise<StorePosition> {
+    let position = { revision: 0 };
+    const call: Client['call'] = (method, request) => this.#send(() => this.#source.call(method, request));
+    for await (const { kvs, header } of readPages({ call }, this.#range)) {
+      position = header;
+      for (const kv of kvs) {
+        await this.#send(() => this.#target.call(KV.put, { key: this.#keyAt(kv.key), value: kv.value }));
+        this.onCopied(++this.copied);
+      }
+    }
+    return position;
+  }
+
+  /** Copies the changes after a base, or from a revision on, until the watch ends. */
+  async changes(from: StorePosition | number, opsMax: number): Promise<void> {
+    const watches = new WatchClient(this.#source.connection);
+    watches.checksContinuity = this.recovers;
+    const watcher = watches.watch({
+      ...this.#range,
+      startRevision: typeof from === 'number' ? from : from.revision + 1,
+    });
+    if (typeof from !== 'number') watcher.observe(from);
     for await (const batch of watcher) {
       let ops: MessageInit<RequestOp>[] = [];
       let revision = 0;
       const commit = async (): Promise<void> => {
-        if (ops.length > 0) await this.#target.call(KV.txn, { success: ops });
+        if (ops.length > 0) await this.#send(() => this.#target.call(KV.txn, { success: ops }));
         ops = [];
       };
       for (const { kv, type } of batch.events) {
@@ -180,6 +191,7 @@ export const makeMirrorCommand = defineCommand({
   about: [
     'Copies the keys of this cluster, or those with a prefix, to another one, then follows their changes until interrupted.',
     'With --rev there is no initial copy: only changes from that revision on are mirrored. The number of copied keys is printed every 30 seconds.',
+    'The destination may be a comma-separated list of endpoints. The mirror waits while either cluster is down, and exits with status 1 if the source is restored from a backup or compacts changes that were not mirrored yet.',
   ],
   examples: [
     { command: 'make-mirror --prefix=config/ 10.0.0.9:2379', about: 'one prefix, under the same name' },
@@ -209,11 +221,12 @@ export const makeMirrorCommand = defineCommand({
         'mirrorLoop',
       );
     const mirror = new Mirror(source, target, prefix, newPrefix);
+    mirror.recovers = inv.isTsetcd;
     const report = setInterval(() => writeStdout(`${mirror.copied}\n`), reportMs);
     const meter = await startProgressIndicator(inv, 'make-mirror', (n) => pluralizeCount(Math.round(n), 'key'));
     mirror.onCopied = (copied) => meter.update(copied, 0);
     try {
-      const from = rev > 1 ? rev : (await mirror.base()) + 1;
+      const from = rev > 1 ? rev : await mirror.base();
       await mirror.changes(from, flags.int('max-txn-ops'));
       throw new CommandError(ExitCode.Error, 'mirroring stopped, because the source cluster ended the watch');
     } catch (error) {

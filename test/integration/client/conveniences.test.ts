@@ -1,4 +1,4 @@
-// update, listJson, op.putJson, discoverService and the diagnostics channels.
+// update, updateJson, pages, listJson, op.putJson, discoverService and the diagnostics channels.
 import { subscribe, tracingChannel, unsubscribe } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import {
@@ -10,6 +10,9 @@ import {
   op,
   registerService,
   rpc,
+  type BackgroundRetry,
+  runAsLeader,
+  withNamespace,
 } from '../../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { until } from '../../support/wait.mjs';
@@ -98,4 +101,73 @@ it('publishes connection changes, also of a client that only watches', async () 
   await cluster.start('m1');
   await until(() => states.length === 3);
   expect(states).toEqual(['connected', 'disconnected', 'connected']);
+});
+
+it('update keeps a binary value intact, or refuses to change it', async () => {
+  const bytes = Buffer.from([0xff, 0xfe, 1]);
+  await client.put('a', bytes);
+  await client.update('a', (old = '') => old);
+  await expect(client.update('a', (old) => `${old}x`)).rejects.toThrow(TypeError);
+  expect(await client.getBytes('a')).toEqual(bytes);
+});
+
+it('updateJson loses no concurrent change, and can skip the write or delete the key', async () => {
+  await Promise.all([1, 2, 3].map((n) => client.updateJson<number>('a', (old = 0) => old + n)));
+  expect(await client.updateJson('a', (_, { skip }) => skip)).toBe(6);
+  await expect(client.updateJson('a', () => undefined)).rejects.toThrow(TypeError);
+  expect(await client.getOne('a')).toMatchObject({ version: 3 });
+  expect(await client.updateJson('a', (_, { remove }) => remove)).toBeUndefined();
+  expect(await client.getOne('a')).toBeUndefined();
+});
+
+it('pages shows one revision although the prefix changes', async () => {
+  for (const key of ['p/a', 'p/b', 'p/c', 'q']) await client.put(key, '');
+  const seen: string[] = [];
+  for await (const { kvs, header } of client.pages('p/', { pageSize: 2 })) {
+    seen.push(`${kvs.map(({ key }) => String(key)).join()} at ${header.revision}`);
+    await client.delete('p/c');
+  }
+  expect(seen).toEqual(['p/a,p/b at 5', 'p/c at 5']);
+  expect(() => client.pages('p/', { pageSize: 0 })).toThrow(TypeError);
+});
+
+it('a namespace with closeParent: false closes only itself', async () => {
+  const inside = withNamespace(client, 'n/', { closeParent: false });
+  const view = await inside.view('');
+  await inside.put('a', '1');
+  inside.close();
+  await until('the view to close', () => view.stale);
+  await expect(inside.get('a')).rejects.toMatchObject({ reason: 'clientClosed' });
+  expect(await client.getText('n/a')).toBe('1');
+});
+
+it('background retries are published with their reasons', async () => {
+  const seen = new Set<string>();
+  const record = (retry: unknown): unknown =>
+    seen.add(`${(retry as BackgroundRetry).operation} ${(retry as BackgroundRetry).reason}`);
+  subscribe('tsetcd.retry', record);
+  onTestFinished(() => void unsubscribe('tsetcd.retry', record));
+  let lookups = 0;
+  const password = (): Promise<string> => (lookups++ === 0 ? Promise.reject(new Error('busy')) : Promise.resolve('pw'));
+  await runAsLeader(cluster.connect({ username: 'app', password }), 'job', () => undefined);
+  await registerService(client, 'web', 'a:1');
+  await client.watch('a').ready;
+  await cluster.dropConnections();
+  await expect
+    .poll(() => [...seen])
+    .toEqual(
+      expect.arrayContaining(['runAsLeader passwordFailed', 'watch connectionLost', 'keepLease connectionLost']),
+    );
+});
+
+it('a quiet watch resumes after a compaction, and does not deliver the progress that it asked for', async () => {
+  const watcher = client.watch('quiet');
+  await watcher.ready;
+  await client.put('other', '1');
+  const { header } = await client.put('other', '2');
+  await until('a progress notification', () => watcher.nextRevision > header.revision);
+  await cluster.compact();
+  await cluster.dropConnections();
+  await client.put('quiet', '1');
+  expect((await watcher[Symbol.asyncIterator]().next()).value?.events).toHaveLength(1);
 });

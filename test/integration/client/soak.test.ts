@@ -121,6 +121,16 @@ const uses: Readonly<Record<string, (use: Use) => unknown>> = {
     const mutex = new Mutex(session, 'm');
     if (await mutex.tryLock({ signal })) await mutex.unlock();
   },
+  'Semaphore.lock Semaphore.tryLock Semaphore.unlock Semaphore.isOwner': async ({ session, signal }) => {
+    const permit = new library.Semaphore(session, 'permits', 2);
+    permit.isOwner();
+    await permit.tryLock({ signal });
+    return held(permit, permit.lock({ signal }));
+  },
+  'Client.updateJson Client.pages': async ({ client, signal, name }) => {
+    await client.updateJson(`json/${name}`, () => 1, { signal });
+    return first(client.pages('json/', { signal }));
+  },
   withLock: ({ client, signal }) => library.withLock(client, 'm', (lock) => void lock.lost, { signal }),
   'RWMutex.lock RWMutex.unlock RWMutex.isOwner': ({ session, signal }) => {
     const mutex = new RWMutex(session, 'rw');

@@ -499,7 +499,15 @@ describe('a member that does not serve', () => {
     expect(calls()).toContain('a Put');
   });
 
-  it('keeps a write, which must not be applied twice', async () => {
+  it('fails its write within 5 s, without repeating it', async () => {
+    answers = [never, silentProbe(), {}, silentProbe(4100)];
+    const writing = failure(put());
+    await vi.advanceTimersByTimeAsync(4500);
+    expect(await writing).toMatchObject({ reason: 'timeout', unsent: false });
+    expect(calls()).toEqual(['a Put']);
+  });
+
+  it('keeps a write if it serves the second probe', async () => {
     answers = [at(9000, { late: true }), silentProbe()];
     const writing = put();
     await vi.advanceTimersByTimeAsync(9000);

@@ -433,7 +433,7 @@ describe('what is owned', () => {
     await own(k);
     await until('the watch', () => spy.watches?.onEnd !== undefined);
     spy.watches?.onEnd?.(errors.permissionDenied);
-    expect(client.connection.ownedKeys).toBe(0);
+    await until('the key to be forgotten', () => client.connection.ownedKeys === 0);
     spy.watches?.cancel();
   });
 });

@@ -9,7 +9,6 @@ import {
   type Client,
 } from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/own-member.ts';
-import { until } from '../../../support/wait.mjs';
 
 let client: Client;
 memberForEach((member) => (client = member.client));
@@ -92,21 +91,6 @@ describe('priority queue', () => {
     expect((await queue.dequeue()).text).toBe('first');
     await session.close();
   });
-});
-
-it('an item that appeared while the revision was compacted is found', async () => {
-  const { waitForKeyEvent } = await import('../../../../src/client/recipes/keys.ts');
-  const revision = (await client.put('a', '1')).header?.revision ?? 0;
-  await client.put('a', '2');
-  await client.put('a', '3');
-  await client.compact(revision + 2);
-  await until('the compaction', async () =>
-    client.get('a', { revision }).then(
-      () => false,
-      () => true,
-    ),
-  );
-  await waitForKeyEvent(client, [{ key: Buffer.from('a'), type: 'put' }], revision);
 });
 
 it('two who take at once have an item each', async () => {

@@ -7,6 +7,7 @@ import { Client } from '../../../../src/client/client.ts';
 import { LockKeyMonitor } from '../../../../src/client/concurrency/lock-key-monitor.ts';
 import type { Session } from '../../../../src/client/concurrency/session.ts';
 import { ScriptLayer } from '../script-layer.ts';
+import { errors, RpcError } from '../../../../src/api/status.ts';
 
 let script: ScriptLayer<WatchRequest, WatchResponse>;
 let session: AbortController;
@@ -14,7 +15,7 @@ let held: LockKeyMonitor;
 const key = Buffer.from('k');
 const answer = (message: MessageInit<WatchResponse>): void =>
   script.last.answer(WatchResponse.decode(WatchResponse.encode(message)));
-const settled = (): Promise<unknown> => vi.advanceTimersByTimeAsync(1);
+const settled = (): Promise<unknown> => vi.advanceTimersByTimeAsync(500);
 const compacted = async (): Promise<void> => {
   answer({ watchId: 0, canceled: true, compactRevision: 20 });
   await settled();
@@ -89,8 +90,8 @@ it('after a compaction the key is looked up, and watched from there on', async (
     31,
   ]);
   answer({ header: { revision: 31 }, watchId: 0, created: true });
-  // No answer: the watch asks once more.
-  script.answers.push(new Error('away'));
+  // No answer: the key is read once more.
+  script.answers.push(new RpcError(errors.timeout), { header: { revision: 30 }, kvs: [{ key, createRevision: 7 }] });
   await compacted();
   expect([lost.aborted, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([false, 31]);
   answer({ header: { revision: 31 }, watchId: 0, created: true });

@@ -51,6 +51,7 @@ describe('a subscriber', () => {
     // Written by nobody else since; then what is kept behind it: one message.
     script.answers.push(
       written(13),
+      { header: { revision: 30 }, kvs: [{ value: b('12'), modRevision: 13 }] },
       { header: { revision: 30 }, kvs: [{ value: b('kept'), modRevision: 20 }] },
       written(31),
     );
@@ -63,11 +64,11 @@ describe('a subscriber', () => {
     await new Promise((resolve) => setImmediate(resolve));
     answer({ canceled: true, compactRevision: 25 });
     expect((await second).value).toMatchObject({ text: 'kept', revision: 20 });
-    expect(script.called[3]?.request).toMatchObject({ minModRevision: 13, sortOrder: 1, sortTarget: 3 });
+    expect(script.called[4]?.request).toMatchObject({ minModRevision: 13, sortOrder: 1, sortTarget: 3 });
     const third = news.next();
     // Behind all that there was when it looked.
     expect(await watched(2)).toBe(31);
-    expect(script.called[4]?.request).toMatchObject({
+    expect(script.called[5]?.request).toMatchObject({
       compare: [{ modRevision: 13 }],
       success: [{ requestPut: { value: b('20') } }],
     });

@@ -1,0 +1,35 @@
+/**
+ * A lock with several holders: the oldest keys of its queue. A key is named `NAME/permit-RANDOM/LEASE`, so that one
+ * session can hold several permits.
+ */
+import { randomBytes } from 'node:crypto';
+import { utf8Bytes } from '../../base/bytes.ts';
+import { type Bytes, toBytes } from '../client.ts';
+import { Mutex } from './mutex.ts';
+import { checkSession, type Session } from './session.ts';
+import { lockWaiterKey } from './wait-queue.ts';
+
+/**
+ * A distributed lock that admits up to `limit` holders, in order of arrival. It has the methods of `Mutex`. Each object
+ * holds one permit; objects may share a session. All users of a name should pass the same limit, since each one waits
+ * until fewer than its own limit are ahead of it.
+ *
+ *   const permit = new Semaphore(session, 'reboot', 2);
+ *   await permit.lock();
+ *   try { … } finally { await permit.unlock(); }
+ */
+export class Semaphore extends Mutex {
+  /** This holder's key in the store. */
+  override readonly key: Uint8Array;
+
+  /** @param limit  the maximum number of holders, at least 1 */
+  constructor(session: Session, name: Bytes, limit: number) {
+    checkSession(session, 'a Semaphore');
+    if (!Number.isSafeInteger(limit) || limit < 1)
+      throw new TypeError(`the limit must be a whole number of holders, at least 1, not ${String(limit)}`);
+    super(session, name);
+    this.holders = limit;
+    const permit = utf8Bytes(`/permit-${randomBytes(8).toString('hex')}/`);
+    this.key = lockWaiterKey(Buffer.concat([toBytes(name, 'name'), permit]), session.lease);
+  }
+}

@@ -1,0 +1,83 @@
+// withLock, Semaphore, and the warning about a key that blocks a queue.
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { isLockKey } from '../../../../src/bulk/lock-key.ts';
+import {
+  type Client,
+  LeaseExpiredError,
+  Mutex,
+  runAsLeader,
+  Semaphore,
+  Session,
+  withLock,
+} from '../../../../src/client/index.ts';
+import { startCluster, type TestCluster } from '../../../../src/testing/index.ts';
+import { until } from '../../../support/wait.mjs';
+
+let cluster: TestCluster;
+let client: Client;
+beforeEach(async () => {
+  cluster = await startCluster({ members: 1 });
+  ({ client } = cluster);
+});
+afterEach(() => cluster.close());
+
+it('withLock returns the result of work that unlocks early', async () => {
+  expect(await withLock(client, 'l', (lock) => lock.unlock().then(() => 7))).toBe(7);
+});
+
+it.each([false, true])(
+  'withLock fails if synchronous work outlasts the TTL (unlocks afterwards: %s)',
+  async (unlocks) => {
+    const work = (lock: Mutex): unknown => {
+      // Time passes without any timer running.
+      Object.assign(client.connection.leaseClock!, { skippedMs: 11_000 });
+      return unlocks && lock.unlock();
+    };
+    await expect(withLock(client, 'l', work)).rejects.toThrow(LeaseExpiredError);
+  },
+);
+
+it('withLock fails if the key was deleted during the work', async () => {
+  await expect(withLock(client, 'l', (lock) => client.delete(lock.key))).rejects.toThrow(LeaseExpiredError);
+});
+
+it('withLock with ifAvailable skips the work only if the lock is full, and leaves nothing behind', async () => {
+  const attempt = (limit: number): Promise<string | undefined> =>
+    withLock(client, 'l', () => 'ran', { ifAvailable: true, limit });
+  expect(await withLock(client, 'l', () => attempt(1))).toBeUndefined();
+  expect(await withLock(client, 'l', () => attempt(2))).toBe('ran');
+  expect(await attempt(1)).toBe('ran');
+  expect(await client.leases()).toEqual([]);
+});
+
+it.each([0, 1])('a Semaphore admits exactly the next waiter when holder %i leaves', async (leaving) => {
+  const session = await Session.create(client);
+  const permits = Array.from({ length: 4 }, () => new Semaphore(session, 's', 2));
+  const locked: Promise<void>[] = [];
+  for (const permit of permits) {
+    locked.push(permit.lock());
+    await until('the key', () => client.getOne(permit.key));
+  }
+  await Promise.all(locked.slice(0, 2));
+  expect((await client.list('s/')).every(isLockKey)).toBe(true);
+  expect(await new Mutex(session, 's').tryLock()).toBe(false);
+  expect(permits[2]!.revision).toBe(0);
+  await permits[leaving]!.unlock();
+  await locked[2];
+  expect(await new Semaphore(session, 's', 2).tryLock()).toBe(false);
+  expect(permits[3]!.revision).toBe(0);
+  await permits[2]!.unlock();
+  await locked[3];
+  expect(() => new Semaphore(session, 's', 0)).toThrow(TypeError);
+});
+
+it('a candidate warns about a key without a lease that blocks it', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  await client.put('reports/last', 'today');
+  const led = runAsLeader(client, 'reports', () => undefined);
+  await until('the warning', () => warn.mock.calls.length > 0);
+  await client.delete('reports/last');
+  await led;
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('"reports/last"'), { code: 'TSETCD_BLOCKED_BY_KEY' }]]);
+});

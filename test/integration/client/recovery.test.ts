@@ -1,0 +1,41 @@
+// The recovery table (`test/support/recovery`) against members in memory.
+import { beforeAll, expect, it } from 'vitest';
+import * as library from '../../../src/client/index.ts';
+import { startMemoryTarget } from '../../support/recovery/memory-target.ts';
+import { rows } from '../../support/recovery/rows.ts';
+import { columns, runColumn } from '../../support/recovery/table.ts';
+
+/** Functions and classes that leave nothing running once they have returned. */
+const shortLived = 'Client Message Txn clusterHealth listService prefixEnd stm utf8Text';
+const shortLivedMethods = `constructor endpoints sync get list listText listJson getOne getBytes getJson getText put putJson
+  update updateJson delete txn compact requestWatchProgress grantLease revokeLease leaseTimeToLive leases keepLeaseOnce
+  members status alarms close`;
+
+it('every long-lived export has a row', () => {
+  const exported = Object.entries(library).flatMap(([name, value]) =>
+    typeof value === 'function' && !name.endsWith('Error') ? [name] : [],
+  );
+  const methods = Object.getOwnPropertyNames(library.Client.prototype).filter(
+    (name) => !shortLivedMethods.split(/\s+/).includes(name),
+  );
+  const known = [...shortLived.split(' '), ...Object.keys(rows).map((label) => label.split(' ')[0])];
+  expect([...exported, ...methods.map((name) => `Client.${name}`)].filter((name) => !known.includes(name))).toEqual([]);
+});
+
+// The columns mostly wait, so they all run at once.
+const results = new Map<string, Promise<unknown>>();
+beforeAll(() => {
+  for (const column of Object.keys(columns))
+    results.set(
+      column,
+      runColumn(column, startMemoryTarget).catch((error: unknown) => error),
+    );
+});
+
+it.each(Object.keys(columns))(
+  'every object recovers from %s, or fails as documented',
+  { timeout: 120_000 },
+  async (column) => {
+    expect(await results.get(column)).toEqual([]);
+  },
+);

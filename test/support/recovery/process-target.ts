@@ -1,0 +1,58 @@
+/** Real processes for the recovery table: tsetcd or etcd, optionally behind either gRPC proxy. */
+import { execFile } from 'node:child_process';
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { connect } from '../../../src/client/index.ts';
+import { type Kind, ProcessCluster } from '../cluster.ts';
+import { command, freePorts, MemberProcess, referenceBin } from '../member.ts';
+import { startProxy } from '../proxy.ts';
+import { sleep } from '../wait.mjs';
+import type { Target, TargetOptions } from './target.ts';
+
+export async function startProcessTarget(
+  kind: Kind,
+  proxyKind: Kind | undefined,
+  { members: count, flags }: TargetOptions,
+): Promise<Target> {
+  const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+  const cluster = await ProcessCluster.start({ kinds: Array<Kind>(count).fill(kind), args });
+  const { members } = cluster;
+  const first = cluster.member(0);
+  const direct = members.map(({ endpoint }) => endpoint);
+  const proxy = proxyKind && (await startProxy('grpc-proxy', direct, [], { reference: proxyKind === 'etcd' }));
+  const endpoints = proxy ? [proxy.endpoint] : direct;
+  return {
+    endpoints,
+    connect: (options) => connect({ ...options, endpoints }),
+    connectDirectly: (options) => connect({ ...options, endpoints: cluster.member(count - 1).endpoint }),
+    stop: async () => void (await cluster.member(0).stop('SIGKILL')),
+    async start(how) {
+      const [clientPort = 0] = await freePorts(1);
+      members[0] = how === 'hidden' ? new MemberProcess({ ...first.options, clientPort }) : first;
+      await members[0].start();
+    },
+    async freeze() {
+      first.child?.kill('SIGSTOP');
+      if (proxyKind !== 'etcd') return;
+      // etcd's proxy keeps using a frozen member, and its clients cannot choose another.
+      await sleep(6000);
+      first.child?.kill('SIGCONT');
+    },
+    async restore(snapshot, bumpRevision) {
+      const { dataDir, initialCluster, peerPort } = first.options;
+      writeFileSync(`${dataDir}.db`, snapshot);
+      rmSync(dataDir, { recursive: true });
+      const [tool = '', ...words] = kind === 'etcd' ? [join(referenceBin, 'etcdutl')] : [...command, 'util'];
+      await promisify(execFile)(tool, [
+        ...[...words, 'snapshot', 'restore', `${dataDir}.db`, '--name=m0', `--data-dir=${dataDir}`],
+        ...[`--initial-cluster=${initialCluster}`, `--initial-advertise-peer-urls=http://127.0.0.1:${peerPort}`],
+        ...(bumpRevision > 0 ? [`--bump-revision=${bumpRevision}`, '--mark-compacted'] : []),
+      ]);
+    },
+    async close() {
+      await proxy?.remove();
+      await cluster.remove();
+    },
+  };
+}

@@ -1,0 +1,334 @@
+/**
+ * The rows of the recovery table: everything that outlives a call. A row's label begins with the name of its export.
+ * `mayFail` mirrors the table in docs/guides/client.md.
+ */
+import * as lib from '../../../src/client/index.ts';
+import { until } from '../wait.mjs';
+
+/**
+ * What a fault has destroyed: the sessions, a write's response, old revisions by a compaction, or one password lookup.
+ * Every restore loses `history`; it may also lower the `revision`, and lack the row's own `keys`.
+ */
+export type Loss = 'session' | 'response' | 'compaction' | 'password' | 'history' | 'revision' | 'keys';
+
+export interface Cell {
+  /** The client under test, and a session of it. */
+  readonly client: lib.Client;
+  readonly session: lib.Session;
+  /** A client that the fault does not affect. */
+  readonly admin: lib.Client;
+  /** A key, or with a slash a prefix, that only this cell uses. */
+  readonly name: string;
+  readonly ttlSeconds: number;
+  /** Fires at the end of the test. */
+  readonly signal: AbortSignal;
+  readonly endpoints: readonly string[];
+  /** Starts a command. `exit` rejects with the reason `exit N`. */
+  readonly run: (...words: string[]) => { readonly output: () => string; readonly exit: Promise<void> };
+}
+
+type Verify = () => Promise<unknown>;
+
+export interface Row {
+  /** The `reason` or `code` of the documented error for each loss. In all other cases, the row must recover. */
+  readonly mayFail?: Partial<Record<Loss, string>>;
+  /** Starts the object. After the fault, the result changes the store, and resolves when the object has reacted. */
+  readonly start: (cell: Cell) => Promise<Verify>;
+}
+
+const withSession = { session: 'leaseExpired', keys: 'leaseExpired' };
+const everyEvent = { compaction: 'compacted', revision: 'futureRev' };
+
+/** Verifies that `waiting` resolves once `release` has run. */
+function resolvesAfter(waiting: Promise<unknown>, release: () => Promise<unknown>): Verify {
+  waiting.catch(() => undefined);
+  return () => release().then(() => waiting);
+}
+
+async function find<T>(items: AsyncIterable<T>, matches: (item: T) => boolean): Promise<void> {
+  for await (const item of items) if (matches(item)) return;
+  throw new Error('the loop ended without an error');
+}
+
+const untilKeys = ({ admin, name }: Cell, count: number): Promise<unknown> =>
+  until(`${count} keys`, async () => (await admin.list(`${name}/`)).length >= count);
+
+/** Writes the key of another participant, and returns a function that deletes it. */
+async function addRival({ admin, name }: Cell, suffix = 'abc'): Promise<Verify> {
+  await admin.put(`${name}/${suffix}`, 'rival', { ttl: 600 });
+  return () => admin.delete(`${name}/${suffix}`);
+}
+
+/** A row for something that queues behind `rivals` holders. */
+const waiter = (wait: (cell: Cell) => Promise<unknown>, mayFail: Row['mayFail'] = {}, rivals = 1): Row => ({
+  mayFail,
+  async start(cell) {
+    const release = await addRival(cell);
+    for (let i = 1; i < rivals; i++) await addRival(cell, `abc${i}`);
+    const verify = resolvesAfter(wait(cell), release);
+    await untilKeys(cell, rivals + 1);
+    return verify;
+  },
+});
+
+/** Rows for a lock that is waited for, and for one that is held. `acquire` returns its `lost` signal. */
+function lockRows(label: string, acquire: (cell: Cell) => Promise<AbortSignal>, rivals = 1): Record<string, Row> {
+  const start = async (cell: Cell): Promise<Verify> => {
+    const lost = await acquire(cell);
+    return async () => {
+      lost.throwIfAborted();
+      await cell.admin.delete(`${cell.name}/`, { prefix: true });
+      await until('the loss to be reported', () => lost.aborted);
+      if ((lost.reason as Error).cause !== undefined) throw (lost.reason as Error).cause;
+    };
+  };
+  return {
+    [`${label} waiting`]: waiter(acquire, withSession, rivals),
+    [`${label} held`]: { mayFail: withSession, start },
+  };
+}
+const lock = (mutex: lib.Mutex | lib.RWMutex): Promise<AbortSignal> => mutex.lock().then(() => mutex.lost);
+
+/** A row for a watcher on the cell's prefix. */
+const watcher = (open: (cell: Cell) => lib.Watcher | Promise<lib.Watcher>): Row => ({
+  mayFail: everyEvent,
+  async start(cell) {
+    const opened = await open(cell);
+    await opened.ready;
+    return resolvesAfter(
+      find(opened, ({ events }) => events.length > 0),
+      () => cell.admin.put(`${cell.name}/a`, 'new'),
+    );
+  },
+});
+
+/** A row for something that must come to show an instance that is registered after the fault. */
+const discovery = (open: (cell: Cell) => Promise<() => unknown>): Row => ({
+  async start(cell) {
+    const read = await open(cell);
+    return async () => {
+      await cell.admin.putJson(`${cell.name}/fresh:1`, { Addr: 'fresh:1' });
+      await until('the new instance', () => JSON.stringify(read() ?? '').includes('fresh'));
+    };
+  },
+});
+
+/** A row for a client that must read what is written after the fault. */
+const reader = (wrap: (client: lib.Client, name: string) => lib.Client, mayFail: Row['mayFail'] = {}): Row => ({
+  mayFail: { password: 'passwordFailed', ...mayFail },
+  async start({ client, admin, name }) {
+    const wrapped = wrap(client, name);
+    await wrapped.getText(name);
+    return async () => {
+      await wrap(admin, name).put(name, 'new');
+      await until('the new value', async () => (await wrapped.getText(name)) === 'new');
+    };
+  },
+});
+
+export const rows: Readonly<Record<string, Row>> = {
+  connect: reader((client) => client),
+  withNamespace: reader((client, name) => lib.withNamespace(client, `${name}/`)),
+  withOrdering: reader((client) => lib.withOrdering(client), { revision: 'order-violation' }),
+  withLeasing: reader((client, name) => lib.withLeasing(client, `${name}/`), { response: 'timeout' }),
+  'Client.watch': watcher(({ client, name }) => client.watch(`${name}/`, { prefix: true })),
+  'Client.watchRange': watcher(({ client, name }) =>
+    lib.withOrdering(client).watchRange({ key: Buffer.from(`${name}/a`), rangeEnd: Buffer.alloc(0) }),
+  ),
+  Syncer: watcher(async ({ client, name }) => {
+    const syncer = new lib.Syncer(client, { prefix: `${name}/` });
+    await syncer.base().next();
+    return syncer.updates();
+  }),
+  'Client.pages': {
+    mayFail: { compaction: 'compacted', keys: 'futureRev', password: 'passwordFailed' },
+    async start({ client, admin, name }) {
+      for (const key of 'ab') await admin.put(`${name}/${key}`, key);
+      const pages = client.pages(`${name}/`, { pageSize: 1 });
+      await pages.next();
+      return () => find(pages, ({ kvs }) => String(kvs[0]?.value) === 'b');
+    },
+  },
+  'Client.view': discovery(async ({ client, name }) => {
+    const view = await client.view(`${name}/`);
+    return () => !view.stale && [...view];
+  }),
+  discoverService: discovery(async ({ client, name }) => {
+    const service = await lib.discoverService(client, name);
+    return () => service.stale === false && service.endpoints;
+  }),
+  registerGrpcResolver: discovery(async ({ client, name }) => {
+    type Resolver = new (target: object, listener: (result: unknown) => void) => { updateResolution(): void };
+    let latest: unknown;
+    const registerResolver = (_: string, Resolver: Resolver): void =>
+      new Resolver({ path: name }, (result) => (latest = result)).updateResolution();
+    lib.registerGrpcResolver({ Metadata: Object, experimental: { registerResolver } }, client);
+    await until('the first resolution', () => latest);
+    return () => latest;
+  }),
+  watchService: {
+    async start({ client, admin, name }) {
+      const lists = lib.watchService(client, name);
+      await lists.next();
+      return resolvesAfter(
+        find(lists, (list) => list.length > 0),
+        () => admin.putJson(`${name}/a:1`, { Addr: 'a:1' }),
+      );
+    },
+  },
+  registerService: {
+    async start(cell) {
+      await lib.registerService(cell.client, cell.name, 'a:1', { ttlSeconds: cell.ttlSeconds });
+      return () => cell.admin.delete(`${cell.name}/a:1`).then(() => untilKeys(cell, 1));
+    },
+  },
+  'Client.keepLease': {
+    mayFail: withSession,
+    async start({ client, ttlSeconds }) {
+      const { ID, TTL } = await client.grantLease(Math.min(ttlSeconds, 30));
+      const kept = client.keepLease(ID, TTL);
+      const lost = new Promise((_, reject) => (kept.onLost = reject));
+      lost.catch(() => undefined);
+      return () => Promise.race([lost, new Promise((resolve) => (kept.onRenewed = resolve))]);
+    },
+  },
+  Session: {
+    mayFail: withSession,
+    async start({ client, admin, ttlSeconds }) {
+      const session = await lib.Session.create(client, { ttlSeconds: Math.min(ttlSeconds, 30) });
+      return async () => {
+        session.lost.throwIfAborted();
+        if ((await admin.leases()).includes(session.lease)) await admin.revokeLease(session.lease);
+        await until('the loss to be reported', () => session.lost.aborted);
+      };
+    },
+  },
+  ...lockRows('Mutex', ({ session, name }) => lock(new lib.Mutex(session, name))),
+  ...lockRows('RWMutex', ({ session, name }) => lock(new lib.RWMutex(session, name))),
+  ...lockRows('Semaphore', ({ session, name }) => lock(new lib.Semaphore(session, name, 2)), 2),
+  ...lockRows('Election', async ({ session, name }) => {
+    const election = new lib.Election(session, name);
+    await election.campaign('me');
+    return election.lost;
+  }),
+  withLock: waiter(({ client, name, ttlSeconds }) => lib.withLock(client, name, () => undefined, { ttlSeconds })),
+  runAsLeader: waiter(
+    ({ client, name, ttlSeconds }) =>
+      new Promise((resolve, reject) => lib.runAsLeader(client, name, resolve, { ttlSeconds }).catch(reject)),
+  ),
+  runPeriodically: waiter(
+    ({ client, name, ttlSeconds }) =>
+      new Promise((resolve, reject) =>
+        lib.runPeriodically(client, name, { ttlSeconds, everyMs: 1000 }, resolve).catch(reject),
+      ),
+  ),
+  observe: {
+    async start(cell) {
+      const resign = await addRival(cell);
+      const leaders = lib.observe(cell.client, Buffer.from(`${cell.name}/`));
+      await leaders.next();
+      return resolvesAfter(
+        find(leaders, ({ key }) => String(key).endsWith('def')),
+        () => resign().then(() => addRival(cell, 'def')),
+      );
+    },
+  },
+  Barrier: {
+    async start({ client, admin, name }) {
+      const barrier = new lib.Barrier(admin, name);
+      await barrier.hold();
+      return resolvesAfter(new lib.Barrier(client, name).wait(), () => barrier.release());
+    },
+  },
+  DoubleBarrier: {
+    mayFail: withSession,
+    async start(cell) {
+      const verify = resolvesAfter(new lib.DoubleBarrier(cell.session, cell.name, 2).enter(), () =>
+        addRival(cell, 'waiters/1'),
+      );
+      await untilKeys(cell, 1);
+      return verify;
+    },
+  },
+  'Queue dequeue': {
+    mayFail: { response: 'timeout' },
+    start: async ({ client, admin, name }) =>
+      resolvesAfter(new lib.Queue(client, name).dequeue(), () => new lib.Queue(admin, name).enqueue('a')),
+  },
+  'PriorityQueue take': {
+    mayFail: { session: 'leaseExpired' },
+    start: async ({ client, admin, name, session }) =>
+      resolvesAfter(new lib.PriorityQueue(client, name).take(session), () =>
+        new lib.PriorityQueue(admin, name).enqueue('a', 1),
+      ),
+  },
+  TakenItem: {
+    mayFail: withSession,
+    async start({ client, name, session }) {
+      const queue = new lib.Queue(client, name);
+      await queue.enqueue('a');
+      const item = await queue.take(session);
+      return () => item.done();
+    },
+  },
+  Topic: {
+    mayFail: { keys: 'superseded' },
+    async start(cell) {
+      const verify = resolvesAfter(
+        find(new lib.Topic(cell.client, cell.name).subscribe('s'), ({ text }) => text === 'last'),
+        async () => {
+          for (const text of ['first', 'last']) await new lib.Topic(cell.admin, cell.name).publish(text);
+        },
+      );
+      await untilKeys(cell, 1);
+      return verify;
+    },
+  },
+};
+
+/** A row for a command that must pass on each value of the key `NAME/a`. `read` returns what it has passed on. */
+const relay = (
+  words: (cell: Cell) => string[],
+  read: (cell: Cell, output: string) => unknown,
+  exitCode: number,
+): Row => ({
+  mayFail: { compaction: `exit ${exitCode}`, revision: `exit ${exitCode}` },
+  async start(cell) {
+    const { output, exit } = cell.run(...words(cell));
+    const passOn = async (value: string): Promise<unknown> => {
+      await cell.admin.put(`${cell.name}/a`, value);
+      const ended = exit.then(() => Promise.reject(new Error('the command exited with status 0')));
+      return Promise.race([ended, until(value, async () => String(await read(cell, output())).includes(value))]);
+    };
+    await passOn('value-1');
+    return () => passOn('value-2');
+  },
+});
+
+/** These rows run only against processes. */
+export const commandRows: Readonly<Record<string, Row>> = {
+  'tsetcd wait': {
+    start: async ({ run, admin, name }) => resolvesAfter(run('wait', name).exit, () => admin.put(name, '')),
+  },
+  'tsetcd lock': waiter(({ run, name, ttlSeconds }) => run('lock', name, `--ttl=${ttlSeconds}`, '--', 'true').exit, {
+    session: 'exit 1',
+    keys: 'exit 1',
+    response: 'exit 1',
+  }),
+  'tsetcd watch': relay(
+    ({ name }) => ['watch', `${name}/a`, '--rev=1'],
+    (_, output) => output,
+    5,
+  ),
+  'tsetcd make-mirror': relay(
+    ({ name, endpoints }) => [
+      'make-mirror',
+      `--prefix=${name}/`,
+      `--dest-prefix=copy/${name}/`,
+      '--dest-user=root:secret',
+      endpoints.join(),
+    ],
+    ({ admin, name }) => admin.getText(`copy/${name}/a`),
+    1,
+  ),
+};

@@ -1,0 +1,184 @@
+/**
+ * The columns of the recovery table, and the code that runs one: it starts every row (`rows.ts`) on one cluster, injects
+ * the fault, and has each row prove that it still works.
+ */
+import { spawn } from 'node:child_process';
+import { type Client, rpc, Session } from '../../../src/client/index.ts';
+import { waitAtMost } from '../../../src/client/timers.ts';
+import { command } from '../member.ts';
+import { sleep, until } from '../wait.mjs';
+import { commandRows, type Cell, type Loss, type Row, rows } from './rows.ts';
+import type { Target, TargetOptions } from './target.ts';
+
+/** How long a cell may take to recover or fail, ms. It is generous, since a silent object never does either. */
+const limitMs = 40_000;
+const root = { username: 'root', password: 'secret' };
+
+interface Stage {
+  readonly target: Target;
+  /** The backup of a `restore` column. */
+  readonly snapshot: Buffer;
+  /** Makes each client log in again, and its password function throw once. */
+  readonly failPasswords: () => void;
+}
+
+interface Column extends Partial<TargetOptions> {
+  readonly ttlSeconds?: number;
+  /** What the fault destroys, which decides the errors that a row may report. */
+  readonly losses?: readonly Loss[];
+  readonly inject: (stage: Stage) => Promise<unknown>;
+}
+
+async function restart(target: Target, whileDown?: () => unknown): Promise<void> {
+  await target.stop();
+  await whileDown?.();
+  await target.start();
+}
+
+const restoreColumn = (bumpRevision: number): Column => ({
+  losses: ['history', bumpRevision > 0 ? 'compaction' : 'revision'],
+  inject: ({ target, snapshot }) => restart(target, () => target.restore(snapshot, bumpRevision)),
+});
+
+export const columns: Readonly<Record<string, Column>> = {
+  'a member restart': { inject: ({ target }) => restart(target) },
+  'a long outage': { ttlSeconds: 5, losses: ['session'], inject: ({ target }) => restart(target, () => sleep(5500)) },
+  'a frozen member': { members: 3, losses: ['response'], inject: ({ target }) => target.freeze() },
+  'a compaction during an outage': {
+    losses: ['compaction'],
+    inject: ({ target }) =>
+      restart(target, async () => {
+        await target.start('hidden');
+        const admin = target.connectDirectly(root);
+        await admin.compact(await advanceRevision(admin, 5), { physical: true });
+        admin.close();
+        await target.stop();
+      }),
+  },
+  'a restore': restoreColumn(0),
+  'a restore with --bump-revision': restoreColumn(1_000_000),
+  'an expired token': { flags: { 'auth-token-ttl': '2' }, inject: () => sleep(3500) },
+  'a password function that fails once': {
+    losses: ['password'],
+    inject: ({ target, failPasswords }) => restart(target, failPasswords),
+  },
+};
+
+/** @returns the cells that stayed silent, or failed with an error that their row does not allow */
+export async function runColumn(
+  title: string,
+  startTarget: (options: TargetOptions) => Promise<Target>,
+): Promise<string[]> {
+  const { members = 1, flags, ttlSeconds = 120, losses = [], inject } = columns[title]!;
+  const target = await startTarget({
+    members,
+    flags: { 'bcrypt-cost': '4', 'watch-progress-notify-interval': '500ms', ...flags },
+  });
+  const ended = new AbortController();
+  const admin = target.connectDirectly(root);
+  const clients = [admin];
+  const failing = new Set<Client>();
+
+  /** Creates a cell's client and session. The result starts the row, and its result judges it. */
+  const prepare = async (
+    label: string,
+    row: Row,
+    allowed: readonly Loss[],
+  ): Promise<() => Promise<() => Promise<string[]>>> => {
+    const password = (): string => {
+      if (failing.delete(client)) throw Object.assign(new Error('no password'), { reason: 'passwordFailed' });
+      return root.password;
+    };
+    const client: Client = target.connect({ ...root, password, reachTimeoutMs: 3000 });
+    const name = `cell${clients.push(client)}`;
+    const { signal } = ended;
+    const session = await Session.create(client, { ttlSeconds });
+    const run: Cell['run'] = (...words) => startCommand(target, words, signal);
+    return async () => {
+      const verify = await row.start({
+        client,
+        admin,
+        session,
+        name,
+        ttlSeconds,
+        signal,
+        run,
+        endpoints: target.endpoints,
+      });
+      const judge = (error: Error & { reason?: string; code?: string }): string[] =>
+        allowed.some((loss) => row.mayFail?.[loss] === String(error.reason ?? error.code))
+          ? []
+          : [`${label}: ${error}`];
+      return async () =>
+        (await waitAtMost(
+          limitMs,
+          verify().then(() => [], judge),
+        )) ?? [`${label}: silent`];
+    };
+  };
+
+  try {
+    await admin.call(rpc.Auth.userAdd, { name: root.username, password: root.password });
+    await admin.call(rpc.Auth.userGrantRole, { user: root.username, role: 'root' });
+    await admin.call(rpc.Auth.authEnable, {});
+    const table = Object.entries({ ...rows, ...(target.endpoints.length > 0 ? commandRows : {}) });
+    const early = await Promise.all(table.map(([label, row]) => prepare(label, row, losses)));
+    const cells = await Promise.all(early.map((start) => start()));
+    let snapshot: Buffer = Buffer.alloc(0);
+    if (losses.includes('history')) {
+      // Each row runs a second time, with a session that is in the backup and keys that are not.
+      const late = await Promise.all(
+        table.map(([label, row]) => prepare(`${label}, started after the backup`, row, [...losses, 'keys'])),
+      );
+      snapshot = await downloadSnapshot(admin);
+      await advanceRevision(admin, 1000);
+      cells.push(...(await Promise.all(late.map((start) => start()))));
+    }
+    // Let progress notifications move the watches to the newest revision.
+    await sleep(1200);
+    const failPasswords = (): void => {
+      for (const client of clients) if (client.connection.forgetToken()) failing.add(client);
+    };
+    await inject({ target, snapshot, failPasswords });
+    admin.connection.forgetToken();
+    await until('the cluster to accept writes', () =>
+      admin.put('other', '', { timeoutMs: 1000 }).catch(() => undefined),
+    );
+    return (await Promise.all(cells.map((judge) => judge()))).flat();
+  } finally {
+    ended.abort();
+    for (const client of clients) client.close();
+    await target.close();
+  }
+}
+
+async function advanceRevision(admin: Client, count: number): Promise<number> {
+  const responses = await Promise.all(Array.from({ length: count }, () => admin.put('other', '')));
+  return Math.max(...responses.map(({ header }) => header.revision));
+}
+
+async function downloadSnapshot(admin: Client): Promise<Buffer> {
+  const { stream } = await admin.connection.stream(rpc.Maintenance.snapshot);
+  const chunks: Buffer[] = [];
+  return new Promise((resolve, reject) => {
+    stream.onMessage = ({ blob }) => chunks.push(Buffer.from(blob));
+    stream.onEnd = ({ code, message }) => (code === 0 ? resolve(Buffer.concat(chunks)) : reject(new Error(message)));
+    stream.send({});
+    stream.halfClose();
+  });
+}
+
+function startCommand({ endpoints }: Target, words: readonly string[], signal: AbortSignal): ReturnType<Cell['run']> {
+  const [file = '', ...args] = [...command, `--endpoints=${endpoints.join()}`, '--user=root:secret', ...words];
+  const child = spawn(file, args, { signal, killSignal: 'SIGKILL', stdio: ['ignore', 'pipe', 'pipe'] });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (data: Buffer) => (output += String(data)));
+  const exit = new Promise<void>((resolve, reject) => {
+    child.on('error', reject);
+    child.on('close', (code) =>
+      code === 0 ? resolve() : reject(Object.assign(new Error(output), { reason: `exit ${code}` })),
+    );
+  });
+  exit.catch(() => undefined);
+  return { output: () => output, exit };
+}

@@ -1,0 +1,27 @@
+// The recovery table (`test/support/recovery`) against processes. TSETCD_SEED selects one column for each target;
+// TSETCD_FULL=1 runs them all.
+import { describe, expect, it } from 'vitest';
+import { reference } from '../../../support/member.ts';
+import { startProcessTarget } from '../../../support/recovery/process-target.ts';
+import { columns, runColumn } from '../../../support/recovery/table.ts';
+
+const seed = Number(process.env['TSETCD_SEED'] ?? 4);
+const targets = [
+  ['etcd', 'etcd', undefined],
+  ['etcd behind its own proxy', 'etcd', 'etcd'],
+  ['tsetcd behind its own proxy', 'tsetcd', 'tsetcd'],
+] as const;
+
+for (const [i, [title, server, proxy]] of targets.entries())
+  describe.skipIf(server === 'etcd' && reference('etcd') === undefined)(`${title}, seed ${seed}`, () => {
+    const sample = Object.keys(columns).filter(
+      (_, n, all) => process.env['TSETCD_FULL'] === '1' || n === (seed + 2 * i) % all.length,
+    );
+    it.concurrent.each(sample)(
+      'every object recovers from %s, or fails as documented',
+      { timeout: 180_000 },
+      async (column) => {
+        expect(await runColumn(column, (options) => startProcessTarget(server, proxy, options))).toEqual([]);
+      },
+    );
+  });
