@@ -1,5 +1,5 @@
 /** Leases that are kept alive. All leases of a client are renewed over one stream. */
-import { Lease as LeaseRpc, KV } from '../api/gen/methods.ts';
+import { Lease as LeaseRpc } from '../api/gen/methods.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../api/gen/etcdserverpb.ts';
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { Timer } from '../base/clock.ts';
@@ -20,8 +20,6 @@ const resumeMs = 500;
  * response, since the cluster may merely be slow. The timeout doubles each time that all endpoints have timed out.
  */
 const responseTimeoutMs = 2000;
-/** Timeout of the call that checks the token, ms. It is long enough to detect one that a restored etcd holds back. */
-const tokenCheckMs = 5000;
 /** Pause before a single renewal is tried again, ms. */
 const renewOnceRetryMs = 50;
 /**
@@ -253,8 +251,7 @@ export class LeaseKeeper {
       this.#currentStream = undefined;
       for (const { slot } of this.#streams) this.#connection.streamFailed(slot);
       const [oldest] = this.#streams;
-      if (oldest !== undefined && this.#streams.size >= Math.max(2, this.#connection.endpoints.length))
-        this.#close(oldest);
+      if (oldest !== undefined && this.#streams.size >= this.#connection.endpoints.length) this.#close(oldest);
     }
     if (this.#currentStream === undefined) void this.#open();
     this.#wakeBy(next);
@@ -272,10 +269,10 @@ export class LeaseKeeper {
     stream.send({ ID: id });
   }
 
-  /** Whether the member has not responded for too long, and another endpoint or a new token may help. */
+  /** Whether the member has not responded for too long, and another endpoint is available. */
   #isUnresponsive(now: number): boolean {
     const { length } = this.#connection.endpoints;
-    if (this.#currentStream === undefined || (length < 2 && !this.#connection.logins)) return false;
+    if (this.#currentStream === undefined || length < 2) return false;
     const waitLimitMs = responseTimeoutMs * 2 ** Math.floor(this.#timeoutCount / length);
     // Renewals are answered in order, so the first unanswered one in `sentAt` has waited longest.
     const [[first = now] = []] = this.#currentStream.sentAt.values();
@@ -286,11 +283,6 @@ export class LeaseKeeper {
     if (this.#opening) return;
     this.#opening = true;
     try {
-      // etcd's proxy silently drops renewals whose token has expired. An empty transaction replaces such a token.
-      if (this.#connection.logins && this.#timeoutCount >= this.#connection.endpoints.length)
-        await this.#connection
-          .call(KV.txn, {}, { signal: this.#abort.signal, timeoutMs: tokenCheckMs })
-          .catch(() => undefined);
       const { stream, slot } = await this.#connection.stream(LeaseRpc.leaseKeepAlive);
       // While this stream was being opened, an earlier stream may have received a response and become current again.
       if (this.#leases.size === 0 || this.#currentStream !== undefined) {

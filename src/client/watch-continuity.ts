@@ -33,7 +33,7 @@ export async function findBrokenWatches<W>(
   key: Uint8Array,
   watches: ReadonlyMap<W, StorePosition>,
   options: CallOptions,
-): Promise<{ readonly revision: number; readonly broken: W[] }> {
+): Promise<{ readonly revision: number; readonly term: number | undefined; readonly broken: W[] }> {
   // The filter selects every key, and keeps the leasing layer from answering from its cache.
   const request = { key, countOnly: true, minModRevision: 1 };
   continuityChecks.add(request);
@@ -49,5 +49,5 @@ export async function findBrokenWatches<W>(
     // After a restore with `--mark-compacted`, the server itself cancels the watch, with the error that programs expect.
     if (now.revision <= seen.revision || !(await isCompacted(seen.revision + 1))) broken.push(watch);
   }
-  return { revision: now?.revision ?? 0, broken };
+  return { revision: now?.revision ?? 0, term: now?.raftTerm, broken };
 }

@@ -69,6 +69,8 @@ const authRetriesMax = 10;
  * watch on quiet keys needs a recent progress notification to resume after a compaction.
  */
 const checkIntervalMs = 4000;
+/** Pause after a member has refused such a check, ms, since it logs each refusal. */
+const refusedCheckDelayMs = 60_000;
 
 const stuckStatus: Status = { code: Code.Unavailable, message: 'the member does not serve the watch stream' };
 
@@ -414,6 +416,8 @@ interface StreamProgress {
   readonly slot: BalancerEndpoint;
   /** The connection's number of logins when the stream was opened. */
   readonly logins: number | undefined;
+  /** The raft term in which its first watch was confirmed. */
+  term?: number | undefined;
   readonly requests: WatchProgressTracker;
   /**
    * Whether this member sends progress notifications only after the events that they cover. Determined from its version
@@ -538,13 +542,15 @@ export class WatchClient {
     this.#nextCheck?.cancel();
     this.#nextCheck = clientClock.after(delayMs, () => {
       this.#nextCheck = undefined;
-      // A failed check proves nothing. One that the member refused, as for an expired token, would be refused again.
-      void this.#check(signal)
-        .then(
-          () => true,
-          (error: unknown) => decideRecovery(error, 'stream') === 'retry',
-        )
-        .then((repeats) => repeats && !signal.aborted && this.#scheduleCheck(checkIntervalMs));
+      const again = (ms: number): void => (signal.aborted ? undefined : this.#scheduleCheck(ms));
+      this.#check(signal).then(
+        () => again(checkIntervalMs),
+        (error: unknown) => {
+          // A failed check proves nothing. A token that the client could not replace stays invalid.
+          const recovery = decideRecovery(error, 'stream');
+          if (recovery !== 'login') again(recovery === 'retry' ? checkIntervalMs : refusedCheckDelayMs);
+        },
+      );
     });
   }
 
@@ -556,7 +562,7 @@ export class WatchClient {
       watchers.map((w) => [w, { ...w.seen, revision: Math.min(w.seen.revision, w.nextRevision - 1) }]),
     );
     const options = { metadata: this.#options.metadata, signal };
-    const { revision, broken } = await findBrokenWatches(
+    const { revision, term, broken } = await findBrokenWatches(
       this.#connection,
       key?.length ? key : new Uint8Array(1),
       positions,
@@ -567,10 +573,10 @@ export class WatchClient {
       watcher.end(new WatchCanceledError(storeReplacedMessage, 0));
     }
     if (signal.aborted || this.#progress === undefined || watchers.every((w) => w.nextRevision > revision)) return;
-    // etcd's proxy resumes its own watches with the token of this stream, and does not report that a member refused it.
-    // So a stream with an outdated token is trusted only while it answers progress requests.
-    const { slot, logins, wanted } = this.#progress;
-    if (wanted > 0 && logins !== this.#connection.logins) this.#reopen(slot);
+    // etcd's proxy does not report that it has failed to resume a watch, as with an outdated token. So after a new
+    // login or an election, a stream is trusted only if it answers progress requests.
+    const { slot, logins, wanted, term: provenTerm = term } = this.#progress;
+    if (wanted > 0 && (logins !== this.#connection.logins || term !== provenTerm)) this.#reopen(slot);
     else await this.#requestProgressSilently();
   }
 
@@ -810,6 +816,7 @@ export class WatchClient {
         return;
       }
     }
+    if (this.#progress !== undefined && m.header?.raftTerm) this.#progress.term ??= m.header.raftTerm;
     watcher.id = m.watchId;
     watcher.origin = { ...watcher.origin, confirmedAt: responseRevision(m) };
     watcher.repeatsBefore = watcher.nextRevision;

@@ -24,6 +24,7 @@ export async function startProcessTarget(
   const endpoints = proxy ? [proxy.endpoint] : direct;
   return {
     endpoints,
+    losesLeasesWithAuth: proxyKind === 'etcd',
     connect: (options) => connect({ ...options, endpoints }),
     connectDirectly: (options) => connect({ ...options, endpoints: cluster.member(count - 1).endpoint }),
     stop: async () => void (await cluster.member(0).stop('SIGKILL')),

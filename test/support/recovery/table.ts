@@ -23,6 +23,8 @@ interface Stage {
 }
 
 interface Column extends Partial<TargetOptions> {
+  /** Other columns use authentication only where leases work with it. */
+  readonly needsAuth?: boolean;
   readonly ttlSeconds?: number;
   /** What the fault destroys, which decides the errors that a row may report. */
   readonly losses?: readonly Loss[];
@@ -42,7 +44,7 @@ const restoreColumn = (bumpRevision: number): Column => ({
 
 export const columns: Readonly<Record<string, Column>> = {
   'a member restart': { inject: ({ target }) => restart(target) },
-  'a long outage': { ttlSeconds: 5, losses: ['session'], inject: ({ target }) => restart(target, () => sleep(5500)) },
+  'a long outage': { ttlSeconds: 8, losses: ['session'], inject: ({ target }) => restart(target, () => sleep(8500)) },
   'a frozen member': { members: 3, losses: ['response'], inject: ({ target }) => target.freeze() },
   'a compaction during an outage': {
     losses: ['compaction'],
@@ -57,8 +59,9 @@ export const columns: Readonly<Record<string, Column>> = {
   },
   'a restore': restoreColumn(0),
   'a restore with --bump-revision': restoreColumn(1_000_000),
-  'an expired token': { flags: { 'auth-token-ttl': '2' }, inject: () => sleep(3500) },
+  'an expired token': { needsAuth: true, flags: { 'auth-token-ttl': '2' }, inject: () => sleep(3500) },
   'a password function that fails once': {
+    needsAuth: true,
     losses: ['password'],
     inject: ({ target, failPasswords }) => restart(target, failPasswords),
   },
@@ -69,11 +72,12 @@ export async function runColumn(
   title: string,
   startTarget: (options: TargetOptions) => Promise<Target>,
 ): Promise<string[]> {
-  const { members = 1, flags, ttlSeconds = 120, losses = [], inject } = columns[title]!;
+  const { members = 1, flags, ttlSeconds = 120, needsAuth = false, losses: injected = [], inject } = columns[title]!;
   const target = await startTarget({
     members,
     flags: { 'bcrypt-cost': '4', 'watch-progress-notify-interval': '500ms', ...flags },
   });
+  const losses: readonly Loss[] = needsAuth && target.losesLeasesWithAuth ? [...injected, 'session'] : injected;
   const ended = new AbortController();
   const admin = target.connectDirectly(root);
   const clients = [admin];
@@ -120,7 +124,7 @@ export async function runColumn(
   try {
     await admin.call(rpc.Auth.userAdd, { name: root.username, password: root.password });
     await admin.call(rpc.Auth.userGrantRole, { user: root.username, role: 'root' });
-    await admin.call(rpc.Auth.authEnable, {});
+    if (needsAuth || !target.losesLeasesWithAuth) await admin.call(rpc.Auth.authEnable, {});
     const table = Object.entries({ ...rows, ...(target.endpoints.length > 0 ? commandRows : {}) });
     const early = await Promise.all(table.map(([label, row]) => prepare(label, row, losses)));
     const cells = await Promise.all(early.map((start) => start()));

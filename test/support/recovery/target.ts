@@ -11,6 +11,8 @@ export interface TargetOptions {
 export interface Target {
   /** The endpoints for commands; empty for a cluster in memory. */
   readonly endpoints: readonly string[];
+  /** etcd's proxy renews leases without the caller's token, which etcd 3.7 refuses. */
+  readonly losesLeasesWithAuth?: boolean;
   /** A client under test, which knows all members or only the proxy. */
   connect(options: LoginOptions): Client;
   /** A client of the last member, which is never frozen. */
