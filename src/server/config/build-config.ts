@@ -110,6 +110,10 @@ export function buildServerConfig(
   const memberSettings = buildMemberSettings(flags, join, remarks, defaultHost);
   const compaction = buildCompactionSettings(flags);
   warnOfUnadvisedSettings(flags, gate, remarks);
+  if (flags.bool('socket-reuse-port')) {
+    const message = '--socket-reuse-port has no effect: this member cannot share its ports with another process';
+    remarks.push({ level: 'warn', message, fields: { event: 'reusePortIgnored' } });
+  }
   const tls = buildTlsSettings(flags, remarks);
   const config: ServerConfig = Object.freeze({
     ...memberSettings,

@@ -127,10 +127,8 @@ section('Member', (flag) => {
   flag('grpc-keepalive-min-time', 'duration', '5s', "Minimum interval between a client's pings.");
   flag('grpc-keepalive-interval', 'duration', '2h', 'Time between pings to a client; 0 turns them off.');
   flag('grpc-keepalive-timeout', 'duration', '20s', 'Time a client has to answer a ping; 0 turns it off.');
-  flag('socket-reuse-port', 'bool', 'false', 'SO_REUSEPORT on listeners.', {
+  flag('socket-reuse-port', 'bool', 'false', 'Accepted with a warning; listeners do not set SO_REUSEPORT.', {
     key: 'socket-options.reuse-port',
-    reason:
-      'Node supports sharing a port between processes only since 23.1, and upgrading a member does not require it',
   });
   flag('socket-reuse-address', 'bool', 'false', 'SO_REUSEADDR on listeners (always set here).', {
     key: 'socket-options.reuse-address',

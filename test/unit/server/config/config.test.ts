@@ -104,14 +104,11 @@ describe('the command line', () => {
     expect(found.kind).toBe('verify');
   });
 
-  it.each([[['--memory-mlock']], [['--socket-reuse-port']], [['--log-outputs', 'systemd/journal']]])(
-    'does not support %j',
-    (argv) => {
-      const why = serverFlagTable.find(({ name }) => `--${name}` === argv[0])?.reason ?? 'stderr';
-      expect(() => config({ argv })).toThrow(withReason('unsupportedFlag', argv.join(' '), why));
-      expect(refusal({ argv }).kind).toBe('verify');
-    },
-  );
+  it.each([[['--memory-mlock']], [['--log-outputs', 'systemd/journal']]])('does not support %j', (argv) => {
+    const why = serverFlagTable.find(({ name }) => `--${name}` === argv[0])?.reason ?? 'stderr';
+    expect(() => config({ argv })).toThrow(withReason('unsupportedFlag', argv.join(' '), why));
+    expect(refusal({ argv }).kind).toBe('verify');
+  });
 
   it('refuses what cannot be had only when it is asked for', () => {
     expect(() => config({ argv: ['--memory-mlock=false', '--cert-file='] })).not.toThrow();
@@ -374,4 +371,10 @@ it('--help names every flag', () => {
   const text = serverHelpText('etcd');
   for (const flag of serverFlagTable)
     if (flag.kind !== 'ignored' && flag.section !== 'Meta') expect(text).toContain(`--${flag.name} `);
+});
+
+it('accepts the socket options of k3s, and warns that reuse-port has no effect', () => {
+  const file = 'socket-options:\n  reuse-address: true\n  reuse-port: true\n';
+  const { remarks } = buildServerConfig(read({ argv: ['--config-file=f'], file }));
+  expect(remarks).toContainEqual(expect.objectContaining({ level: 'warn', fields: { event: 'reusePortIgnored' } }));
 });
