@@ -35,6 +35,8 @@ interface RevisionAtResult {
   readonly since: string;
   /** Set if the member should have a record of the requested time, but cannot tell which revision was current then. */
   readonly inDoubt?: boolean;
+  /** With `inDoubt`: the first and the last revision that may have been current. */
+  readonly candidates?: readonly number[] | undefined;
   /** The member's clock disagrees with most other members' clocks. */
   readonly isApart?: boolean;
   /** The member could not catch up with the others. */
@@ -65,9 +67,10 @@ async function queryMember(
   }
   try {
     const answer: unknown = JSON.parse(text);
-    const { revision, written, since, inDoubt, isApart, isBehind, now } = answer as Partial<RevisionAtResult> & {
-      readonly now?: string;
-    };
+    const { revision, written, since, inDoubt, candidates, isApart, isBehind, now } =
+      answer as Partial<RevisionAtResult> & {
+        readonly now?: string;
+      };
     if (typeof revision !== 'number' || typeof since !== 'string') return undefined;
     // Members that run an earlier release do not report their current time, so assume that their clock matches ours.
     const nowMs = now === undefined ? requestedMs : Date.parse(now);
@@ -77,6 +80,7 @@ async function queryMember(
       written: /^[\d:.TZ-]+$/.exec(written ?? '')?.[0],
       since,
       inDoubt: inDoubt === true,
+      candidates: Array.isArray(candidates) ? candidates.slice(0, 2).map(Number) : undefined,
       isApart: isApart === true,
       isBehind: isBehind === true,
       aheadMs: isNear ? 0 : nowMs - requestedMs,
@@ -154,10 +158,12 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
       "the revision at that time cannot be determined, because the members' clocks differ: correct the clocks, add the other members to --endpoints, or give a revision instead",
       { reason: 'memberClocksDiffer' },
     );
+  const candidates = sound.find((a) => a.candidates !== undefined)?.candidates?.join(' to ');
   if (answers.some((a) => a.inDoubt))
     throw new CommandError(
       ExitCode.Error,
-      'the revision at that time cannot be determined, because a clock was changed or times are missing: give a revision instead',
+      `the revision at that time cannot be determined, because a clock was changed or times are missing: give a revision instead${candidates === undefined ? '' : `; the candidates are revisions ${candidates}`}`,
+      { reason: 'revisionTimeAmbiguous' },
     );
   const silent = endpoints.filter((_, i) => all[i] instanceof Error);
   if (answers.length === 0 && silent.length > 0)

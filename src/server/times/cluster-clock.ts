@@ -1,12 +1,9 @@
 /**
- * The time that a member stamps on its proposals. Revision times never decrease, so one clock that is far ahead would
- * distort all later times. A member with a skewed clock therefore uses the majority's time, which the peer probes
- * already report.
+ * The time that a member stamps on its proposals. A member with a skewed clock uses the majority's time, which the peer
+ * probes already report.
  */
 import type { Clock } from '../../base/clock.ts';
-
-/** Clock differences up to this are considered normal, ms. */
-export const clockSkewToleranceMs = 5000;
+import { clockSkewToleranceMs } from '../../store/times/select-revision.ts';
 
 export class ClusterClock {
   /** Returns the peers' current times; see `PeerTransport.peerClocks`. Set when the member is created. */

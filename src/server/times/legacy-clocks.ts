@@ -8,7 +8,7 @@ import { type Disk, DiskError } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import { clearTimes } from '../../store/times/rebuild.ts';
 import type { RevisionTimesTable } from '../../store/times/times-table.ts';
-import { clockSkewToleranceMs } from './cluster-clock.ts';
+import { clockSkewToleranceMs } from '../../store/times/select-revision.ts';
 
 /** The file's name in the directory `member`. */
 export const legacyClocksFileName = 'revision-clocks';

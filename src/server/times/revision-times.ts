@@ -2,9 +2,9 @@
  * Records when each revision was written, and by which user, for as long as the store contains the revision. `tsetcd
  * history`, `--at 10m` and the console use this.
  *
- * The proposer stamps the time on the entry (`RequestHeader.time`). Each member stores the maximum of that and the
- * previous revision's time, so all members have the same times, however late they apply the entry. An entry from etcd
- * or from an earlier version has no stamp. It gets the time at which it is applied, or no time if it is applied late.
+ * The proposer stamps the time on the entry (`RequestHeader.time`). Each member stores it unchanged, so all members
+ * have the same times, however late they apply the entry. An entry from etcd or from an earlier version has no stamp.
+ * It gets the time at which it is applied, or no time if it is applied late.
  *
  * etcd's store has no field for times, so they are kept in a separate file.
  */
@@ -16,18 +16,18 @@ import { tryUnlink } from '../../store/files.ts';
 import { encodeRevisionTimes, RevisionTimesFile } from '../../store/times/times-file.ts';
 import type { RevisionTimesTable } from '../../store/times/times-table.ts';
 import { rootUserName } from '../auth/bucket-auth-store.ts';
-import { ClusterClock, clockSkewToleranceMs } from './cluster-clock.ts';
+import {
+  clockSkewToleranceMs,
+  type RevisionCandidates,
+  selectRevisionAtTime,
+} from '../../store/times/select-revision.ts';
+import { ClusterClock } from './cluster-clock.ts';
 import { clearDoubtfulTimes, legacyClocksFileName } from './legacy-clocks.ts';
 
 /** The file's name in the `member` directory. */
 export const revisionTimesFileName = 'revision-times';
 /** Maximum number of revision ranges in the table that one `findMissing` call examines. That takes less than 1 ms. */
 const runsSearched = 1000;
-/**
- * If an entry's timestamp is this many seconds before the previous one, the cause is a wrong clock rather than a
- * delayed proposal.
- */
-const setBackSeconds = 60;
 
 /** What is known about a revision. */
 export interface RevisionTimeAndUser {
@@ -89,8 +89,6 @@ export class RevisionTimes {
    * write time is unknown.
    */
   #existed = { revision: 0, atMs: 0 };
-  /** The table's newest time when `#warnIfSetBack` last warned, seconds since 1970. Prevents repeated warnings. */
-  #warnedTime = 0;
 
   /**
    * Returns the timestamp in this member's newest request ID, Unix ms, to be saved along with the revision times. Set
@@ -155,22 +153,7 @@ export class RevisionTimes {
     let time = request.header?.time ?? 0;
     if (time === 0 && !entry.isLate) time = this.clock.seconds();
     if (time === 0) return this.#addUnknown(revision, userOf(request));
-    this.#warnIfSetBack(revision, time);
-    this.table.add(revision, Math.max(time, this.table.newestTime), userOf(request));
-  }
-
-  /**
-   * Logs a warning if the clock was set back. Until the clock catches up, new revisions get the same time as the
-   * previous one. The stored times do not show that this happened, so the warning is the only record.
-   */
-  #warnIfSetBack(revision: number, time: number): void {
-    const { newestTime } = this.table;
-    if (newestTime - time < setBackSeconds || newestTime === this.#warnedTime) return;
-    this.#warnedTime = newestTime;
-    this.#options.log.warn(
-      'the clock was set back, so new revisions get the time of the previous revision until the clock catches up. For that period, select revisions by number instead of by time',
-      { revision, clock: isoTime(time * 1000), 'revision-time': isoTime(newestTime * 1000) },
-    );
+    this.table.add(revision, time, userOf(request));
   }
 
   /** Adds the revisions up to `last` without a time. Other members may know it. */
@@ -228,22 +211,20 @@ export class RevisionTimes {
     return { time: run?.time ?? 0, user: run?.user ?? '' };
   }
 
-  /** Returns the newest revision at a given time, ms since 1970; undefined if it is unknown. */
-  at(wallMs: number): number | undefined {
+  /** The revisions that may have been the newest at a time, ms since 1970; undefined if the local clock may be wrong. */
+  #candidatesAt(wallMs: number): RevisionCandidates | undefined {
     const { clock } = this.#options;
-    const nowMs = clock.wall();
-    if (wallMs >= nowMs) return this.#revision;
-    if (this.clock.isSkewed) return undefined;
+    const [nowMs, last] = [clock.wall(), this.#revision];
+    // If the local clock is behind, a time in the future may already have passed, and the newest revision be wrong.
+    if (wallMs > nowMs + clockSkewToleranceMs || (wallMs < nowMs && this.clock.isSkewed)) return undefined;
     const monoMs = clock.mono() - (nowMs - wallMs);
-    if (monoMs >= this.#appliedMs) return this.#revision;
+    if (monoMs >= this.#appliedMs) return { from: last, to: last };
     // Use the previous second, since revisions of the same second may be newer than the given time.
-    const byTime = this.table.at(Math.floor(wallMs / 1000) - 1) ?? 0;
-    const found = Math.max(byTime, monoMs >= this.#existed.atMs ? this.#existed.revision : 0);
-    if (found >= this.#revision) return this.#revision;
-    // Return `found` only if the next revision is known to be newer than the given time. That is uncertain if the next
-    // revision's time is unknown or in the future.
-    const { time } = this.of(found + 1);
-    return found > 0 && time > 0 && time * 1000 <= nowMs + clockSkewToleranceMs ? found : undefined;
+    const second = Math.floor(wallMs / 1000) - 1;
+    const found = selectRevisionAtTime(this.table.stampsAround(second), { atMs: second * 1000, nowMs, last });
+    const existed = monoMs >= this.#existed.atMs ? this.#existed.revision : 0;
+    const clamp = (revision: number): number => Math.min(last, Math.max(existed, revision));
+    return { from: clamp(found.from), to: clamp(found.to) };
   }
 
   /**
@@ -261,14 +242,14 @@ export class RevisionTimes {
     const atMs = ago === undefined ? (at === undefined ? undefined : at * 1000) : nowMs - ago * 1000;
     if (atMs === undefined) return undefined;
     const since = Math.min(this.table.oldest * 1000, nowMs - (clock.mono() - this.#openedMs));
-    // For a time that is well in the future, return 0 rather than the newest revision. If the local clock is behind,
-    // that time may already have passed, and the newest revision would be wrong.
-    const revision = atMs > nowMs + clockSkewToleranceMs ? 0 : (this.at(atMs) ?? 0);
+    const found = this.#candidatesAt(atMs);
+    const revision = found !== undefined && found.from === found.to ? found.from : 0;
     const inDoubt = revision === 0 && atMs >= since ? true : undefined;
     const isApart = inDoubt && this.clock.isSkewed ? true : undefined;
+    const candidates = inDoubt && found && [Math.max(1, found.from), found.to];
     const { time } = this.of(revision);
     const written = time > 0 ? isoTime(time * 1000) : undefined;
-    return `${JSON.stringify({ revision, written, since: isoTime(since), now: isoTime(nowMs), inDoubt, isApart })}\n`;
+    return `${JSON.stringify({ revision, written, since: isoTime(since), now: isoTime(nowMs), inDoubt, isApart, candidates })}\n`;
   }
 
   /** Makes a last attempt to save after a failure, and waits for it. Call this before `close`. */

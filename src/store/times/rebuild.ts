@@ -52,26 +52,19 @@ function* rebuildTimesTable(from: RevisionTimesTable, enter: RunTransform): Gene
   return into;
 }
 
-/**
- * Fills in unknown revision times from another member's table. Times must not decrease, so if a later revision's time
- * is earlier than a filled-in time, it is raised to that time. The result then matches the tables of members that never
- * lost those times.
- */
+/** Fills in unknown revision times from another member's table. */
 export function fillUnknownTimes(
   from: RevisionTimesTable,
   other: RevisionTimesTable,
 ): Generator<void, RevisionTimesTable, void> {
-  let filledTime = 0;
   return rebuildTimesTable(from, function* (run, end, into) {
     if (run.time > 0) {
-      into.begin({ ...run, time: Math.max(run.time, filledTime) });
+      into.begin(run);
       return;
     }
     for (let first = run.first; first <= end;) {
       const found = other.stretch(first);
-      const reported = found?.run.time ?? 0;
-      if (reported > 0) filledTime = Math.max(reported, into.newestTime);
-      into.begin({ first, time: reported > 0 ? filledTime : 0, user: found?.run.user ?? run.user });
+      into.begin({ first, time: found?.run.time ?? 0, user: found?.run.user ?? run.user });
       first = first < other.first ? other.first : (found?.last ?? end) + 1;
       yield;
     }

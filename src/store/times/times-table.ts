@@ -3,6 +3,7 @@
  * consecutive revisions with the same time and user takes a few bytes.
  */
 import { type RevisionTimeRun, TimeRunBlock, TimeRunCursor } from './run-block.ts';
+import type { RevisionStamp } from './select-revision.ts';
 
 /**
  * Maximum size of a table in memory, which is enough for at least five million runs. Beyond it, the
@@ -15,8 +16,6 @@ export class RevisionTimesTable {
   readonly #blocks: TimeRunBlock[] = [];
   /** The newest revision that the table covers. */
   last = 0;
-  /** The newest known time, in seconds since 1970. */
-  newestTime = 0;
   #time = 0;
   #user: string | undefined;
   #closedBytes = 0;
@@ -74,7 +73,6 @@ export class RevisionTimesTable {
     this.#time = run.time;
     this.#user = run.user;
     this.last = run.first;
-    if (run.time > 0) this.newestTime = run.time;
   }
 
   /** Returns a copy of the table that ends at `revision`. The copy shares all but its last block with this table. */
@@ -85,7 +83,6 @@ export class RevisionTimesTable {
     for (const block of this.#blocks.slice(0, Math.max(0, at))) {
       copy.#closedBytes += copy.#blocks.at(-1)?.bytes.length ?? 0;
       copy.#blocks.push(block);
-      if (block.newest > 0) copy.newestTime = block.newest;
     }
     // Set an impossible time, so that `begin` does not treat the next run as a continuation of the previous one.
     copy.#time = -1;
@@ -125,24 +122,25 @@ export class RevisionTimesTable {
   }
 
   /**
-   * The newest revision that is known to be written at or before `time`, in seconds since 1970;
-   * undefined if there is none.
+   * The stamps from which to select the revision at `time`, in seconds since 1970. Decoding every block would take too
+   * long, so a block that is not near that time is represented by its earliest and its latest stamp.
    */
-  at(time: number): number | undefined {
-    for (let i = this.#blocks.length - 1; i >= 0; i--) {
-      const block = this.#blocks[i] as TimeRunBlock;
-      if (block.oldest > time) continue;
-      const behind = this.#blocks[i + 1]?.first ?? this.last + 1;
-      let found = 0;
-      let isOpen = false;
-      const runs = new TimeRunCursor(block.bytes);
-      while (runs.next()) {
-        if (isOpen) found = runs.first - 1;
-        isOpen = runs.time > 0 && runs.time <= time;
+  stampsAround(time: number): RevisionStamp[] {
+    const stamps: RevisionStamp[] = [];
+    for (const [i, block] of this.#blocks.entries()) {
+      const [previous, next] = [this.#blocks[i - 1], this.#blocks[i + 1]];
+      const isFar =
+        previous !== undefined &&
+        next !== undefined &&
+        (time < Math.min(previous.oldest, block.oldest, next.oldest) ||
+          time > Math.max(previous.newest, block.newest, next.newest));
+      if (!isFar) for (const run of decodeRuns(block)) stamps.push({ first: run.first, timeMs: run.time * 1000 });
+      else {
+        stamps.push({ first: block.first, timeMs: Math.min(block.oldest, block.newest) * 1000 });
+        stamps.push({ first: next.first - 1, timeMs: block.newest * 1000 });
       }
-      return isOpen ? behind - 1 : found;
     }
-    return undefined;
+    return stamps;
   }
 
   /** The earliest known time, in seconds since 1970; Infinity if there is none. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import { type Log, silentLog } from '../../../../src/base/log.ts';
+import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { RevisionTimes } from '../../../../src/server/times/revision-times.ts';
 import { decodeRevisionTimes } from '../../../../src/store/times/times-file.ts';
@@ -35,15 +35,13 @@ class Life {
   readonly clock = new PassingClock({ startMs: 1000 });
   readonly disk = new MemoryDisk(this.clock);
   readonly log: Entry[] = [];
-  readonly warnings: unknown[] = [];
   committed = 1;
   revision = 1;
   times = this.#start();
 
   #start(): RevisionTimes {
     this.disk.mkdir('member', 0o700);
-    const log: Log = { ...silentLog, warn: (_message, fields) => void this.warnings.push(fields) };
-    const times = new RevisionTimes({ clock: this.clock, disk: this.disk, log, dir: 'member', isNew: true });
+    const times = new RevisionTimes({ clock: this.clock, disk: this.disk, log: silentLog, dir: 'member', isNew: true });
     times.opened(this.revision);
     return times;
   }
@@ -60,6 +58,12 @@ class Life {
     this.times.applied(revision, request, entry);
     // An entry that writes nothing.
     this.times.applied(revision, request, entry);
+  }
+
+  /** The revision that a time selects; undefined if it is refused. */
+  at(wallMs: number): number | undefined {
+    const answer = this.times.answer(new URLSearchParams({ at: String(wallMs / 1000) })) ?? '';
+    return (JSON.parse(answer) as { revision: number }).revision || undefined;
   }
 
   commit(): void {
@@ -96,7 +100,7 @@ describe('times of revisions', () => {
     const known = (revision: number): number => life.log[revision - 2]?.proposedMs ?? 0;
     for (let i = 0; i < 200; i++) {
       const at = 1_700_000_000_000 + pick(life.clock.passed);
-      const newest = life.times.at(at) ?? 1;
+      const newest = life.at(at) ?? 1;
       expect(known(newest)).toBeLessThanOrEqual(at);
       // The next one is not older than a second before.
       if (newest < life.revision) expect(known(newest + 1)).toBeGreaterThan(at - 2000);
@@ -113,17 +117,17 @@ describe('times of revisions', () => {
       restarted.apply(entry, true);
     }
     for (const { times } of [proposer, slow, restarted])
-      expect([2, 3, 4, 5, 6].map((revision) => times.of(revision).time - 1_700_000_000)).toEqual([0, 4, 4, 4, 9]);
+      expect([2, 3, 4, 5, 6].map((revision) => times.of(revision).time - 1_700_000_000)).toEqual([0, 4, 1, 2, 9]);
   });
 
-  it('do not decrease over a restart', () => {
+  it('are stored as stamped when the clock is set back over a restart', () => {
     const life = new Life();
     life.write('ann');
     life.commit();
     life.clock.isWrongBy = -60_000;
     life.kill(1000);
     life.write('ann');
-    expect(life.times.of(3).time).toBe(1_700_000_000);
+    expect(life.times.of(3).time).toBe(1_700_000_000 - 59);
   });
 
   it('of a request of etcd are those at which it is applied', () => {
@@ -239,7 +243,7 @@ function hour(wrongMs: number, from: number, to: number): Life {
 
 /** The newest revisions some minutes ago. */
 const ago = (life: Life, ...minutes: number[]): (number | undefined)[] =>
-  minutes.map((one) => life.times.at(life.clock.wall() - one * 60_000 + 5000));
+  minutes.map((one) => life.at(life.clock.wall() - one * 60_000 + 5000));
 
 describe('a member alone', () => {
   it('knows that a restored store was unchanged from the start until the first write', () => {
@@ -262,17 +266,47 @@ describe('a member alone', () => {
     expect(ago(life, 5, 15)).toEqual([10, undefined]);
   });
 
-  it('refuses times after its clock was ahead, while that time is still to come', () => {
-    expect(ago(hour(3_600_000, 41, 46), 1, 10, 19, 21, 30, 50)).toEqual([undefined, undefined, undefined, 40, 31, 11]);
+  it('refuses only the period in which its clock was ahead, and names the candidates', () => {
+    const life = hour(3_600_000, 41, 46);
+    expect(ago(life, 1, 10, 19, 21, 30, 50)).toEqual([60, 51, undefined, 40, 31, 11]);
+    expect(life.times.answer(new URLSearchParams('ago=1100'))).toContain('"candidates":[41,46]');
   });
 
-  it('warns once when its clock is set back, and not for a delayed proposal', () => {
-    const life = hour(3_600_000, 41, 46);
-    const period = { clock: '2023-11-14T22:59:20.000Z', 'revision-time': '2023-11-14T23:58:20.000Z' };
-    expect(life.warnings).toEqual([{ revision: 47, ...period }]);
-    const delayed = hour(0, 0, 0);
-    delayed.write('ann', delayed.times.clock.seconds() - 30);
-    expect(delayed.warnings).toEqual([]);
+  it('selects writes that follow one stamp from a fast clock, after the time of that stamp has passed', () => {
+    expect(ago(hour(600_000, 41, 42), 5, 12, 18, 19, 21)).toEqual([56, 49, 43, undefined, 40]);
+  });
+
+  it.each([1, 2, 3])('selects the right revision or none when its clock jumps in both directions: seed %i', (seed) => {
+    const next = random(seed);
+    const pick = (below: number): number => Math.floor(next() * below);
+    for (let round = 0; round < 40; round++) {
+      const life = new Life();
+      const writes: { readonly trueMs: number; readonly isWrong: boolean }[] = [];
+      const write = (count: number, wrongMs: number): void => {
+        life.clock.isWrongBy = wrongMs;
+        for (let i = 0; i < count; i++) {
+          life.clock.passed += 3000 + pick(7000);
+          life.write('ann');
+          writes.push({ trueMs: life.clock.wall() - wrongMs, isWrong: wrongMs !== 0 });
+        }
+      };
+      const isSingle = round % 2 === 0;
+      // The first two rounds span many blocks of the table.
+      const between = round < 2 ? 1500 : 30;
+      for (let jumps = 1 + pick(3); jumps > 0; jumps--) {
+        write(between + pick(between), 0);
+        // A jump exceeds the time for which it lasts, so that all of it is visible in the stamps.
+        write(isSingle ? 1 : 2 + pick(7), (pick(2) === 0 ? 1 : -1) * (100_000 + pick(10 ** (4 + pick(7)))));
+      }
+      write(between, 0);
+      life.clock.passed += 5000 + pick(10 ** (4 + pick(7)));
+      for (const [i, { trueMs, isWrong }] of writes.entries()) {
+        const isAffected = isWrong || writes[i + 1]?.isWrong === true;
+        if (!isAffected && pick(between) > 30) continue;
+        const allowed = isSingle && !isAffected ? [i + 2] : [i + 2, undefined];
+        expect(allowed, `round ${round}`).toContain(life.at(trueMs + 2000));
+      }
+    }
   });
 
   it('knows what was written before and after its clock was behind for a while', () => {

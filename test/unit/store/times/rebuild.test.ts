@@ -67,12 +67,12 @@ it('unknown times are filled from a member that has forgotten those of the first
   expect([29, 30, 45, 46].map((revision) => result.find(revision)?.time)).toEqual([0, 1000, 1000, 0]);
 });
 
-it('times never decrease around those that are filled in', () => {
+it('filling in times alters no other time', () => {
   const [table, other] = [new RevisionTimesTable(), new RevisionTimesTable()];
   for (const [i, time] of [1000, 0, 0, 1002, 1009].entries()) table.add(i + 1, time, '');
   for (const [i, time] of [999, 999, 1004].entries()) other.add(i + 1, time, '');
   const result = finished(fillUnknownTimes(table, other), () => undefined);
-  expect([1, 2, 3, 4, 5].map((revision) => result.find(revision)?.time)).toEqual([1000, 1000, 1004, 1004, 1009]);
+  expect([1, 2, 3, 4, 5].map((revision) => result.find(revision)?.time)).toEqual([1000, 999, 1004, 1002, 1009]);
 });
 
 it.each([5, 6, 7])('what a compaction removed is forgotten, what is left stays known: seed %i', (seed) => {
@@ -95,5 +95,5 @@ it.each([5, 6, 7])('what a compaction removed is forgotten, what is left stays k
     expect(result.find(revision), String(revision)).toMatchObject(truth(revision));
   expect(result.bytes).toBeLessThan(table.bytes / 2);
   expect([result.last, closed]).toEqual([table.last, 1]);
-  expect(result.at(truth(16_000).time)).toBe(table.at(truth(16_000).time));
+  expect(result.stretch(16_000)).toEqual(table.stretch(16_000));
 });

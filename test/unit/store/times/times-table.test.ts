@@ -47,13 +47,14 @@ it.each([1, 2, 3])('knows what it was told of each revision: seed %i', (seed) =>
   expect(start.find(half + 1)).toMatchObject({ time: 5, user: 'next' });
 });
 
-it.each([4, 5])('finds the newest revision of a time: seed %i', (seed) => {
+it.each([4, 5])('lists every stamp that has the requested time: seed %i', (seed) => {
   const { table, model } = filled(seed);
   const times = model.map((known) => known?.time ?? 0);
   expect(table.oldest).toBe(Math.min(...times.filter((time) => time > 0)));
-  for (let time = table.oldest - 1; time < table.newestTime + 2; time += 13) {
-    const newest = times.findLastIndex((t) => t > 0 && t <= time);
-    expect(table.at(time), String(time)).toBe(newest < 0 ? undefined : newest);
+  for (let first = 1; first < times.length; first += 53) {
+    const time = times[first] ?? 0;
+    if (time > 0 && time !== times[first - 1])
+      expect(table.stampsAround(time)).toContainEqual({ first, timeMs: time * 1000 });
   }
 });
 
