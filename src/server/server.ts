@@ -116,13 +116,20 @@ async function startComponents(
   const tls = listen ? await openClientTls(config, log) : undefined;
   const peerTls = listen ? await openPeerTls(config, log) : undefined;
   const urls = new PeerUrlComparer(clock, options.resolveHost ?? hostResolver(clock));
-  const { paths, initialized } = await prepareDataDir(options, urls, undo);
+  const { paths, initialized, retireBoltFile } = await prepareDataDir(options, urls, undo);
   const fatalError = new FatalErrorLatch(options.onFatal);
   const metrics = new ServerMetrics(config.metricsLevel, clock);
   metrics.bindDisk(disk, [paths.backendDir, paths.walDir]);
   const times = new RevisionTimes({ clock, disk, log, dir: paths.memberDir, isNew: !initialized });
   undo.push(() => times.flush().finally(() => times.close()));
-  const store = await openStore(options, { paths, metrics, fatalError, times, peerTls }, undo);
+  const store = await openStore(options, { paths, metrics, fatalError, times, peerTls });
+  let isAccepted = false;
+  undo.push(async () => {
+    if (fatalError.happened) return;
+    // A refused start neither commits nor exports the store.
+    if (isAccepted) await store.close();
+    else store.backend.abandon();
+  });
 
   log.info('bootstrapping cluster');
   log.info('bootstrapping storage');
@@ -138,6 +145,9 @@ async function startComponents(
     (lone.refuses(request) ? starting : peerHandler)(request, response);
   if (peers !== undefined) await servePeers(options, ports, peerTls, answerPeer, undo);
   const state = await recoverRaftState(options, { paths, metrics, fatalError, store, urls, remote }, undo);
+  retireBoltFile();
+  isAccepted = true;
+  await store.maybeDefragment();
   const { memberId, clusterId, backend } = state;
   if (initialized) logRecoveredBackend(log, backend);
   log.info('bootstrapping raft');
@@ -312,7 +322,6 @@ interface StoreDependencies {
 async function openStore(
   options: ServerOptions,
   { paths, metrics, fatalError, times, peerTls }: StoreDependencies & Pick<MemberAssemblyOptions, 'times' | 'peerTls'>,
-  undo: CleanupStack,
 ): Promise<CurrentStore> {
   const { clock, log } = options;
   const began = clock.mono();
@@ -331,12 +340,8 @@ async function openStore(
       throw error;
     store = open();
   }
-  undo.push(async () => {
-    if (!fatalError.happened) await store.close();
-  });
   log.info('opened backend db', { path: paths.backendDir, took: formatDuration(clock.mono() - began) });
   log.info('restore consistentIndex', { index: store.backend.consistentIndex });
-  await store.maybeDefragment();
   return store;
 }
 

@@ -4,7 +4,8 @@
  * the last two have forgotten what they acknowledged, and must stop before that costs anything.
  */
 import { resolveDataDirPaths } from '../../src/server/bootstrap/data-dir.ts';
-import { reconcileDatabaseFile } from '../../src/server/bootstrap/database-file.ts';
+import { replaceByPlaceholder } from '../../src/server/bootstrap/database-file.ts';
+import { reconcileDatabaseFile } from '../unit/server/bootstrap/reconcile.ts';
 import { convertEtcdDatabaseInPlace } from '../../src/server/offline/adopt.ts';
 import { NewerFormatError } from '../../src/store/revlog/format-error.ts';
 import { headerRecordBytes, recordHeaderBytes } from '../../src/store/revlog/format.ts';
@@ -104,6 +105,7 @@ export async function adoptFirst(process: Process, disk: Disk, log: Log): Promis
   if (disk.stat(snapDir) === undefined || reconcileDatabaseFile(disk, snapDir) !== 'changed') return;
   const { counts } = process.machine.cluster;
   await convertEtcdDatabaseInPlace({ disk, clock: process.clock, log, storageLog: log, lockTimeoutMs: 1 }, paths);
+  replaceByPlaceholder(disk, snapDir);
   counts.takeOvers++;
   process.tookOver = true;
 }

@@ -11,7 +11,8 @@ import type { Disk } from '../../base/disk.ts';
 import { Snapshotter } from '../snap/snapshotter.ts';
 import { clearLostEntriesMarker } from '../wal/lost-entries.ts';
 import { WAL, type WalOptions } from '../wal/wal.ts';
-import { type DataDirPaths, UnusableDataError } from './data-dir.ts';
+import { findWalMismatch } from './choose-database.ts';
+import type { DataDirPaths } from './data-dir.ts';
 
 export { BootstrapError, type BootstrapResult };
 export { checkInitialCluster } from './new-cluster.ts';
@@ -44,7 +45,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<BootstrapRes
   // start leaves the same state.
   if (options.config.walDir !== '' && options.backend.consistentIndex === 0)
     log.warn(
-      'the data directory is empty, but --wal-dir contains a log: continuing as the member that wrote it. To start as a new member, empty both directories',
+      'the data directory is empty, but --wal-dir contains a log: continuing as the member that wrote it. To start as a new member, use two empty directories',
       { 'data-dir': paths.dataDir, 'wal-dir': paths.walDir },
     );
   if (options.config.skipFencing) clearLostEntriesMarker(disk, paths.walDir);
@@ -57,12 +58,9 @@ async function freshStart(
   snapshotter: Snapshotter,
 ): Promise<BootstrapResult> {
   const { config, backend, paths } = options;
-  if (backend.consistentIndex > 0) {
-    throw new UnusableDataError(
-      `${paths.backendDir} holds data up to raft index ${backend.consistentIndex}, but there is no WAL in ${paths.walDir}: acknowledged writes would be lost; ` +
-        'restore the WAL, or remove this member from the cluster and add it again with an empty data directory',
-    );
-  }
+  const position = { path: paths.backendDir, index: backend.consistentIndex, term: backend.consistentTerm };
+  const mismatch = findWalMismatch(position, undefined, paths.walDir);
+  if (mismatch !== undefined) throw mismatch;
   if (config.initialClusterState === 'existing') return joinExistingCluster(options, walOptions, snapshotter);
   const first = await computeNewClusterState(options);
   await refuseAlreadyBootstrapped(options, first);

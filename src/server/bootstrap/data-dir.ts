@@ -17,6 +17,8 @@ const knownNames = new Set(['member', 'fixtures']);
  * on it while it runs.
  */
 export const incompleteMarkerFile = 'incomplete';
+/** An empty file that stays in `member` from `backup restore` until the first start (`flagged-members.ts`). */
+export const restoredMarkerFile = 'restored';
 
 export interface DataDirPaths {
   readonly dataDir: string;

@@ -9,9 +9,9 @@
  *   db.exported   the first two pages of the last export (bbolt changes one of them with every
  *                 transaction)
  *   db.export     an export that is still being written; a start removes it
- *   db.damaged    an unreadable file that was replaced by the placeholder
+ *   db.damaged    a corrupt file that was replaced by the placeholder
  *
- * The placeholder is durable before a member changes the store, so etcd never sees an outdated
+ * The placeholder is durable before a member applies entries, so etcd never sees an outdated
  * export. Each step is one rename, which is durable before the next.
  *
  * Earlier versions kept the store at `db` while they ran; a start moves it (`moveLegacyStore`).
@@ -22,7 +22,6 @@ import { formatDuration } from '../../base/duration.ts';
 import type { Log } from '../../base/log.ts';
 import type { Backend } from '../../store/backend.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
-import { refuseNewerFormat } from '../../store/revlog/recovery/open-log.ts';
 import { isPlaceholderPath, writePlaceholder } from './database-placeholder.ts';
 import { isPartlyRemovedDir, moveDirectory, removeDirectory } from './move-directory.ts';
 
@@ -35,7 +34,7 @@ export const bboltExportBytesMax = 256 * 1024 * 1024;
 const metaPagesBytes = 8192;
 
 /**
- * Where the member's current data is:
+ * Where the member's data was last written:
  * - `store`: in tsetcd's store
  * - `none`: nowhere yet
  * - `changed`: in a bbolt export of the store that another program has changed
@@ -43,28 +42,35 @@ const metaPagesBytes = 8192;
  */
 export type DatabaseFileKind = 'store' | 'none' | 'changed' | 'foreign';
 
-/**
- * Prepares the directory for a start, and returns where the current data is. If the result is `store` or `none`, the
- * store's directory now exists and `db` is the placeholder file. Otherwise, the caller must convert the bbolt file `db`
- * into a store.
- * @throws DiskError, NewerFormatError
- */
-export function reconcileDatabaseFile(disk: Disk, snapDir: string): DatabaseFileKind {
-  const { db, store, exported, export_ } = databasePathsIn(snapDir);
+export interface DatabaseFiles {
+  readonly kind: DatabaseFileKind;
+  /** The paths of the store and of the bbolt file; undefined if there is none. */
+  readonly storeDir: string | undefined;
+  readonly boltFile: string | undefined;
+}
+
+/** Finds the store and the bbolt file, also in the layout of earlier versions. Changes nothing. @throws DiskError */
+export function findDatabaseFiles(disk: Disk, snapDir: string): DatabaseFiles {
+  const { db, store, exported, adopted } = databasePathsIn(snapDir);
+  const storeDir = [db, store].find((dir) => isCompleteStore(disk, dir));
+  const boltFile = storeDir === undefined && disk.stat(db) === undefined ? adopted : db;
+  if (disk.stat(boltFile)?.isDirectory !== false || isPlaceholderPath(disk, boltFile))
+    return { kind: storeDir === undefined ? 'none' : 'store', storeDir, boltFile: undefined };
+  // The marker `db.exported` is kept while another program's changes to `db` are imported. Otherwise, after a crash,
+  // the directory would be mistaken for one that only etcd has used.
+  if (storeDir === undefined)
+    return { kind: disk.stat(exported) === undefined ? 'foreign' : 'changed', storeDir, boltFile };
+  return { kind: haveSameMetaPages(disk, db, exported) ? 'store' : 'changed', storeDir, boltFile };
+}
+
+/** Brings the directory into the current layout, and creates what is missing. Keeps a bbolt file. @throws DiskError */
+export function completeDatabaseLayout(disk: Disk, snapDir: string): void {
+  const { db, store, export_ } = databasePathsIn(snapDir);
   disk.removeTree(export_);
   moveLegacyStore(disk, snapDir);
-  const hasStore = isCompleteStore(disk, store);
-  const hasPlaceholder = isPlaceholderPath(disk, db);
-  if (hasStore && !hasPlaceholder) refuseNewerFormat(disk, store);
-  if (!hasPlaceholder && disk.stat(db) !== undefined) {
-    // The marker `db.exported` is kept while another program's changes to `db` are imported. Otherwise, after a crash,
-    // the directory would be mistaken for one that only etcd has used.
-    if (!hasStore) return disk.stat(exported) === undefined ? 'foreign' : 'changed';
-    if (!haveSameMetaPages(disk, db, exported)) return 'changed';
-  }
-  if (!hasStore) createEmptyStoreDir(disk, snapDir);
-  if (!hasPlaceholder) replaceByPlaceholder(disk, snapDir);
-  return hasStore ? 'store' : 'none';
+  if (disk.stat(db) !== undefined && !isPlaceholderPath(disk, db)) return;
+  if (!isCompleteStore(disk, store)) createEmptyStoreDir(disk, snapDir);
+  replaceByPlaceholder(disk, snapDir);
 }
 
 /**
@@ -88,26 +94,17 @@ export function resolveDatabasePath(disk: Disk, db: string): string {
   return isInStore ? store : db;
 }
 
-/**
- * Renames an unreadable bbolt file `db`, and writes the placeholder file instead, so that the member starts from its
- * store. Nothing is lost: `db` was only an export for other programs, and any changes that they made to it are in the
- * raft log, too.
- *
- * @returns the new path of the file; undefined if there is no store next to it, in which case nothing has changed
- * @throws DiskError
- */
-export function setAsideCorruptDatabase(disk: Disk, snapDir: string): string | undefined {
-  const { db, store, corruptPath } = databasePathsIn(snapDir);
-  if (!isCompleteStore(disk, store)) return undefined;
+/** Renames a corrupt bbolt file `db`, and returns its new path. @throws DiskError */
+export function setAsideCorruptDatabase(disk: Disk, snapDir: string): string {
+  const { db, corruptPath } = databasePathsIn(snapDir);
   disk.rename(db, corruptPath);
   disk.syncDir(snapDir);
-  replaceByPlaceholder(disk, snapDir);
   return corruptPath;
 }
 
 /**
- * Replaces the store by the one at `built`, which was converted from the bbolt file `db`. The bbolt file is replaced by
- * the placeholder last, so that the next start can repeat the conversion after a crash.
+ * Replaces the store by the one at `built`, which was converted from the bbolt file `db`. That file is kept, so that
+ * the next start can repeat the conversion after a crash or a refusal.
  * @throws DiskError
  */
 export function installConvertedStore(disk: Disk, snapDir: string, built: string): void {
@@ -116,7 +113,6 @@ export function installConvertedStore(disk: Disk, snapDir: string, built: string
   disk.syncDir(snapDir);
   disk.rename(built, store);
   disk.syncDir(snapDir);
-  replaceByPlaceholder(disk, snapDir);
 }
 
 /** Creates the store's directory and the placeholder file `db` in a new data directory. @throws DiskError */
@@ -153,7 +149,6 @@ function moveLegacyStore(disk: Disk, snapDir: string): void {
   if (disk.stat(db)?.isDirectory !== true) return;
   if (isPartlyRemovedDir(disk, db)) removeDirectory(disk, db);
   else {
-    refuseNewerFormat(disk, db);
     // If `db.store` exists too, it is left over from an interrupted move and may be outdated.
     removeDirectory(disk, store);
     disk.syncDir(snapDir);
@@ -182,7 +177,8 @@ function createEmptyStoreDir(disk: Disk, snapDir: string): void {
  * the write still fails, the member runs without a placeholder: it must be able to start on a full disk, so that space
  * can be freed.
  */
-function replaceByPlaceholder(disk: Disk, snapDir: string): void {
+export function replaceByPlaceholder(disk: Disk, snapDir: string): void {
+  if (isPlaceholderPath(disk, databasePathsIn(snapDir).db)) return;
   const tryWrite = (): boolean => {
     try {
       writePlaceholder(disk, snapDir);
@@ -334,19 +330,14 @@ function haveSameMetaPages(disk: Disk, a: string, b: string): boolean {
   return left !== undefined && right !== undefined && left.equals(right);
 }
 
-/** Reads the two meta pages of a bbolt file; undefined if the file is missing, too short or unreadable. */
+/** Reads the two meta pages of a bbolt file; undefined if the file is missing or too short. @throws DiskError */
 function readMetaPages(disk: Disk, path: string): Buffer | undefined {
   if (disk.stat(path) === undefined) return undefined;
+  const file = disk.open(path, { write: false });
   try {
-    const file = disk.open(path, { write: false });
-    try {
-      const head = Buffer.alloc(metaPagesBytes);
-      return file.read(head, 0) === metaPagesBytes ? head : undefined;
-    } finally {
-      file.close();
-    }
-  } catch (error) {
-    if (error instanceof DiskError) return undefined;
-    throw error;
+    const head = Buffer.alloc(metaPagesBytes);
+    return file.read(head, 0) === metaPagesBytes ? head : undefined;
+  } finally {
+    file.close();
   }
 }

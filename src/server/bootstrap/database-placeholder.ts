@@ -3,7 +3,7 @@
  * scripts test for a file there to learn whether a member has data, and etcd refuses this one as an
  * invalid database. An empty or missing file would not do: etcd initializes it.
  */
-import { type Disk, DiskError, type DiskFile } from '../../base/disk.ts';
+import type { Disk, DiskFile } from '../../base/disk.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 
 /**
@@ -25,19 +25,14 @@ export function isPlaceholderFile(file: DiskFile): boolean {
   return file.read(head, 0) === head.length && head.equals(signature);
 }
 
-/** Whether `path` is the placeholder file; false if it is missing, a directory or unreadable. */
+/** Whether `path` is the placeholder file; false if it is missing or a directory. @throws DiskError */
 export function isPlaceholderPath(disk: Disk, path: string): boolean {
   if (disk.stat(path)?.isDirectory !== false) return false;
+  const file = disk.open(path, { write: false });
   try {
-    const file = disk.open(path, { write: false });
-    try {
-      return isPlaceholderFile(file);
-    } finally {
-      file.close();
-    }
-  } catch (error) {
-    if (error instanceof DiskError) return false;
-    throw error;
+    return isPlaceholderFile(file);
+  } finally {
+    file.close();
   }
 }
 

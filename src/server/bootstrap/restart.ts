@@ -14,11 +14,14 @@ import { checkDataStart, checkForcedStart } from '../fencing/start-checks.ts';
 import { bootstrapNewCluster, computeNewClusterState } from './new-cluster.ts';
 import { findRejoinableMembers, recordForcedRemovals } from '../fencing/raft-log.ts';
 import { checkMaxLearners, findBootstrappedPeers, fetchRemotePeers, otherInitialPeerUrls } from './existing-cluster.ts';
-import { compareMinorVersions } from '../../base/version.ts';
+import { findWalMismatch } from './choose-database.ts';
+import { findNewerVersion } from './inspect-data-dir.ts';
+import { checkFlaggedMembers } from './flagged-members.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
-import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { type ConfState, emptyConfState, type Entry, type HardState, type MemberId } from '../../raft/types.ts';
+import { decodeConfChangeEntry } from '../../raft/confchange/codec.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import { readStoredMembers, unknownIdsInConfState, confStateWithoutUnknownIds } from '../membership/conf-state.ts';
 import type { Backend } from '../../store/backend.ts';
@@ -53,7 +56,7 @@ export async function bootstrapFromDataDir(
     const former: PersistedState = { memberId, clusterId, recovered, snapshotIndex, snapshotTerm, backend };
     const empty = recovered.entries.length === 0 && recovered.hardState.term === 0 && snapshotIndex === 0;
     if (empty && backend.consistentIndex === 0) return await retryFirstStart(options, former, snapshotter);
-    refuseMismatchedData(options, former, snapshotter);
+    refuseMismatchedData(options, former);
     const current = { ...options, backend };
     checkJoinData(current, former);
     refuseStartIf(await checkDataStart(current, former, otherInitialPeerUrls(options.config)));
@@ -61,6 +64,7 @@ export async function bootstrapFromDataDir(
     const newerCopy =
       left.length > 0 ? await options.copyInUse?.({ wal: recovered, snapshotIndex, snapshotTerm }) : undefined;
     refuseStartIf(await checkForcedStart(current, { ...former, left, newerCopy }));
+    checkFlaggedMembers(current, memberId);
     return await resumeFromLog(options, former, snapshotter);
   } catch (error) {
     await wal.close();
@@ -117,38 +121,38 @@ async function retryFirstStart(
  * @throws UnusableDataError if the store, log and snapshots do not belong together, if a newer release wrote them, or
  * if the member was removed from the cluster
  */
-function refuseMismatchedData(
-  { paths, serverVersion }: BootstrapOptions,
-  former: PersistedState,
-  snapshotter: Snapshotter,
-): void {
+function refuseMismatchedData({ config, paths, serverVersion }: BootstrapOptions, former: PersistedState): void {
   const { memberId, recovered, snapshotIndex, snapshotTerm, backend } = former;
-  const { consistentIndex, consistentTerm } = backend;
-  refuseNewerVersion(backend, serverVersion);
+  const newer = findNewerVersion(backend, serverVersion);
+  if (newer !== undefined)
+    throw new UnusableDataError(
+      `invalid downgrade; server version is lower than determined cluster version (server ${serverVersion}, data ${newer})`,
+    );
   if (backend.get('members_removed', utf8Bytes(formatIdAsHex(memberId))) !== undefined)
     // Keep etcd's wording, since start scripts search for this message.
     throw new UnusableDataError(
       `the member has been permanently removed from the cluster (ID ${formatIdAsHex(memberId)}); its data directory must be removed`,
       { reason: 'memberRemoved' },
     );
-  if (consistentIndex < snapshotIndex)
+  const position = { path: paths.backendDir, index: backend.consistentIndex, term: backend.consistentTerm };
+  const mismatch = findWalMismatch(position, { wal: recovered, snapshotIndex, snapshotTerm }, paths.walDir);
+  if (mismatch !== undefined) throw mismatch;
+  if (!config.forceNewCluster && isWalOfAnotherCluster(former))
     throw new UnusableDataError(
-      `failed to find database snapshot file (snap: snapshot file doesn't exist): ${snapshotter.databasePath(snapshotIndex)}; ` +
-        `the store reaches raft index ${consistentIndex}, but the newest snapshot is at index ${snapshotIndex}`,
-      { reason: 'storeBehindSnapshot' },
+      `the WAL in ${paths.walDir} belongs to member ${formatIdAsHex(memberId)}, which is not in the cluster of ${paths.backendDir}: check --wal-dir`,
+      { reason: 'walOfAnotherMember' },
     );
-  if (recovered.lastIndex < consistentIndex)
-    throw new UnusableDataError(
-      `the WAL in ${paths.walDir} ends at raft index ${recovered.lastIndex}, which is behind the store (${consistentIndex}): acknowledged writes would be lost; ` +
-        'remove this member from the cluster and add it again with an empty data directory',
-      { reason: 'walBehindStore' },
-    );
-  const termThere = termOf(recovered.entries, snapshotIndex, snapshotTerm, consistentIndex);
-  if (consistentIndex > 0 && termThere !== undefined && termThere !== consistentTerm)
-    throw new UnusableDataError(
-      `the store in ${paths.backendDir} and the WAL in ${paths.walDir} do not belong together: raft index ${consistentIndex} has term ${consistentTerm} in the store and ${termThere} in the WAL`,
-      { reason: 'walStoreMismatch' },
-    );
+}
+
+/** Whether the store does not list the WAL's member, although it has applied the part of the log that adds it. */
+function isWalOfAnotherCluster({ memberId, backend, recovered: { snapshot, entries } }: PersistedState): boolean {
+  const members = readStoredMembers(backend);
+  if (members.length === 0 || members.some((m) => m.id === memberId)) return false;
+  const applied = entries.filter((entry) => entry.Index <= backend.consistentIndex);
+  return (
+    snapshot?.metadata?.confState?.voters.includes(memberId) === true ||
+    applied.some((entry) => decodeConfChangeEntry(entry)?.changes.some(({ nodeId }) => nodeId === memberId))
+  );
 }
 
 /** Resumes from raft's persisted state; with `--force-new-cluster`, as the only member. */
@@ -234,33 +238,4 @@ function checkedConfState(confState: ConfState, backend: Backend, log: Log): Con
   const checked = confStateWithoutUnknownIds(confState, known);
   backend.setConfState(checked);
   return checked;
-}
-
-function termOf(
-  entries: readonly Entry[],
-  snapshotIndex: number,
-  snapshotTerm: number,
-  index: number,
-): number | undefined {
-  return index === snapshotIndex ? snapshotTerm : entries[index - snapshotIndex - 1]?.Term;
-}
-
-/**
- * Refuses data written by a newer release (rule F-12). The cluster version is that of the oldest member, so a cluster
- * version above this program's version means that a newer release wrote the data.
- */
-function refuseNewerVersion(backend: Backend, serverVersion: string): void {
-  for (const [bucket, key] of [
-    ['cluster', 'clusterVersion'],
-    ['meta', 'storageVersion'],
-  ] as const) {
-    const stored = backend.get(bucket, utf8Bytes(key));
-    if (stored === undefined) continue;
-    const version = utf8Text(stored);
-    if (compareMinorVersions(version, serverVersion) > 0) {
-      throw new UnusableDataError(
-        `invalid downgrade; server version is lower than determined cluster version (server ${serverVersion}, data ${version})`,
-      );
-    }
-  }
 }

@@ -3,17 +3,16 @@
  * a tsetcd store in place. The store keeps its position in the raft log. The WAL and raft snapshot files need no
  * conversion, since both programs use the same format.
  */
-import { DiskError } from '../../base/disk.ts';
 import { DataDirLockedError, type DataDirPaths, UnusableDataError } from '../bootstrap/data-dir.ts';
-import { installConvertedStore, setAsideCorruptDatabase } from '../bootstrap/database-file.ts';
+import { installConvertedStore } from '../bootstrap/database-file.ts';
 import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
 import { OfflineToolError } from './errors.ts';
 import { lockWal } from './member-dir.ts';
-import { buildStoreFromEtcdDb, readRaftState, refuseNewerEtcd } from './migrate-data-dir.ts';
+import { buildStoreFromEtcdDb, readRaftState } from './migrate-data-dir.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 
 /**
- * Replaces etcd's bbolt database with a tsetcd store. The caller must hold the data directory's lock.
+ * Replaces the store by the content of etcd's bbolt file. The caller must hold the data directory's lock.
  * @throws DataDirLockedError, UnusableDataError, DiskError
  */
 export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {
@@ -28,45 +27,18 @@ export async function convertEtcdDatabaseInPlace(tool: OfflineToolContext, paths
       });
     throw error;
   }
+  const built = `${paths.snapDir}/tmp-db-adopted`;
   try {
-    await adopt(tool, paths);
+    tool.disk.removeTree(built);
+    await buildStoreFromEtcdDb(tool, paths, readRaftState(tool, paths), built);
+    installConvertedStore(tool.disk, paths.snapDir, built);
+  } catch (error) {
+    tool.disk.removeTree(built);
+    if (!(error instanceof OfflineToolError || error instanceof BoltFormatError)) throw error;
+    throw new UnusableDataError(`${paths.databaseFile} is a bbolt file that cannot be imported: ${error.message}`, {
+      cause: error,
+    });
   } finally {
     release();
   }
-}
-
-async function adopt(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {
-  const { disk } = tool;
-  const built = `${paths.snapDir}/tmp-db-adopted`;
-  disk.removeTree(built);
-  try {
-    refuseNewerEtcd(tool, paths.databaseFile);
-    const raft = readRaftState(tool, paths);
-    await buildStoreFromEtcdDb(tool, paths, raft, built);
-  } catch (error) {
-    if (isUnreadable(error, paths.databaseFile)) {
-      const aside = setAsideCorruptDatabase(disk, paths.snapDir);
-      if (aside !== undefined) {
-        tool.log.warn('the bbolt file exported at the last shutdown cannot be read; continuing with db.store', {
-          path: paths.databaseFile,
-          'set-aside': aside,
-          error: (error as Error).message,
-        });
-        return;
-      }
-    }
-    if (!(error instanceof OfflineToolError || error instanceof BoltFormatError)) throw error;
-    const store = paths.backendDir;
-    const remedy = disk.stat(store) === undefined ? '' : `; to continue with ${store}, remove the file`;
-    throw new UnusableDataError(
-      `${paths.databaseFile} is a bbolt file that cannot be imported: ${error.message}${remedy}`,
-      { cause: error },
-    );
-  }
-  installConvertedStore(disk, paths.snapDir, built);
-}
-
-/** Whether the file itself is the problem: corrupt, empty, in another format, or not readable by this process. */
-function isUnreadable(error: unknown, path: string): boolean {
-  return (error instanceof BoltFormatError || error instanceof DiskError) && error.path === path;
 }

@@ -4,6 +4,7 @@ import { ErrorWithReason, type ReasonOptions } from '../../base/error-with-reaso
 import { DiskError } from '../../base/disk.ts';
 import { StoreCorruptError } from '../../store/backend.ts';
 import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
+import { UnusableDataError } from '../bootstrap/data-dir.ts';
 
 export class OfflineToolError extends ErrorWithReason {
   readonly code = 'offline';
@@ -34,6 +35,7 @@ const salvageHint = 'recover the intact records with --skip-corrupt (tsetcd util
 /** Converts a disk or corruption error to an `OfflineToolError`; returns other errors unchanged. */
 export function toOfflineToolError(error: unknown): unknown {
   if (error instanceof DiskError) return new OfflineToolError(formatDiskError(error), { cause: error });
+  if (error instanceof UnusableDataError) return new OfflineToolError(error.message, { cause: error });
   if (error instanceof BoltFormatError) {
     if (error.isOtherFormat)
       return new OfflineToolError('invalid database', {

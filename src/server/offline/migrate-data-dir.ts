@@ -10,15 +10,21 @@ import { checkJoinableClusterVersion } from '../membership/remote-cluster.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { Disk } from '../../base/disk.ts';
-import { compareMinorVersions, etcdServerVersion, majorMinorVersion } from '../../base/version.ts';
 import { applyChangeToConfig } from '../../raft/confchange/changer.ts';
 import { decodeConfChangeEntry } from '../../raft/confchange/codec.ts';
 import { configToConfState } from '../../raft/confchange/config.ts';
 import { configFromConfState } from '../../raft/confchange/restore.ts';
-import { emptyConfState, ConfChangeType, type ConfState, type MemberId, type Snapshot } from '../../raft/types.ts';
+import { emptyConfState, ConfChangeType, type ConfState, type MemberId } from '../../raft/types.ts';
 import { copyFileDurably, copyTreeDurably } from '../bootstrap/copy-tree.ts';
 import { createDatabaseLayout } from '../bootstrap/database-file.ts';
 import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
+import { findWalMismatch, termAtIndex } from '../bootstrap/choose-database.ts';
+import {
+  inspectBoltFile,
+  type PersistedRaftState,
+  readDatabasePosition,
+  readRaftFiles,
+} from '../bootstrap/inspect-data-dir.ts';
 import { markerFileNames } from '../fencing/markers.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 import { confStateOfMembers, readStoredMembers, confStateWithoutUnknownIds } from '../membership/conf-state.ts';
@@ -28,14 +34,13 @@ import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
 import { importBolt } from '../../store/bbolt/import-bolt.ts';
 import { buildBackend } from '../../store/revlog/build-backend.ts';
 import { defaultBackendOptions } from '../../store/revlog/log-backend.ts';
-import { encodeConfStateJson, decodeMetaIndex, encodeMetaIndex } from '../../store/revlog/meta.ts';
-import { isSnapshotNotInWal } from '../snap/recover.ts';
+import { encodeConfStateJson, encodeMetaIndex } from '../../store/revlog/meta.ts';
 import { SnapshotFileError, Snapshotter } from '../snap/snapshotter.ts';
 import { WalError } from '../wal/errors.ts';
 import { lostEntriesFileName } from '../wal/lost-entries.ts';
-import { listWalSegments, readWal, type WalReplayResult, walSegmentsFromIndex } from '../wal/replay.ts';
+import { listWalSegments, walSegmentsFromIndex } from '../wal/replay.ts';
 import { makeDirsDurably, parentDirPath } from '../../store/files.ts';
-import { withOfflineToolErrors, OfflineToolError } from './errors.ts';
+import { toOfflineToolError, withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { openMemberDir } from './member-dir.ts';
 import { createIncompleteDataDir, checkNewDataDir, type IncompleteDataDir } from './new-data-dir.ts';
 import { walHasV2Requests, writeTruncatedWal } from './truncated-wal.ts';
@@ -105,29 +110,6 @@ function refuseOldCluster(tool: OfflineToolContext, database: string): void {
   );
 }
 
-/**
- * Refuses the database of a newer etcd, on which a member could not start. Call this before reading the raft log: from
- * 3.8 on there are no `.snap` files, and without them the log may appear to have a gap.
- * @throws OfflineToolError, BoltFormatError, DiskError
- */
-export function refuseNewerEtcd(tool: OfflineToolContext, database: string): void {
-  const file = tool.disk.open(database, { write: false });
-  try {
-    const store = new BoltStore(new BoltReader(file, { onCorruption: tool.salvage?.leftOut }));
-    const newer = [readStorageVersion(store.entries('meta')), readClusterVersion(store) ?? ''].find(
-      (version) => compareMinorVersions(version, etcdServerVersion) > 0,
-    );
-    if (newer === undefined) return;
-    const own = majorMinorVersion(etcdServerVersion);
-    throw new OfflineToolError(
-      `${database} was written by etcd ${majorMinorVersion(newer)}, but this program is compatible with etcd ${own}: downgrade the cluster to etcd ${own} first (etcdctl downgrade enable ${own})`,
-      { reason: 'etcdTooNew' },
-    );
-  } finally {
-    file.close();
-  }
-}
-
 function readClusterVersion(store: StoreContent): string | undefined {
   const version = store.entries('cluster').find(([key]) => utf8Text(key) === 'clusterVersion')?.[1];
   return version === undefined ? undefined : utf8Text(version);
@@ -143,7 +125,7 @@ export async function buildStoreFromEtcdDb(
   const file = tool.disk.open(findEtcdDatabase(tool, old, raft), { write: false });
   try {
     const store = new BoltStore(new BoltReader(file, { onCorruption: tool.salvage?.leftOut }));
-    const position = readStorePosition(store, raft);
+    const position = readStorePosition(store, raft, old.walDir);
     const confState = confStateAt(raft, store, position.index);
     const builder = buildBackend({
       ...defaultBackendOptions,
@@ -178,7 +160,7 @@ export function migrateToEtcd(
   return migrateDataDir(tool, options, 'tsetcd', async (old, raft, paths) => {
     const store = await openReadOnlyStore(tool, old.databaseFile, { locked: true });
     try {
-      const position = readStorePosition(store, raft);
+      const position = readStorePosition(store, raft, old.walDir);
       await writeStoreAsBoltFile(tool, store, paths.databaseFile);
       if (walHasV2Requests(raft.wal, position.index))
         await writeTruncatedWal(tool, paths, { wal: raft.wal, store, position });
@@ -195,14 +177,6 @@ export function migrateToEtcd(
       store.close();
     }
   });
-}
-
-/** The raft log and snapshots of the old directory. */
-export interface PersistedRaftState {
-  readonly wal: WalReplayResult;
-  readonly snapshot: Snapshot | undefined;
-  readonly snapshotIndex: number;
-  readonly snapshotTerm: number;
 }
 
 type StoreMigration = (
@@ -235,7 +209,7 @@ function migrateDataDir(
           { reason: 'alreadyMigrated' },
         );
       checkNewDataDir(disk, to, toWalDir);
-      if (kind === 'etcd') refuseNewerEtcd(tool, old.database);
+      if (kind === 'etcd') inspectBoltFile(disk, old.database, tool.salvage?.leftOut);
       const raft = readRaftState(tool, old.paths);
       const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(raft.wal.metadata);
       if (kind === 'etcd' && options.wholeCluster !== true)
@@ -260,24 +234,13 @@ export function readRaftState(
   tool: Pick<OfflineToolContext, 'disk' | 'storageLog'>,
   paths: DataDirPaths,
 ): PersistedRaftState {
-  const { disk, storageLog: log } = tool;
+  const { disk } = tool;
   if (disk.stat(paths.walDir) === undefined || listWalSegments(disk, paths.walDir).length === 0)
     throw new OfflineToolError(`stat ${paths.walDir}: no such file or directory`, {
       hint: 'if the WAL is in a separate directory, pass --wal-dir',
     });
   try {
-    const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log });
-    for (const name of snapshotter.names()) {
-      const wal = readWalAfterSnapshot(disk, paths.walDir, name);
-      if (wal !== undefined)
-        return { wal, snapshot: snapshotter.read(name), snapshotIndex: name.index, snapshotTerm: name.term };
-    }
-    return {
-      wal: readWal(disk, paths.walDir, { index: 0, term: 0 }),
-      snapshot: undefined,
-      snapshotIndex: 0,
-      snapshotTerm: 0,
-    };
+    return readRaftFiles(disk, paths, 'throw');
   } catch (error) {
     if (error instanceof WalError || error instanceof SnapshotFileError)
       throw new OfflineToolError(error.message, { cause: error });
@@ -285,57 +248,16 @@ export function readRaftState(
   }
 }
 
-/**
- * Reads the WAL from a raft snapshot on. Older segments are not read: startup does not need them, and they may be
- * missing or corrupt.
- * @returns undefined if the WAL has no record of the snapshot
- */
-function readWalAfterSnapshot(
-  disk: Disk,
-  walDir: string,
-  { index, term }: { readonly index: number; readonly term: number },
-): WalReplayResult | undefined {
-  try {
-    return readWal(disk, walDir, { index, term });
-  } catch (error) {
-    if (isSnapshotNotInWal(error)) return undefined;
-    throw error;
-  }
-}
-
-/**
- * Reads the store's consistent index and term, and checks them against the raft log.
- * @throws OfflineToolError
- */
+/** Reads the store's consistent index and term, and checks them against the raft log. @throws OfflineToolError */
 function readStorePosition(
   store: StoreContent,
   raft: PersistedRaftState,
+  walDir: string,
 ): { readonly index: number; readonly term: number } {
-  let index = 0;
-  let term = 0;
-  for (const [key, value] of store.walk('meta')) {
-    if (utf8Text(key) === 'consistent_index' && value.length === 8) index = decodeMetaIndex(value);
-    if (utf8Text(key) === 'term' && value.length === 8) term = decodeMetaIndex(value);
-  }
-  if (index < raft.snapshotIndex)
-    throw new OfflineToolError(
-      `failed to find database snapshot file (snap: snapshot file doesn't exist): ${store.path} reaches raft index ${index}, but the newest snapshot is at ${raft.snapshotIndex}`,
-      { reason: 'storeBehindSnapshot' },
-    );
-  if (index > raft.wal.lastIndex)
-    throw new OfflineToolError(
-      `the raft log ends at index ${raft.wal.lastIndex}, before what ${store.path} holds (${index})`,
-      { reason: 'walBehindStore' },
-    );
-  const inLog =
-    index === raft.snapshotIndex ? raft.snapshotTerm : raft.wal.entries[index - raft.snapshotIndex - 1]?.Term;
-  // A term of 0 means unknown: etcd 3.4 and older did not store the term.
-  if (term !== 0 && inLog !== undefined && inLog !== term)
-    throw new OfflineToolError(
-      `${store.path} and the raft log do not belong together: index ${index} has term ${term} in the database and ${inLog} in the raft log`,
-      { reason: 'walStoreMismatch' },
-    );
-  return { index, term: inLog ?? term };
+  const position = readDatabasePosition(store);
+  const mismatch = findWalMismatch(position, raft, walDir);
+  if (mismatch !== undefined) throw toOfflineToolError(mismatch);
+  return { index: position.index, term: termAtIndex(raft, position.index) };
 }
 
 /**
@@ -412,16 +334,7 @@ function findEtcdDatabase(tool: OfflineToolContext, old: DataDirPaths, raft: Per
     raft.snapshotIndex,
   );
   if (tool.disk.stat(received) === undefined) return old.databaseFile;
-  const file = tool.disk.open(old.databaseFile, { write: false });
-  try {
-    const current = new BoltStore(new BoltReader(file));
-    for (const [key, value] of current.walk('meta'))
-      if (utf8Text(key) === 'consistent_index' && value.length === 8 && decodeMetaIndex(value) >= raft.snapshotIndex)
-        return old.databaseFile;
-    return received;
-  } finally {
-    file.close();
-  }
+  return inspectBoltFile(tool.disk, old.databaseFile).index >= raft.snapshotIndex ? old.databaseFile : received;
 }
 
 /**

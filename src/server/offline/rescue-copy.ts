@@ -15,7 +15,8 @@ import { isForcedStartEntry, findRejoinableMembers } from '../fencing/raft-log.t
 import { type Entry, EntryType } from '../../raft/types.ts';
 import { parentDirPath } from '../../store/files.ts';
 import { formatDiskError, withOfflineToolErrors, OfflineToolError } from './errors.ts';
-import { type PersistedRaftState, readRaftState } from './migrate-data-dir.ts';
+import type { PersistedRaftState } from '../bootstrap/inspect-data-dir.ts';
+import { readRaftState } from './migrate-data-dir.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 
 /** Maximum number of copies of one directory; one member is very unlikely to have more. */

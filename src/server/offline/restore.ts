@@ -22,7 +22,7 @@ import {
   type HardState,
   type MemberId,
 } from '../../raft/types.ts';
-import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
+import { type DataDirPaths, restoredMarkerFile, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
 import {
   createDatabaseLayout,
   exportTransactionId,
@@ -78,6 +78,8 @@ export interface SnapshotRestoreOptions {
   readonly markCompacted: boolean;
   /** Also writes etcd's bbolt file, so that etcd can start on the directory as well. */
   readonly exportsBbolt?: boolean | undefined;
+  /** Makes the first start fail if its `--initial-cluster` names members that `initialCluster` does not. */
+  readonly checksFirstStart?: boolean;
   /** Maps the snapshot's content to the content to restore, for example to that of a later revision. */
   readonly content?: ((snapshot: StoreContent) => StoreContent) | undefined;
 }
@@ -141,6 +143,8 @@ export function restoreSnapshot(
       // Write the bbolt file last, so that etcd cannot start on a half-restored directory. etcd ignores the
       // `incomplete` marker file, and is only stopped by `member/snap/db` not being a bbolt file yet.
       if (options.exportsBbolt === true) await exportRestoredStore(tool, paths);
+      if (options.checksFirstStart === true)
+        disk.open(`${paths.memberDir}/${restoredMarkerFile}`, { write: true, create: true }).close();
       made.complete();
       for (const m of founding.members)
         log.info('added member', {

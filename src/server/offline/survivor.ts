@@ -32,7 +32,8 @@ import {
   raftTermAtIndex,
 } from './rescue-copy.ts';
 import { openMemberDir } from './member-dir.ts';
-import { type PersistedRaftState, readRaftState } from './migrate-data-dir.ts';
+import type { PersistedRaftState } from '../bootstrap/inspect-data-dir.ts';
+import { readRaftState } from './migrate-data-dir.ts';
 import { openReadOnlyStore } from './store.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 import type { ClusterMember } from '../membership/member-json.ts';

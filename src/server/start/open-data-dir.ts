@@ -1,10 +1,20 @@
 /**
- * Prepares the data directory: checks and locks it, and makes sure that it contains a store that
- * this program can read.
+ * Prepares the data directory: locks it, inspects it without writing, and chooses a database. Files are changed only
+ * after the chosen one is known to match the WAL.
  */
 import { checkInitialCluster, isDataDirInitialized } from '../bootstrap/bootstrap.ts';
 import { type DataDirPaths, resolveDataDirPaths, UnusableDataError, openDataDir } from '../bootstrap/data-dir.ts';
-import { isPlaceholderWithoutStore, reconcileDatabaseFile } from '../bootstrap/database-file.ts';
+import { BoltFormatError } from '../../store/bbolt/bolt-reader.ts';
+import { chooseDatabase, type DataDirFacts } from '../bootstrap/choose-database.ts';
+import { inspectDataDir } from '../bootstrap/inspect-data-dir.ts';
+import { throwIfWalLostEntries } from '../wal/lost-entries.ts';
+import {
+  completeDatabaseLayout,
+  findDatabaseFiles,
+  isPlaceholderWithoutStore,
+  replaceByPlaceholder,
+  setAsideCorruptDatabase,
+} from '../bootstrap/database-file.ts';
 import type { PeerUrlComparer } from '../bootstrap/url-comparer.ts';
 import { reducedStoreMemory } from '../config/memory-budget.ts';
 import { formatDuration } from '../../base/duration.ts';
@@ -16,6 +26,8 @@ export interface PreparedDataDir {
   readonly paths: DataDirPaths;
   /** Whether it already contains a member. */
   readonly initialized: boolean;
+  /** Replaces the bbolt file by the placeholder. Call this when the start is accepted, before entries are applied. */
+  retireBoltFile(): void;
 }
 
 /** @throws BootstrapError, UnusableDataError */
@@ -31,19 +43,54 @@ export async function prepareDataDir(
   if (!initialized) await checkInitialCluster(config, peerUrls);
   const lock = openDataDir(disk, paths, log);
   undo.push(() => lock.release());
-  // Refuse a directory that has only the placeholder file `member/snap/db`, but neither a store nor a WAL. If there is
-  // a WAL, bootstrap decides whether the store can be rebuilt.
+  // Refuse a directory that has only the placeholder file `member/snap/db`, but neither a store nor a WAL.
   if (!initialized && isPlaceholderWithoutStore(disk, paths.snapDir))
     throw new UnusableDataError(
       `${paths.databaseFile} is only a placeholder, and the store ${paths.backendDir} and the WAL are missing: ` +
-        `copy the member's whole data directory, or restore a snapshot; to start without data, remove ${paths.memberDir}`,
+        `copy the member's whole data directory, or restore a snapshot; to start without data, use an empty --data-dir`,
       { reason: 'storeMissing' },
     );
-  const database = reconcileDatabaseFile(disk, paths.snapDir);
-  if (database === 'foreign' && options.upgradesEtcd !== true)
+  const files = findDatabaseFiles(disk, paths.snapDir);
+  if (files.kind === 'foreign' && options.upgradesEtcd !== true)
     throw new UnusableDataError(foreignDatabase(paths), { reason: 'etcdDataDir' });
-  if (database === 'foreign' || database === 'changed') await convertBoltDatabase(options, paths);
-  return { paths, initialized };
+  if (initialized && !config.skipFencing) throwIfWalLostEntries(disk, paths.walDir);
+  const corruptDb = await prepareStore(options, paths, inspectDataDir(disk, paths, files));
+  const retireBoltFile = (): void => {
+    if (corruptDb !== undefined)
+      log.warn('the bbolt file is corrupt; continuing with db.store, which matches the WAL', {
+        path: paths.databaseFile,
+        'set-aside': setAsideCorruptDatabase(disk, paths.snapDir),
+        error: corruptDb.message,
+      });
+    replaceByPlaceholder(disk, paths.snapDir);
+  };
+  return { paths, initialized, retireBoltFile };
+}
+
+/** Carries out the choice of `chooseDatabase`. Returns the error of a corrupt bbolt file that is not needed. */
+async function prepareStore(
+  options: ServerOptions,
+  paths: DataDirPaths,
+  facts: DataDirFacts,
+): Promise<Error | undefined> {
+  const choice = chooseDatabase(facts);
+  if (choice.use === 'neither') throw choice.error;
+  completeDatabaseLayout(options.disk, paths.snapDir);
+  if (choice.use === 'store') return choice.corruptDb;
+  if (choice.storeProblem !== undefined)
+    options.log.warn('db.store is unusable; rebuilding it from the bbolt file, which matches the WAL', {
+      event: 'storeRebuiltFromExport',
+      error: choice.storeProblem.message,
+    });
+  try {
+    await convertBoltDatabase(options, paths);
+    return undefined;
+  } catch (error) {
+    // Only the conversion reads the whole file, so it can find corruption that the inspection did not.
+    const cause = error instanceof UnusableDataError ? error.cause : undefined;
+    if (!(cause instanceof BoltFormatError) || cause.path !== paths.databaseFile) throw error;
+    return prepareStore(options, paths, { ...facts, db: cause });
+  }
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { type Disk, DiskError, type DiskThread } from '../../base/disk.ts';
-import { StoreCorruptError, StoreClosedError } from '../backend.ts';
+import { StoreClosedError } from '../backend.ts';
 import {
   clearFailedSyncMarker,
   hasFailedSyncMarker,
@@ -15,7 +15,7 @@ import { makeDirsDurably, tryUnlink } from '../files.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { IndexRebuildNeededError, type IndexPageError } from '../index/page-format.ts';
 import type { IndexPageStore } from '../index/page-store.ts';
-import { checkpointFileName, type LoadedCheckpoint } from './checkpoint/checkpoint.ts';
+import type { LoadedCheckpoint } from './checkpoint/checkpoint.ts';
 import { CheckpointSchedule } from './checkpoint/checkpoint-schedule.ts';
 import { LogCommitter } from './log-committer.ts';
 import { DeadRowTracker } from './dead-rows.ts';
@@ -90,15 +90,6 @@ export class StoreComponents {
     this.readers = new SegmentReaderPool(disk, options.openSegmentsMax);
     const { toleratesCorruption = false, onTruncated } = options;
     const opened = openLogFiles({ disk, dir, log, readers: this.readers, toleratesCorruption, onTruncated });
-    // An index without a log means that the log was lost. Check this before creating any file, so that the next start
-    // finds the same state and reports the same error.
-    if (opened.fresh && disk.stat(`${dir}/${checkpointFileName}`) !== undefined)
-      throw new StoreCorruptError({
-        path: dir,
-        offset: 0,
-        what: 'there is an index, but no revision log',
-        reason: 'revisionLogMissing',
-      });
     const files = opened.fresh ? [createFirstSegment(disk, dir)] : opened.files;
     const { pages, name, loaded, lost } = openIndexFiles({ disk, dir, cacheBytes }, lostIndex);
     this.pages = pages;

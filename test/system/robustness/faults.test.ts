@@ -13,7 +13,7 @@ import { Code, connect, type EtcdError, rpc } from '../../../src/client/index.ts
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { RealDisk } from '../../../src/host/disk/real-disk.ts';
 import { startMember } from '../../../src/server/embed.ts';
-import { reconcileDatabaseFile } from '../../../src/server/bootstrap/database-file.ts';
+import { reconcileDatabaseFile } from '../../unit/server/bootstrap/reconcile.ts';
 import { defaultBackendOptions, openBackend } from '../../../src/store/revlog/log-backend.ts';
 import { freePorts, oneMember, program, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';

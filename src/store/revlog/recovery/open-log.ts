@@ -4,7 +4,7 @@
  * Nothing is changed until the format of every file has been recognised. A file with rows is removed only if an intact
  * rewritten file contains those rows. Any other file that does not belong to the log is renamed and kept.
  */
-import { type Disk, DiskError } from '../../../base/disk.ts';
+import type { Disk } from '../../../base/disk.ts';
 import type { Log } from '../../../base/log.ts';
 import { StoreCorruptError } from '../../backend.ts';
 import { tryUnlink } from '../../files.ts';
@@ -55,6 +55,8 @@ export interface OpenLogOptions {
   readonly readers: SegmentReaderPool;
   /** Opens the log even if a file is corrupt; only the corrupt records are lost. */
   readonly toleratesCorruption: boolean;
+  /** Leaves obsolete and broken files in place, so that nothing is changed. */
+  readonly keepsFiles?: boolean;
   /** See `LogBackendOptions.onTruncated`. */
   readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
 }
@@ -67,27 +69,6 @@ interface Segment {
   readonly generation: number;
   /** The first bytes of the file. */
   readonly head: Buffer;
-}
-
-/**
- * Checks that this release can read the store's format. Call this before changing anything in or next to the store's
- * directory.
- * @throws NewerFormatError if a later release wrote the store
- */
-export function refuseNewerFormat(disk: Disk, dir: string): void {
-  for (const name of disk.list(dir)) {
-    if (parseSegmentName(name) === undefined) continue;
-    const path = `${dir}/${name}`;
-    let head: Buffer;
-    try {
-      head = readHead(disk, path);
-    } catch (error) {
-      // Skip unreadable files here; they are reported when the log is opened.
-      if (error instanceof DiskError) continue;
-      throw error;
-    }
-    refuseNewerVersion(path, head);
-  }
 }
 
 function refuseNewerVersion(path: string, head: Buffer): void {
@@ -122,6 +103,14 @@ export function openLogFiles(options: OpenLogOptions): OpenLogResult {
     for (const [i, f] of files.entries())
       if (i < files.length - 1) loadRows(options, f, files[i + 1] as LogSegmentFile);
     checkEnds(files);
+    if (files.length === 0 && disk.stat(`${dir}/${checkpointFileName}`) !== undefined)
+      throw new StoreCorruptError({
+        path: dir,
+        offset: 0,
+        what: 'there is an index, but no revision log',
+        reason: 'revisionLogMissing',
+      });
+    if (options.keepsFiles === true) return { files, fresh: files.length === 0, durable, unremoved: [] };
     for (const b of broken) quarantineSegment(options, b);
     const unneeded = [...names.filter((name) => name.endsWith('.tmp')), ...leftovers.map((l) => l.name)].map(
       (name) => `${dir}/${name}`,

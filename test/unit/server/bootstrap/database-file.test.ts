@@ -1,6 +1,6 @@
 // What an orderly stop leaves for etcd, and what a start makes of it: also when somebody wrote into it, and after a crash at any step.
 import { describe, expect, it } from 'vitest';
-import { type Disk, DiskError, type DiskFile, type FileOpenOptions } from '../../../../src/base/disk.ts';
+import { type Disk, DiskError } from '../../../../src/base/disk.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
@@ -10,10 +10,10 @@ import {
   bboltExportBytesMax,
   exportStoreToBbolt,
   installExportedDatabase,
-  setAsideCorruptDatabase,
-  reconcileDatabaseFile,
   resolveDatabasePath,
+  replaceByPlaceholder,
 } from '../../../../src/server/bootstrap/database-file.ts';
+import { reconcileDatabaseFile } from './reconcile.ts';
 import { isPlaceholderPath, writePlaceholder } from '../../../../src/server/bootstrap/database-placeholder.ts';
 import { BoltReader } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { BoltStore } from '../../../../src/store/bbolt/bolt-store.ts';
@@ -71,17 +71,6 @@ function change(disk: Disk, at: number): void {
   file.write(Uint8Array.of((byte[0] as number) ^ 1), at);
   file.sync();
   file.close();
-}
-
-/** The file that a stop leaves cannot be read. */
-class SpoiltDisk extends MemoryDisk {
-  fault = '';
-
-  override open(path: string, options: FileOpenOptions): DiskFile {
-    const spoilt = this.fault !== '' && path === 'data/member/snap/db';
-    if (spoilt) throw new DiskError({ code: this.fault, op: 'open', path });
-    return super.open(path, options);
-  }
 }
 
 /** The disk as a crash would leave it in front of the `n`-th change of a name. */
@@ -217,15 +206,6 @@ describe('what a start finds', () => {
     expect(reconcileDatabaseFile(disk, snapDir)).toBe('store');
     expect([isPlaceholderPath(disk, db), disk.stat(db) !== undefined]).toEqual([hasPlaceholder, hasPlaceholder]);
   });
-
-  it('a file that nobody can read makes way for the store beside it, if there is one', () => {
-    const disk = diskWith({ db: other, 'db.store/s': store });
-    expect(setAsideCorruptDatabase(disk, snapDir)).toBe(`${db}.damaged`);
-    expect(filesOf(disk)).toEqual(['db', 'db.damaged', 'db.store/s']);
-    const alone = diskWith({ db: other });
-    expect(setAsideCorruptDatabase(alone, snapDir)).toBeUndefined();
-    expect(filesOf(alone)).toEqual(['db']);
-  });
 });
 
 describe('the database file', () => {
@@ -285,7 +265,7 @@ describe('the database file', () => {
       segment.write(header, 0);
       segment.close();
       const before = namesAt(disk);
-      expect(() => reconcileDatabaseFile(disk, snapDir)).toThrow(NewerFormatError);
+      await expect(startOn(disk, { args: ['--data-dir=/d'] })).rejects.toThrow(NewerFormatError);
       expect(namesAt(disk)).toEqual(before);
     },
   );
@@ -314,15 +294,13 @@ describe('the database file', () => {
     expect(reconcileDatabaseFile(disk, snapDir)).toBe('store');
   });
 
-  it('never keeps the store beside it from starting', async () => {
-    const spoil: Readonly<Record<string, (disk: SpoiltDisk) => void>> = {
+  it('is set aside when it is corrupt and the store matches the WAL', async () => {
+    const spoil: Readonly<Record<string, (disk: MemoryDisk) => void>> = {
       'an empty file': (disk) => disk.open('data/member/snap/db', { write: true, truncate: true }).close(),
       'no bbolt file': (disk) => disk.open('data/member/snap/db', { write: true }).write(new Uint8Array(8192), 0),
-      'a file of another user': (disk) => void (disk.fault = 'EACCES'),
-      'a bad sector': (disk) => void (disk.fault = 'EIO'),
     };
     for (const [name, how] of Object.entries(spoil)) {
-      const disk = new SpoiltDisk(clock);
+      const disk = new MemoryDisk(clock);
       const first = await startOn(disk);
       await first.client.put(Buffer.from('k'), Buffer.from('v'));
       await first.stop();
@@ -392,7 +370,10 @@ describe('the database file', () => {
           change(disk, 100);
           await newStore(disk, `${snapDir}/tmp-db-adopted`);
         },
-        (disk) => installConvertedStore(disk, snapDir, `${snapDir}/tmp-db-adopted`),
+        (disk) => {
+          installConvertedStore(disk, snapDir, `${snapDir}/tmp-db-adopted`);
+          replaceByPlaceholder(disk, snapDir);
+        },
         'changed',
       ],
     ];

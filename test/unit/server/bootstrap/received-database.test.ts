@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
-import { reconcileDatabaseFile } from '../../../../src/server/bootstrap/database-file.ts';
+import { reconcileDatabaseFile } from './reconcile.ts';
 import { installReceivedDatabase } from '../../../../src/server/bootstrap/received-database.ts';
 import { formatMemberJson } from '../../../../src/server/membership/member-json.ts';
 import { buildStoreFromBolt } from '../../../../src/store/bbolt/build-store.ts';

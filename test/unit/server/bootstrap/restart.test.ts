@@ -148,7 +148,7 @@ describe('a member that has served', () => {
   it('warns when only the log in --wal-dir is left of it', async () => {
     const [whole, emptied] = [await left(), await left({ store: () => undefined })];
     for (const directory of [whole, emptied]) await directory.start(['--wal-dir', paths.walDir]);
-    expect([whole.warnings, emptied.warnings]).toEqual([[], [expect.stringContaining('empty both directories')]]);
+    expect([whole.warnings, emptied.warnings]).toEqual([[], [expect.stringContaining('two empty directories')]]);
   });
 
   it('keeps a commit index that is ahead of its store', async () => {

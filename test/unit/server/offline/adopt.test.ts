@@ -12,6 +12,7 @@ import { convertEtcdDatabaseInPlace } from '../../../../src/server/offline/adopt
 import { migrateFromEtcd } from '../../../../src/server/offline/migrate-data-dir.ts';
 import type { OfflineToolContext } from '../../../../src/server/offline/tool-context.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
+import { startOn } from '../bootstrap/harness.ts';
 import { etcdAt } from './etcd-dir.ts';
 import { load, openAt, put, store, toolOn } from './harness.ts';
 import { mentioning, withReason } from '../../../support/error-reason.ts';
@@ -43,15 +44,14 @@ describe('a file that cannot be read', () => {
       'is closed to this process',
       () => (disk.fault = (op, path) => (op === 'open' && path === db ? 'EACCES' : undefined)),
     ],
-  ])('because it %s is set aside for the store', async (_, spoil) => {
+  ])('because it %s stays in place, and so does the store', async (_, spoil) => {
     await etcdAt(disk, '/e', { index: 3 }, logged);
     leaveStore();
     spoil();
-    await convertEtcdDatabaseInPlace(tool, paths);
+    await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toThrow(db);
     disk.fault = () => undefined;
-    expect(disk.list(paths.snapDir).filter((name) => name.startsWith('db'))).toEqual(['db', 'db.damaged', 'db.store']);
+    expect(disk.list(paths.snapDir).filter((name) => name.startsWith('db'))).toEqual(['db', 'db.store']);
     expect(disk.list(paths.backendDir)).toEqual(['mine']);
-    expect(warned).toEqual([expect.objectContaining({ path: db, 'set-aside': `${db}.damaged` })]);
   });
 
   it('of another kind or place is nobody’s to set aside', async () => {
@@ -69,20 +69,17 @@ describe('a file that cannot be read', () => {
   });
 });
 
-it('a file that does not fit the log is refused, with what can be done where there is a store', async () => {
+it('a file that does not fit the log is refused without advice to use the store', async () => {
   await etcdAt(disk, '/e', { index: 9 }, logged);
   const refused = { code: 'data-refused', reason: 'walBehindStore' };
   await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
     ...refused,
     message: mentioning(db, 'index 4', 9),
   });
-  await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
-    message: expect.not.stringContaining(`${db}.store`) as string,
-  });
   leaveStore();
   await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
     ...refused,
-    message: mentioning(`${db}.store`, 'index 4', 9),
+    message: expect.not.stringContaining(`${db}.store`) as string,
   });
 });
 
@@ -93,7 +90,7 @@ it.each([
   await etcdAt(disk, '/e', { index: 3, ...versions }, { ...logged, snapshots: [] });
   const before = load(disk, db);
   const refusal = withReason('etcdTooNew', 'etcd 3.8', 'downgrade enable 3.7');
-  await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toThrow(refusal);
+  await expect(startOn(disk, { args: ['--data-dir=/e'], upgradesEtcd: true })).rejects.toThrow(refusal);
   await expect(migrateFromEtcd(tool, { dataDir: '/e', walDir: '', to: '/n', toWalDir: '' })).rejects.toThrow(refusal);
   expect([load(disk, db), disk.stat('/n')]).toEqual([before, undefined]);
 });

@@ -10,7 +10,8 @@ import {
   UnusableDataError,
   openDataDir,
 } from '../../../../src/server/bootstrap/data-dir.ts';
-import { reconcileDatabaseFile } from '../../../../src/server/bootstrap/database-file.ts';
+import { replaceByPlaceholder } from '../../../../src/server/bootstrap/database-file.ts';
+import { reconcileDatabaseFile } from '../bootstrap/reconcile.ts';
 import { convertEtcdDatabaseInPlace } from '../../../../src/server/offline/adopt.ts';
 import { defragDataDir } from '../../../../src/server/offline/defrag.ts';
 import { computeOfflineHashKv } from '../../../../src/server/offline/hash-kv.ts';
@@ -222,6 +223,7 @@ describe('a move', () => {
     await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toBeInstanceOf(DataDirLockedError);
     held.close();
     await convertEtcdDatabaseInPlace(tool, paths);
+    replaceByPlaceholder(disk, paths.snapDir);
     expect(reconcileDatabaseFile(disk, paths.snapDir)).toBe('store');
     expect(disk.list(paths.snapDir).filter((n) => n.startsWith('db'))).toEqual(['db', 'db.store']);
     const backend = openAt(disk, paths.backendDir);

@@ -12,7 +12,7 @@ import {
   UnusableDataError,
   openDataDir,
 } from '../../../../src/server/bootstrap/data-dir.ts';
-import { reconcileDatabaseFile } from '../../../../src/server/bootstrap/database-file.ts';
+import { reconcileDatabaseFile } from '../bootstrap/reconcile.ts';
 import { computeClusterId, formatIdAsHex, computeMemberId } from '../../../../src/server/membership/ids.ts';
 import { decodeMember } from '../../../../src/server/membership/member-json.ts';
 import { OfflineToolError } from '../../../../src/server/offline/errors.ts';
