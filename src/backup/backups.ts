@@ -16,7 +16,7 @@ export {
 } from './catalog.ts';
 export { verifyBackupChains, describeOrphanedChains, findStalledChains } from './continuous/verify-chains.ts';
 export { planChainRetention } from './retention/chain-retention.ts';
-export { findChainsMissingManifest, findUnlinkedBases, readChainStates } from './continuous/chain.ts';
+export { findChainsMissingManifest, readChainStates } from './continuous/chain.ts';
 export { findRecoveryWindows, formatRecoveryWindow } from './restore/recovery-windows.ts';
 export {
   verifyBackupContent,

@@ -145,21 +145,6 @@ export async function findChainsMissingManifest(
   );
 }
 
-/**
- * Returns the names of the base backups of those chains whose id appears in no manifest. This happens if a manifest was
- * rebuilt without the chain state file. Such a backup is still needed to restore the chain's changes.
- */
-export async function findUnlinkedBases(
-  storage: BackupStorage,
-  files: readonly StorageFileInfo[],
-  manifests: readonly Manifest[],
-): Promise<string[]> {
-  const orphaned = [...groupSegmentsByChain(files).keys()].filter((id) => !manifests.some((e) => e.line === id));
-  if (orphaned.length === 0) return [];
-  const states = await readChainStates(storage, files);
-  return orphaned.flatMap((id) => states.get(id)?.bases ?? []);
-}
-
 /** The segment with the highest revision. */
 export const lastChangeSegment = (segments: readonly ParsedSegmentName[]): ParsedSegmentName | undefined =>
   segments.reduce((a, b) => (b.to > (a?.to ?? 0) ? b : a), segments[0]);

@@ -2,8 +2,8 @@
 import { type BackupError, describeStorageError } from '../backup-error.ts';
 import type { Manifest } from '../catalog.ts';
 import type { BackupStorage, StorageFileInfo } from '../storage/storage.ts';
-import { RestoreGraph } from '../restore/restore-planner.ts';
-import { lastChangeSegment, groupSegmentsByChain, readChainStates } from './chain.ts';
+import { type BackupChain, RestoreGraph } from '../restore/restore-planner.ts';
+import { lastChangeSegment, readChainStates } from './chain.ts';
 import { areSegmentsPruned, backupRevision } from '../restore/chain-path.ts';
 import { type BackupChainState, chainStateFileName } from './chain-state.ts';
 import { readWholeStorageFile } from '../restore/replayed-store.ts';
@@ -20,16 +20,12 @@ export interface BackupChainCheck {
  * complete, or the manifest was lost.
  */
 export function describeOrphanedChains(files: readonly StorageFileInfo[], manifests: readonly Manifest[]): string[] {
-  const known = new Set(manifests.map((e) => e.line));
-  return [...groupSegmentsByChain(files)].flatMap(([chainId, segments]) => {
-    const [first] = segments;
-    if (first === undefined || known.has(chainId)) return [];
-    const last = lastChangeSegment(segments)?.to;
-    const remedy = `if the full backup that they follow has lost its .json manifest, run \`backup relist\` and add "line": "${chainId}" to the new manifest`;
-    return [
-      `changes from revision ${first.from} to ${last} cannot be restored: no listed backup leads to them; ${remedy}`,
-    ];
-  });
+  return new RestoreGraph(manifests, files).orphanedChains.map(describeOrphanedChain);
+}
+
+function describeOrphanedChain({ id, segments }: BackupChain): string {
+  const remedy = `if the full backup that they follow has lost its .json manifest, run \`backup relist\` and add "line": "${id}" to the new manifest`;
+  return `changes from revision ${segments[0]?.from} to ${lastChangeSegment(segments)?.to} cannot be restored: no listed backup leads to them; ${remedy}`;
 }
 
 /**
@@ -70,8 +66,8 @@ export function findStalledChains(
 }
 
 /**
- * Yields one report for each chain that has a base backup. Files that disappear during the check are assumed to have
- * been removed by `--keep`.
+ * Yields a report for each chain. It is sound if the planner reaches every revision that it names. Files that disappear
+ * during the check are assumed to have been removed by `--keep`.
  */
 export async function* verifyBackupChains(
   storage: BackupStorage,
@@ -97,7 +93,7 @@ export async function* verifyBackupChains(
     const problems: string[] = [];
     for (const { base, revision: reached } of windows) {
       const next = segments.find(({ from }) => from > reached + 1);
-      if (next === undefined || areSegmentsPruned(base, reached, bases)) continue;
+      if (next === undefined || areSegmentsPruned(base, reached, bases, next)) continue;
       const to = Math.min(next.from - 1, ...bases.map(backupRevision).filter((revision) => revision > reached));
       problems.push(`changes from revision ${reached + 1} to ${to} are missing`);
     }
@@ -107,8 +103,15 @@ export async function* verifyBackupChains(
       } catch (error) {
         if ((await storage.stat(name)) !== undefined) problems.push(describeStorageError(error as BackupError));
       }
-    const from = areSegmentsPruned(first.base, first.revision, bases) ? (segments[0]?.from ?? 0) : 0;
-    const text = `changes from revision ${Math.max(from, backupRevision(first.base) + 1)} to ${last}`;
+    const from = windows.find(({ base, revision }) => revision > backupRevision(base));
+    if (from === undefined && problems.length === 0) continue;
+    const { base } = from !== undefined && problems.length === 0 ? from : first;
+    const text = `changes from revision ${backupRevision(base) + 1} to ${last}`;
     yield { isSound: problems.length === 0, text: `${text}: ${problems.length === 0 ? 'sound' : problems.join('; ')}` };
+  }
+  for (const chain of graph.orphanedChains) {
+    // A job records changes before its first backup is complete. If it never had a base, nothing was lost.
+    const hadBase = chain.bases.some((e) => e.memberId === 'unknown') || (states.get(chain.id)?.bases ?? []).length > 0;
+    yield { isSound: !hadBase, text: describeOrphanedChain(chain) };
   }
 }

@@ -52,9 +52,17 @@ export function findSegmentAfterGap(
 }
 
 /**
- * Whether retention (`--keep`) has pruned the changes after a base backup. Segments are pruned oldest first, so this is
- * the case if no segment follows the base and a later base exists.
+ * Whether retention (`--keep`) has pruned the changes after a base backup. It removes all segments up to a later base,
+ * so this is the case if no segment follows this base, and the next one continues a later base.
  * @param reached  the last revision reachable from the base
+ * @param next  the first segment beyond that revision
  */
-export const areSegmentsPruned = (base: Manifest, reached: number, bases: readonly Manifest[]): boolean =>
-  reached === backupRevision(base) && bases.some((one) => backupRevision(one) > reached);
+export const areSegmentsPruned = (
+  base: Manifest,
+  reached: number,
+  bases: readonly Manifest[],
+  next: ParsedSegmentName,
+): boolean =>
+  reached === backupRevision(base) &&
+  next.from > reached + 1 &&
+  bases.some((one) => segmentsAfter(one, [next]).length > 0);

@@ -53,15 +53,8 @@ function findUnreachableSegment(
   const beyond = segments.find((segment) => segment.to > reached);
   const later = others.map(backupRevision).filter((revision) => revision > reached);
   if (beyond === undefined || (atMs === undefined && later.length > 0)) return undefined;
-  // Segments removed by `--keep` are not a gap: a later base backup contains their changes, and the next segment
-  // follows it.
-  const continues =
-    beyond.from > reached + 1 && later.some((revision) => revision >= beyond.from - 1 && revision < beyond.to);
-  return continues && areSegmentsPruned(manifest, reached, others) ? undefined : beyond;
+  return areSegmentsPruned(manifest, reached, others, beyond) ? undefined : beyond;
 }
-
-/** How many segments after the target are searched for lease TTLs and compactions. */
-const lookaheadSegmentsMax = 3;
 
 /**
  * Limit on how often a restore retries with another backup job's segments to get exact times for changes that were
@@ -157,7 +150,7 @@ export async function readChangesToTarget(
     const way = wayNow();
     const reached = way.at(-1)?.to ?? base;
     const needed = selectNeededSegments(way, manifest, target);
-    const further = way.slice(needed.length, needed.length + lookaheadSegmentsMax);
+    const further = way.slice(needed.length);
     const changes = await readChangeLog({
       ...rest,
       target,

@@ -23,6 +23,7 @@ import {
   SegmentRecordType,
   type RevisionRecord,
 } from '../continuous/segment-records.ts';
+import { type RevisionStamp, selectRevisionAtTime, stampResolutionMs } from '../../store/times/select-revision.ts';
 import { readWholeDiskFile, type SegmentScratchFile } from './scratch-file.ts';
 
 /** TTL for leases whose real TTL is unknown. */
@@ -33,6 +34,9 @@ export const unknownLeaseTtlSeconds = 60;
  * tolerance is needed because the recorder knows only to within a few seconds when it lost its connection.
  */
 const watchGapMsMin = 10_000;
+
+/** How many segments after the target are searched for lease TTLs and compactions. */
+const lookaheadSegmentsMax = 3;
 
 /** A time or a revision. With neither, all available changes are applied. */
 export interface ReplayTarget {
@@ -46,10 +50,7 @@ export interface ChangeLogOptions {
   readonly scratch: SegmentScratchFile;
   /** Revision of the base. */
   readonly base: number;
-  /**
-   * Time of the base backup. A change with an earlier time arrived while a clock was wrong, and is given the time of
-   * the preceding change.
-   */
+  /** Time of the base backup. */
   readonly sinceMs: number;
   /** Consecutive segments that follow the base backup. */
   readonly segments: readonly ParsedSegmentName[];
@@ -103,11 +104,8 @@ export interface BackupChangeLog {
   readonly timeMs: number | undefined;
   /** The first change after the chosen moment, if there is one. */
   readonly next: FirstChangeAfterTarget | undefined;
-  /**
-   * Set if a clock was wrong: the changes from this revision on are restored, although they may have been made after
-   * the target time.
-   */
-  readonly doubtfulFrom: number | undefined;
+  /** The times of the base and of the changes, including those after the target. */
+  readonly stamps: readonly RevisionStamp[];
   /** TTLs of leases that were granted, revoked or expired after the base backup; 0 if the lease no longer exists. */
   readonly leases: ReadonlyMap<bigint, number>;
   /** Leases attached to changed keys for which no TTL was recorded. The base backup may have their TTLs. */
@@ -127,35 +125,54 @@ export interface BackupChangeLog {
   records(): Generator<RevisionRecord, void>;
 }
 
-/** @throws BackupError if a segment is corrupt, missing, or encrypted with another key */
+/** Changes that arrived within one second, and on the same side of the target. */
+interface ChangeStamp extends RevisionStamp {
+  readonly change?: FirstChangeAfterTarget;
+  /** When the last of them arrived. */
+  lastMs?: number;
+}
+
+/**
+ * Selects the revision at a time, from `base` up to `last`, the last one that was read.
+ * @throws BackupError if the stamps do not show which one it is
+ */
+export function selectBackupRevision(
+  stamps: readonly RevisionStamp[],
+  { atMs, base, last }: { readonly atMs: number; readonly base: number; readonly last: number },
+): number {
+  const found = selectRevisionAtTime(stamps, { atMs, nowMs: Math.max(atMs, Date.now()), last });
+  const from = Math.min(last, Math.max(base, found.from));
+  if (from >= found.to) return from;
+  throw new BackupError(
+    'the revision at that time cannot be determined, because a clock was wrong',
+    `choose one from --revision=${from} to --revision=${found.to}`,
+    { reason: 'revisionTimeAmbiguous' },
+  );
+}
+
+/** @throws BackupError if a segment is corrupt, missing or encrypted with another key, or the time is ambiguous */
 export async function readChangeLog(options: ChangeLogOptions): Promise<BackupChangeLog> {
   const { storage, keys, scratch, base, sinceMs, segments, inexact = new Set(), target } = options;
   const files: DiskFile[] = [];
   const { atMs = Infinity, revision: wanted = Infinity } = target;
   const after = Math.min(base, wanted);
-  /** The last revision that had arrived by the target time, even if earlier revisions have later timestamps. */
-  let found: { readonly main: number; readonly timeMs: number } | undefined;
-  let next: FirstChangeAfterTarget | undefined;
-  /**
-   * The first restored revisions with a suspect time: `passed` is dated after the target time, and `untimed` is dated
-   * well before the base backup.
-   */
-  let [passed, untimed]: (number | undefined)[] = [];
+  const isAfterTarget = (first: number, timeMs: number): boolean => first > wanted || timeMs > atMs;
+  let stamp: ChangeStamp = { first: after, timeMs: sinceMs - earlyMsMax };
+  const stamps = [stamp];
   let late: LateChangesRecord | undefined;
   const unfollowed: WatchGap[] = [];
   const allLate: LateRecordedChanges[] = [];
-  let knownMs = sinceMs;
   let read = after;
-  const nowMs = Date.now();
   for (const { name, from, timeMs: endMs } of segments) {
     const segment = await readVerifiedSegment(storage, name);
     const file = await decryptSegment(segment, name, keys, scratch).catch((error: unknown) => {
       if (!(error instanceof BackupError)) throw error;
       // The segment cannot be decrypted. If it ends after the restore target, it may not be needed, so stop here
       // instead of failing.
-      if (endMs > atMs) next ??= { revision: from, timeMs: endMs, sinceMs: knownMs, isSealed: true };
-      if (next !== undefined) return undefined;
-      throw new SegmentCorruptError(name, error);
+      if (endMs <= atMs && !isAfterTarget(stamp.first, stamp.timeMs)) throw new SegmentCorruptError(name, error);
+      const change = { revision: from, timeMs: endMs, sinceMs: stamp.lastMs ?? sinceMs, isSealed: true };
+      stamps.push({ first: read + 1, timeMs: endMs, change });
+      return undefined;
     });
     if (file === undefined) break;
     files.push(file);
@@ -175,28 +192,28 @@ export async function readChangeLog(options: ChangeLogOptions): Promise<BackupCh
         !(main <= (unfollowed.at(-1)?.to ?? 0))
       )
         unfollowed.push({ from: main, to: late.until });
-      const timeMs = record.timeMs < sinceMs ? knownMs : record.timeMs;
-      knownMs = timeMs;
-      if (main <= wanted && timeMs <= atMs) {
-        found = { main, timeMs };
-        // Ignore timestamps in the future.
-        if (next !== undefined && next.timeMs <= nowMs) passed ??= next.revision;
-        next = undefined;
-        untimed = record.timeMs < sinceMs - earlyMsMax ? (untimed ?? main) : undefined;
-      } else
-        next ??= {
-          revision: main,
-          timeMs,
-          sinceMs: late !== undefined && main <= late.until ? late.sinceMs : undefined,
-        };
+      const { timeMs } = record;
+      if (
+        stamp.change === undefined ||
+        Math.abs(timeMs - stamp.timeMs) >= stampResolutionMs ||
+        isAfterTarget(main, timeMs) !== isAfterTarget(stamp.first, stamp.timeMs)
+      ) {
+        const lateSinceMs = late !== undefined && main <= late.until ? late.sinceMs : undefined;
+        stamp = { first: main, timeMs, change: { revision: main, timeMs, sinceMs: lateSinceMs } };
+        stamps.push(stamp);
+      }
+      stamp.lastMs = timeMs;
     }
   }
-  const revision = found?.main ?? after;
+  // The names of the unread segments can still show that the clock was wrong.
+  for (const { from, timeMs } of options.further ?? []) stamps.push({ first: Math.max(from, read + 1), timeMs });
+  const revision =
+    atMs === Infinity ? Math.min(read, wanted) : selectBackupRevision(stamps, { atMs, base: after, last: read });
   return {
     revision,
-    timeMs: found?.timeMs,
-    next,
-    doubtfulFrom: atMs === Infinity ? undefined : (passed ?? untimed),
+    timeMs: stamps.findLast(({ first }) => first <= revision)?.lastMs,
+    next: stamps.find(({ first }) => first > revision)?.change,
+    stamps,
     ...readSideRecords(files, await openFurtherSegments(options), after, revision),
     isBeforeBase: after < base,
     late: allLate,
@@ -256,7 +273,7 @@ export async function readWholeStorageFile(storage: BackupStorage, name: string)
 /** Decrypts the segments after the restore target. Skips unreadable ones, since they hold no changes to restore. */
 async function openFurtherSegments({ storage, keys, scratch, further = [] }: ChangeLogOptions): Promise<DiskFile[]> {
   const files: DiskFile[] = [];
-  for (const { name } of further)
+  for (const { name } of further.slice(0, lookaheadSegmentsMax))
     try {
       files.push(await decryptSegment(await readVerifiedSegment(storage, name), name, keys, scratch));
     } catch (error) {

@@ -5,6 +5,7 @@
  * a path through them: a base, then consecutive segments of its chain. `planRestore` ranks all
  * paths. The first one is restored, and all advice to the user comes from the others.
  */
+import { clockSkewToleranceMs } from '../../store/times/select-revision.ts';
 import { BackupError } from '../backup-error.ts';
 import type { Manifest } from '../catalog.ts';
 import { groupSegmentsByChain } from '../continuous/chain.ts';
@@ -80,6 +81,22 @@ export class RestoreGraph {
     for (const base of bases)
       if (backupRevision(base) > (windows.at(-1)?.revision ?? 0)) windows.push(this.pathFrom(base));
     return windows;
+  }
+
+  /**
+   * The chains that no manifest names, each with the backups from which its changes could be restored. A manifest that
+   * was rebuilt without the chain state file does not say that its backup is a base.
+   */
+  get orphanedChains(): BackupChain[] {
+    return [...this.#segments]
+      .filter(([id]) => !this.entries.some((e) => e.line === id))
+      .map(([id, segments]) => ({
+        id,
+        bases: this.entries
+          .filter((e) => e.line === undefined && segmentsAfter(e, segments).length > 0)
+          .sort((a, b) => a.revision - b.revision),
+        segments,
+      }));
   }
 }
 
@@ -170,7 +187,11 @@ export function rankRestorePlansByRevision(
  * Ranks the plans for a target time, or for the newest state. The newest backup ranks first, unless an older base
  * backup plus its recorded changes reaches a later state.
  */
-function rankByTime(graph: RestoreGraph, manifests: readonly Manifest[], atMs: number | undefined): RestorePlan[] {
+export function rankByTime(
+  graph: RestoreGraph,
+  manifests: readonly Manifest[],
+  atMs: number | undefined,
+): RestorePlan[] {
   const bases =
     atMs === undefined ? sortMisdatedBackupsLast(manifests, graph.nowMs) : manifests.filter((e) => e.timeMs <= atMs);
   const plans = bases.map((base) => graph.pathFrom(base, atMs));
@@ -196,6 +217,9 @@ function supersedes(plan: RestorePlan, best: RestorePlan, newest: Manifest, atMs
   )
     return false;
   if (isCorruptVersusSound(best.base, base)) return plan.revision >= best.revision;
+  // The backup contains changes that were recorded after the target time. Only their records show which time is right.
+  if (plan.revision <= best.base.revision && plan.timeMs > Math.max(atMs, best.base.timeMs + clockSkewToleranceMs))
+    return true;
   // After `--force-new-cluster`, the changes of an earlier chain may have higher revisions although they are older.
   const slackMs = best.base.line === undefined ? clockSkewWarningMs : 0;
   return (

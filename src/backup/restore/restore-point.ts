@@ -5,7 +5,8 @@ import { compactRevisionForRestore } from '../continuous/compactions.ts';
 import { readChainState } from '../continuous/chain.ts';
 import type { BackupChainState } from '../continuous/chain-state.ts';
 import { BrokenChainError, readChangesWithRelisting } from './read-changes.ts';
-import type { BackupChangeLog, ReplayTarget } from './replayed-store.ts';
+import { clockSkewToleranceMs } from '../../store/times/select-revision.ts';
+import { type BackupChangeLog, type ReplayTarget, selectBackupRevision } from './replayed-store.ts';
 import { backupRevision } from './chain-path.ts';
 import { SegmentScratchFile } from './scratch-file.ts';
 import { clockSkewWarnings, warnOfMissingChainEnd, describeRecorderStall } from './restore-warnings.ts';
@@ -75,6 +76,12 @@ export async function openRestorePoint(
       announce();
       throw error;
     });
+    const backdated = others.filter(({ base }) => isBackdated(base, plan.base, found.changes, target.atMs));
+    for (const { base } of backdated)
+      reporter.log(
+        `${base.name} is ignored: it contains changes made after --at, so the clock of ${base.host} was wrong`,
+      );
+    others = others.filter((one) => !backdated.includes(one));
     // Changes recorded after an outage carry their arrival time, so they may seem to be after the target time. Prefer a
     // backup made during the outage if it has a later state.
     const [newer] = others;
@@ -148,6 +155,25 @@ function suggestOtherBase(
       cause: error,
     },
   );
+}
+
+/**
+ * Whether a backup is dated before the target time, although the changes after `base` show that it was taken later.
+ * @throws BackupError if either clock may have been the wrong one
+ */
+function isBackdated(
+  backup: Manifest,
+  base: Manifest,
+  { next, stamps }: BackupChangeLog,
+  atMs: number | undefined,
+): boolean {
+  const { revision, timeMs } = backup;
+  // A change that was recorded late has no exact time, so it contradicts nothing.
+  if (atMs === undefined || next === undefined || next.sinceMs !== undefined) return false;
+  if (backup.corrupt === true || timeMs <= base.timeMs) return false;
+  if (next.revision > revision || next.timeMs <= timeMs + clockSkewToleranceMs) return false;
+  const all = [{ first: revision + 1, timeMs }, ...stamps].sort((a, b) => a.first - b.first);
+  return selectBackupRevision(all, { atMs, base: backupRevision(base), last: revision }) < revision;
 }
 
 const isLaterState = (

@@ -17,7 +17,7 @@ export function clockSkewWarnings(
   changes: BackupChangeLog,
   atMs: number,
 ): string[] {
-  const { revision, doubtfulFrom = Infinity } = changes;
+  const { revision } = changes;
   const base = backupRevision(manifest);
   const segments = groupSegmentsByChain(files).get(manifest.line ?? '') ?? [];
   const way = new Set(segmentsAfter(manifest, segments, changes.inexact));
@@ -25,17 +25,14 @@ export function clockSkewWarnings(
   const others = segments.filter(
     (segment) => !way.has(segment) && !changes.inexact.has(segment.name) && segment.timeMs <= nowMs,
   );
-  const from = Math.min(
-    doubtfulFrom,
-    others.find(({ to, timeMs }) => to <= revision && timeMs > atMs)?.from ?? Infinity,
-  );
+  const from = others.find(({ to, timeMs }) => to <= revision && timeMs > atMs)?.from;
   const isLeftOut = ({ to, timeMs }: ParsedSegmentName): boolean =>
     to > revision && timeMs > manifest.timeMs && timeMs + segmentNameResolutionMs <= atMs;
   const to = others.findLast(isLeftOut)?.to;
   // Omit `--backup` for a revision before this base backup, since only another backup can reach it.
   const flags = (last: number): string => `${last < base ? '' : `--backup=${manifest.name} `}--revision=${last}`;
   return [
-    ...(from === Infinity
+    ...(from === undefined
       ? []
       : [
           `a clock was wrong: changes from revision ${from} on may be later than --at; ${flags(from - 1)} leaves them out`,

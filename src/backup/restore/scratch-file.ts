@@ -1,16 +1,21 @@
 /**
- * Stores the records of change segments, compressed and usually encrypted, in one temporary file that disappears when
- * the process exits.
+ * Stores the records of change segments, compressed and usually encrypted: first in memory, then in one temporary file
+ * that disappears when the process exits.
  */
 import type { Disk, DiskFile } from '../../base/disk.ts';
+import { SparseBytes } from '../../base/sparse-bytes.ts';
 import { openAnonymousDiskFile } from '../../host/disk/anonymous-file.ts';
 
+/** Up to this many bytes stay in memory, so that most restores need no temporary directory. */
+const memoryBytesMax = 32 * 1024 * 1024;
+
 export class SegmentScratchFile {
-  readonly #file: DiskFile;
-  #used = 0;
+  readonly #disk: Disk;
+  readonly #memory = new SparseBytes();
+  #file: DiskFile | undefined;
 
   constructor(disk: Disk) {
-    this.#file = openAnonymousDiskFile(disk, 'segments');
+    this.#disk = disk;
   }
 
   /**
@@ -18,13 +23,14 @@ export class SegmentScratchFile {
    * @returns them as a readable file; closing it does nothing
    */
   add(bytes: Uint8Array, path: string): DiskFile {
-    const from = this.#used;
-    this.#file.write(bytes, from);
-    this.#used += bytes.length;
     const size = bytes.length;
+    if (this.#memory.length + size > memoryBytesMax) this.#file ??= openAnonymousDiskFile(this.#disk, 'segments');
+    const target = this.#file ?? this.#memory;
+    const from = this.#file?.size() ?? this.#memory.length;
+    target.write(bytes, from);
     const read = (into: Uint8Array, at: number): number => {
       const part = into.subarray(0, Math.max(0, size - at));
-      return part.length === 0 ? 0 : this.#file.read(part, from + at);
+      return part.length === 0 ? 0 : target.read(part, from + at);
     };
     return {
       path,
@@ -40,7 +46,7 @@ export class SegmentScratchFile {
   }
 
   close(): void {
-    this.#file.close();
+    this.#file?.close();
   }
 }
 

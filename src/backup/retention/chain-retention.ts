@@ -3,15 +3,15 @@
  * window: the last 24 hours with `24h,7d,4w`, the last seven days with `7d,4w`. A chain keeps the changes in that
  * window, the last base backup before them, and all later bases.
  *
- * The window ends at the newest file time, but a wrong clock must not cause any removal. So the files of a day that is
- * far ahead of all others are ignored until files of a nearby day appear. ("Far" means more than the window, and more
- * than two days.) The last base of each chain and the changes after it are always kept, since nothing else has the
- * chain's newest state.
+ * The window ends at the newest file time that is not in the future. A wrong clock must not cause any removal, so the
+ * files of a day that is far ahead of all others are ignored until files of a nearby day appear. ("Far" means more than
+ * the window, and more than two days.) The last base of each chain and the changes after it are always kept, since
+ * nothing else has the chain's newest state.
  */
 import type { Manifest } from '../catalog.ts';
-import type { RetentionRule } from './retention.ts';
+import { type RetentionRule, sortNewestFirst } from './retention.ts';
 import type { StorageFileInfo } from '../storage/storage.ts';
-import { RestoreGraph } from '../restore/restore-planner.ts';
+import { rankByTime, RestoreGraph } from '../restore/restore-planner.ts';
 import type { ParsedSegmentName } from '../continuous/segment.ts';
 
 const hourMs = 3_600_000;
@@ -43,19 +43,23 @@ export function planChainRetention(
   files: readonly StorageFileInfo[],
   rules: readonly RetentionRule[],
   incomplete: ReadonlySet<string> = new Set(),
+  nowMs = Infinity,
 ): ChainRetentionPlan {
-  const bases = new Set<string>();
+  const graph = new RestoreGraph(manifests, files, nowMs);
+  const bases = new Set(graph.orphanedChains.flatMap((chain) => chain.bases.map(({ name }) => name)));
   const expired: ParsedSegmentName[] = [];
   const reachMs = Math.min(...rules.map(({ unit, count }) => count * unitMs[unit]));
   // `chains` omits chains without a base backup, so their segments are kept: the first base may still be in progress.
-  const { chains } = new RestoreGraph(manifests, files);
+  const { chains } = graph;
   for (const { id: chainId, segments, bases: chainBases } of chains) {
     const ofCluster = chains.filter((one) => one.bases[0]?.clusterId === chainBases[0]?.clusterId);
     const newestMs = newestPlausibleTime(
-      ofCluster.flatMap((one) => [...one.bases, ...one.segments].map(({ timeMs }) => timeMs)),
+      ofCluster
+        .flatMap((one) => [...one.bases, ...one.segments].map(({ timeMs }) => timeMs))
+        .filter((ms) => ms <= nowMs),
       Math.max(reachMs, aheadMsMin),
     );
-    const start = findOldestNeededBase(chainBases, segments, { fromMs: newestMs - reachMs, newestMs });
+    const start = findOldestNeededBase(graph, chainBases, segments, { fromMs: newestMs - reachMs, newestMs });
     if (start === undefined) continue;
     for (const base of chainBases.slice(chainBases.indexOf(start))) bases.add(base.name);
     if (!incomplete.has(chainId))
@@ -65,11 +69,12 @@ export function planChainRetention(
 }
 
 /**
- * Returns the base backup needed to restore any moment after `fromMs`: the last one before all segments and bases newer
- * than that time. Orders them by revision, so a single base with a wrong time does no harm.
+ * Returns the base backup from which the planner would restore the moment `fromMs`. Offers it only the bases that precede
+ * all newer segments and bases in revision order, so a single base with a wrong time does no harm.
  * @param bases  sorted by revision
  */
 function findOldestNeededBase(
+  graph: RestoreGraph,
   bases: readonly Manifest[],
   segments: readonly ParsedSegmentName[],
   { fromMs, newestMs }: { readonly fromMs: number; readonly newestMs: number },
@@ -86,8 +91,8 @@ function findOldestNeededBase(
     if (isRecent) first = i;
   }
   // Skip base backups from corrupt members. They may lack data, so they cannot replace the changes before them.
-  const sound = steps.slice(0, first).findLast(({ base }) => base !== undefined && base.corrupt !== true);
-  return sound?.base ?? bases[0];
+  const sound = steps.slice(0, first).flatMap(({ base }) => (base === undefined || base.corrupt === true ? [] : base));
+  return rankByTime(graph, sortNewestFirst(sound), fromMs)[0]?.base ?? bases[0];
 }
 
 /** The newest plausible time, meaning one that is not far ahead of the time before it. */

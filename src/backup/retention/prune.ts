@@ -41,8 +41,9 @@ export async function findExpiredFiles(
     files,
     rules,
     await backups.findChainsMissingManifest(storage, files, entries),
+    Date.now() + backups.clockSkewWarningMs,
   );
-  const kept = new Set([made?.name, ...bases, ...(await backups.findUnlinkedBases(storage, files, entries))]);
+  const kept = new Set([made?.name, ...bases]);
   const mayGo = (e: Manifest): boolean => !kept.has(e.name);
   const doubtful = backups.expiredButUncoveredBackups(candidates, rules).filter(mayGo);
   const [first] = doubtful;

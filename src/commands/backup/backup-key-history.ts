@@ -175,7 +175,7 @@ class KeyHistoryReader implements BackupKeyHistory {
       const bases = all.filter((e) => e.line === from.line);
       const next = findSegmentAfterGap(groupSegmentsByChain(files).get(from.line ?? '') ?? [], this.#reached, bases);
       if (next !== undefined) {
-        if (!areSegmentsPruned(from, this.#reached, bases))
+        if (!areSegmentsPruned(from, this.#reached, bases, next))
           problem ??= `changes from revision ${this.#reached + 1} to ${next.from - 1} are missing in ${storage.name}, or corrupt`;
         this.#gaps.push({ from: this.#reached + 1, to: next.from - 1 });
       }

@@ -3,6 +3,7 @@ import { AlarmType } from '../../api/gen/etcdserverpb.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { defaultQuotaBytes } from '../../server/apply/quota.ts';
 import type { RestoredMemberOptions } from '../../server/offline/restore.ts';
+import type { ClusterMember } from '../../server/membership/member-json.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import { parseRestoreMemberFlags, restoreMemberFlags, type RestoreMemberFlags } from '../util/snapshot.ts';
 import { quoteShellWord } from '../../ops/doctor/remedy-command.ts';
@@ -55,7 +56,9 @@ export function peerUrlsOfOtherMembers({ name: own, initialCluster }: RestoredMe
 }
 
 /**
- * The commands that restore the other members to the same state.
+ * The commands that restore the other members to the same state. If a cluster of several members was restored without
+ * `--initial-cluster`, a warning and the commands for all of them.
+ * @param former  the members of the cluster that was backed up
  * @param selection  flags that select this exact state, even if backups are added in the meantime
  * @param repeated  names of the flags to repeat if they were given
  */
@@ -64,19 +67,32 @@ export function adviseOnRestoringPeers(
   member: RestoredMemberOptions,
   selection: readonly string[],
   repeated: readonly string[],
+  former: readonly ClusterMember[] = [],
 ): string[] {
   const flag = (name: string, value: string): string => `--${name}=${quoteShellWord(value)}`;
   const given = (names: readonly string[]): string[] => names.filter((name) => flags.given(name));
   const common = given([...repeated, 'bump-revision', 'mark-compacted', 'initial-cluster', tokenFlag]).map((name) =>
     flags.bool(name) ? `--${name}` : flag(name, flags.typed(name)),
   );
-  const commands = [...peerUrlsOfOtherMembers(member)].map(([name, urls]) => {
+  // Without `--initial-cluster`, the directory may be named after any former member.
+  const ownNames = flags.given('initial-cluster') ? [member.name] : former.map((m) => m.name);
+  const formatCommand = (name: string, urls: readonly string[], ...more: string[]): string => {
     const dirs = given(['data-dir', 'wal-dir']).map((dir) =>
-      flag(dir, replaceMemberNameInPath(flags.string(dir), member.name, name)),
+      flag(dir, replaceMemberNameInPath(flags.string(dir), ownNames, name)),
     );
     const own = [flag('name', name), flag('initial-advertise-peer-urls', urls.join(',')), ...dirs];
-    return `  ${['tsetcd backup restore', ...selection, ...common, ...own].join(' ')}`;
-  });
+    return `  ${['tsetcd backup restore', ...selection, ...common, ...more, ...own].join(' ')}`;
+  };
+  // A member that has never started has no name.
+  const voters = former.filter((m) => !m.isLearner && m.name !== '');
+  if (!flags.given('initial-cluster') && voters.length > 1) {
+    const cluster = voters.flatMap((m) => m.peerUrls.map((url) => `${m.name}=${url}`)).join(',');
+    return [
+      `warning: the backup is from a cluster of ${voters.length} members, but was restored as a single-member cluster, which does not start with the former --initial-cluster. To restore all members, move the new directory away, and run each of these commands on its member's machine:`,
+      ...voters.map((m) => formatCommand(m.name, m.peerUrls, flag('initial-cluster', cluster))),
+    ];
+  }
+  const commands = [...peerUrlsOfOtherMembers(member)].map(([name, urls]) => formatCommand(name, urls));
   if (commands.length === 0) return [];
   const token = flags.given(tokenFlag)
     ? []
@@ -85,12 +101,12 @@ export function adviseOnRestoringPeers(
 }
 
 /** Replaces a member's name where it ends the name of a directory, as in `/data/m1.etcd` or `/data/etcd-m1/wal`. */
-function replaceMemberNameInPath(path: string, from: string, to: string): string {
-  const escaped = from.replace(/[^\w]/g, '\\$&');
+function replaceMemberNameInPath(path: string, names: readonly string[], to: string): string {
   // In /var/lib/etcd, `etcd` is not a member name, even if a member happens to have that name.
-  return from === 'etcd'
+  const escaped = names.filter((name) => name !== 'etcd' && name !== '').map((name) => name.replace(/[^\w]/g, '\\$&'));
+  return escaped.length === 0
     ? path
-    : path.replace(new RegExp(`(?<=^|[/_-])${escaped}(?=(?:[.-]\\w+)?(?:/(?:data|wal))?/?$)`), () => to);
+    : path.replace(new RegExp(`(?<=^|[/_-])(?:${escaped.join('|')})(?=(?:[.-]\\w+)?(?:/(?:data|wal))?/?$)`), () => to);
 }
 
 /** @param quotaBytes  the quota of the cluster that was backed up, if known */

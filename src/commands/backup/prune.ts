@@ -29,7 +29,14 @@ export const pruneCommand = defineCommand({
       const rules = backups.parseRetentionRules(inv.flags.strings('keep'));
       if (rules.length === 0) throw badArgsError('--keep is empty: give a retention policy such as 24h,7d,4w');
       const clusterId = inv.flags.string('cluster-id');
+      const isJson = (await inv.printer()).format === 'json';
+      const printJson = (removed: number, failed: number, segments: number): void =>
+        writeStdout(`${JSON.stringify({ removed, failed, segments, dryRun: inv.flags.bool('dry-run') })}\n`);
       const expired = await findExpiredFiles(backups, storage, rules, { clusterId, report: writeStderr });
+      if (isJson && inv.flags.bool('dry-run')) {
+        printJson(expired.entries.length, 0, expired.segments.length);
+        return 0;
+      }
       const shown = 20;
       const isNothing = expired.entries.length + expired.segments.length === 0;
       const changes =
@@ -53,7 +60,8 @@ export const pruneCommand = defineCommand({
         { ...now, entries: agreed, segments },
         { report: writeStderr },
       );
-      writeStdout(`removed ${pluralizeCount(removed, 'backup')}\n`);
+      if (isJson) printJson(removed, failed, segments.length);
+      else writeStdout(`removed ${pluralizeCount(removed, 'backup')}\n`);
       return failed === 0 ? 0 : ExitCode.Error;
     }),
 });

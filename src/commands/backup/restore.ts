@@ -54,6 +54,7 @@ export const backupRestoreCommand = defineCommand({
   summary: 'Restore a backup to a new data directory',
   about: [
     'Creates the data directory for one member of a new cluster from the newest backup, or from the point that --at or --revision selects. Changes recorded by `run --continuous` are replayed up to that point. It prints the backup used, the size of the new store, and the command for each other member of --initial-cluster.',
+    'Without --initial-cluster, the result is a single-member cluster. The first start is refused if its --initial-cluster names members that the restore did not.',
     'The directory is for `tsetcd server`. To restore for etcd, use `backup fetch` and then `etcdutl snapshot restore`.',
     'If clients have seen revisions newer than the backup, use --bump-revision and --mark-compacted so that those revisions are not reused.',
   ],
@@ -85,6 +86,7 @@ export const backupRestoreCommand = defineCommand({
         throw badArgsError('backup restore takes no arguments: select a backup with --backup', 'unexpectedArguments');
       const { offline, tool, backups } = all;
       const { flags } = inv;
+      const isJson = (await inv.printer()).format === 'json';
       const prepare = async ({ base, revision }: RestorePlan): Promise<void> => {
         const member = parseRestoredMember(flags, base);
         await offline.checkRestorePreconditions(tool, member);
@@ -105,10 +107,13 @@ export const backupRestoreCommand = defineCommand({
         const disk = backups.overlayFileOnDisk(tool.disk, file);
         const made = await offline.restoreSnapshot(
           { ...tool, disk },
-          { path: file.path, skipHashCheck: true, content: () => content, ...member },
+          { path: file.path, skipHashCheck: true, checksFirstStart: true, content: () => content, ...member },
         );
         all.quiet();
-        writeStdout(`${entry.name} restored to ${made.dataDir}, revision ${made.revision}\n`);
+        const result = { backup: entry.name, dataDir: made.dataDir, revision: made.revision, bytes: made.sizeBytes };
+        const text = `${entry.name} restored to ${made.dataDir}, revision ${made.revision}`;
+        writeStdout(`${isJson ? JSON.stringify(result) : text}\n`);
+        const { readStoredMembers } = await import('../../server/membership/conf-state.ts');
         const selection = [`--backup=${entry.name}`, `--revision=${revision}`];
         // Add `--compact-revision` to the restore commands printed for the other members, so that all members get the
         // same data. A running continuous backup may record another compaction before those members are restored.
@@ -118,7 +123,7 @@ export const backupRestoreCommand = defineCommand({
         const advice = [
           ...adviseOnQuota(made.sizeBytes, revision, entry.quotaBytes),
           ...adviseOnRevisionBump(revision, seenRevision, member.bumpRevision),
-          ...adviseOnRestoringPeers(flags, member, selection, repeated),
+          ...adviseOnRestoringPeers(flags, member, selection, repeated, readStoredMembers(content)),
           ...adviseOnAlarms(made.alarms),
         ];
         for (const line of advice) writeStderr(`${line}\n`);
@@ -150,6 +155,7 @@ export const backupFetchCommand = defineCommand({
       const [target] = inv.args;
       if (inv.args.length !== 1 || target === undefined)
         throw badArgsError('backup fetch expects one argument <filename>');
+      const isJson = (await inv.printer()).format === 'json';
       // Fail now if the target directory does not exist, not after downloading gigabytes.
       const part = new AtomicFileWriter(target);
       try {
@@ -170,6 +176,8 @@ export const backupFetchCommand = defineCommand({
             for (let bytes = Buffer.allocUnsafe(copyBytes), n = 0; (n = file.read(bytes, sizeBytes)) > 0;)
               write(bytes.subarray(0, n));
           part.finish();
+          if (isJson)
+            writeStdout(`${JSON.stringify({ backup: entry.name, file: target, revision, bytes: sizeBytes })}\n`);
           const advice = [
             ...adviseOnQuota(sizeBytes, revision, entry.quotaBytes),
             ...adviseOnRevisionBump(revision, seenRevision ?? revision, 0),

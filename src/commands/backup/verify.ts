@@ -7,11 +7,19 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
 import type { Manifest } from '../../backup/catalog.ts';
 import type { FullBackupCache } from '../../backup/differential/backup-file.ts';
-import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
+import { type DecryptFlags, decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
 import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorage } from './open-storage.ts';
 import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
 import { parseRestoreSelection } from './restore-selection.ts';
 import { createStopSignal } from '../process/signals.ts';
+
+/** The result of one check: a line of the output, or an element of `checks` in JSON. */
+interface CheckResult {
+  readonly check: 'age' | 'restore' | 'manifest' | 'changes' | 'backup';
+  readonly ok: boolean;
+  readonly message: string;
+  readonly backup?: string;
+}
 
 /**
  * Verifies one backup, and returns the text to print for it.
@@ -52,7 +60,10 @@ async function check(
  * Checks the age of the backups against `--max-age`. Reads only manifests and the state of continuous backups, not the
  * backed-up data.
  */
-async function checkAge(inv: CommandInvocation<VerifyFlags>, { backups, storage }: BackupContext): Promise<boolean> {
+async function checkAge(
+  inv: CommandInvocation<VerifyFlags>,
+  { backups, storage }: BackupContext,
+): Promise<CheckResult> {
   const { describeBackupFreshness, assessBackupFreshness } = await import('../../backup/freshness.ts');
   const clusterId = inv.flags.string('cluster-id');
   const files = await storage.list();
@@ -76,19 +87,58 @@ async function checkAge(inv: CommandInvocation<VerifyFlags>, { backups, storage 
     limit,
     stalled && `${stalled.fault} (cluster ${stalled.clusterId})`,
   );
-  writeStdout(`${text}\n`);
-  return isOk;
+  return { check: 'age', ok: isOk, message: text };
 }
 
-async function checkRestore(inv: CommandInvocation<VerifyFlags>, all: BackupContext): Promise<void> {
+async function checkRestore(inv: CommandInvocation<VerifyFlags>, all: BackupContext): Promise<CheckResult> {
   const { runTestRestore } = await import('../../backup/restore/test-restore.ts');
-  const { backup, revision, bytes, durationMs } = await runTestRestore(await parseRestoreSelection(inv, all), all, {
+  const result = await runTestRestore(await parseRestoreSelection(inv, all), all, {
     quotaBytes: inv.flags.int('quota-backend-bytes'),
     createStopSignal,
   });
-  writeStdout(
-    `${backup}: restored, started and written to; revision ${revision}, size ${humanBytes(bytes)}, duration ${formatDuration(durationMs)}\n`,
-  );
+  const message = `restored, started and written to; revision ${result.revision}, size ${humanBytes(result.bytes)}, duration ${formatDuration(result.durationMs)}`;
+  return { check: 'restore', ok: true, message, ...result };
+}
+
+/** Verifies the named backups, or all backups and changes. */
+async function checkFiles(
+  inv: CommandInvocation<DecryptFlags>,
+  all: BackupContext,
+  report: (result: CheckResult) => void,
+): Promise<void> {
+  const { backups, storage } = all;
+  const keys = await loadDecryptionKeyRing(inv, backups);
+  const last = new backups.FullBackupCache();
+  let removed = 0;
+  let manifests: readonly Manifest[];
+  if (inv.args.length > 0)
+    manifests = await Promise.all(inv.args.map((name) => backups.readManifestByName(storage, name)));
+  else {
+    const files = await storage.list();
+    const catalogue = await backups.readBackupCatalog(storage, files);
+    manifests = catalogue.entries;
+    for (const message of catalogue.problems) report({ check: 'manifest', ok: false, message });
+    if (manifests.length === 0)
+      throw new backups.BackupError(`no backup in ${storage.name}`, undefined, { reason: 'noBackups' });
+    for await (const { isSound, text } of backups.verifyBackupChains(storage, files, manifests, Date.now()))
+      report({ check: 'changes', ok: isSound, message: text });
+  }
+  for (const manifest of manifests) {
+    const backup = manifest.name;
+    try {
+      report({ check: 'backup', backup, ok: true, message: await check(all, keys, last, manifest) });
+    } catch (error) {
+      // Verification can take hours, so a backup may be pruned meanwhile. That is an error only if the user named it.
+      const ok = inv.args.length === 0 && (await backups.wasBackupRemoved(storage, manifest));
+      if (ok) removed++;
+      const message = ok ? 'was removed meanwhile' : backups.describeStorageError(error).replace(`${backup} `, '');
+      report({ check: 'backup', backup, ok, message });
+    }
+  }
+  last.close();
+  // Pruning removes old backups only when newer ones remain, so an empty location is an error.
+  if (removed > 0 && (await backups.readBackupCatalog(storage)).entries.length === 0)
+    throw new backups.BackupError(`no backup is left in ${storage.name}`, undefined, { reason: 'noBackups' });
 }
 
 const quotaFlag = {
@@ -148,51 +198,17 @@ export const backupVerifyCommand = defineCommand({
   run: (inv) =>
     withStorage(inv, 'from', async (all) => {
       checkUsage(inv);
-      if (inv.flags.given('max-age') || inv.flags.bool('restore')) {
-        const isFresh = !inv.flags.given('max-age') || (await checkAge(inv, all));
-        if (inv.flags.bool('restore')) await checkRestore(inv, all);
-        return isFresh ? 0 : ExitCode.Error;
-      }
-      const { backups, storage } = all;
-      const keys = await loadDecryptionKeyRing(inv, backups);
-      const last = new backups.FullBackupCache();
-      let bad = 0;
-      let removed = 0;
-      let manifests: readonly Manifest[];
-      if (inv.args.length > 0)
-        manifests = await Promise.all(inv.args.map((name) => backups.readManifestByName(storage, name)));
-      else {
-        const files = await storage.list();
-        const catalogue = await backups.readBackupCatalog(storage, files);
-        manifests = catalogue.entries;
-        bad = catalogue.problems.length;
-        for (const problem of catalogue.problems) writeStdout(`${problem}\n`);
-        if (manifests.length === 0)
-          throw new backups.BackupError(`no backup in ${storage.name}`, undefined, { reason: 'noBackups' });
-        for await (const { isSound, text } of backups.verifyBackupChains(storage, files, manifests, Date.now())) {
-          writeStdout(`${text}\n`);
-          if (!isSound) bad++;
-        }
-        for (const text of backups.describeOrphanedChains(files, manifests)) writeStdout(`${text}\n`);
-      }
-      for (const manifest of manifests)
-        try {
-          writeStdout(`${manifest.name}: ${await check(all, keys, last, manifest)}\n`);
-        } catch (error) {
-          // Verification can take hours, so a backup may be pruned meanwhile. That is an error only if the user named
-          // the backup.
-          if (inv.args.length === 0 && (await backups.wasBackupRemoved(storage, manifest))) {
-            writeStdout(`${manifest.name}: was removed meanwhile\n`);
-            removed++;
-            continue;
-          }
-          writeStdout(`${manifest.name}: ${backups.describeStorageError(error).replace(`${manifest.name} `, '')}\n`);
-          bad++;
-        }
-      last.close();
-      // Pruning removes old backups only when newer ones remain, so an empty location is an error.
-      if (removed > 0 && (await backups.readBackupCatalog(storage)).entries.length === 0)
-        throw new backups.BackupError(`no backup is left in ${storage.name}`, undefined, { reason: 'noBackups' });
-      return bad === 0 ? 0 : ExitCode.Error;
+      const isJson = (await inv.printer()).format === 'json';
+      const checks: CheckResult[] = [];
+      const report = (result: CheckResult): void => {
+        checks.push(result);
+        if (!isJson) writeStdout(`${result.backup === undefined ? '' : `${result.backup}: `}${result.message}\n`);
+      };
+      if (inv.flags.given('max-age')) report(await checkAge(inv, all));
+      if (inv.flags.bool('restore')) report(await checkRestore(inv, all));
+      if (checks.length === 0) await checkFiles(inv, all, report);
+      const ok = checks.every((result) => result.ok);
+      if (isJson) writeStdout(`${JSON.stringify({ ok, checks })}\n`);
+      return ok ? 0 : ExitCode.Error;
     }),
 });

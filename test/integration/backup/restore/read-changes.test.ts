@@ -1,7 +1,7 @@
 // Which changes lead to a moment, when a clock was wrong, and when files of changes are damaged or missing.
 import { readdirSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeEach, expect, it } from 'vitest';
+import { beforeEach, onTestFinished, vi, expect, it } from 'vitest';
 import { Lease } from '../../../../src/api/gen/leasepb.ts';
 import { KeyValue } from '../../../../src/api/gen/mvccpb.ts';
 import {
@@ -22,7 +22,7 @@ import {
 } from '../../../../src/backup/continuous/segment.ts';
 import { SegmentRecordType, SegmentRecordWriter } from '../../../../src/backup/continuous/segment-records.ts';
 import { clockSkewWarnings } from '../../../../src/backup/restore/restore-warnings.ts';
-import { SegmentScratchFile } from '../../../../src/backup/restore/scratch-file.ts';
+import { readWholeDiskFile, SegmentScratchFile } from '../../../../src/backup/restore/scratch-file.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';
 import { DirectoryStorage } from '../../../../src/backup/storage/directory-storage.ts';
 import { DecryptionKeyRing } from '../../../../src/backup/crypto/key-ring.ts';
@@ -32,6 +32,10 @@ import { planRestore, RestoreGraph } from '../../../../src/backup/restore/restor
 import { BackupSecretKey } from '../../../../src/backup/crypto/encrypted-file.ts';
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
 import type { StoreContent } from '../../../../src/store/bbolt/bolt-store.ts';
+import * as backups from '../../../../src/backup/backups.ts';
+import { openRestorePoint } from '../../../../src/backup/restore/restore-point.ts';
+import type { StorageContext } from '../../../../src/backup/storage-context.ts';
+import { random } from '../../../support/random.ts';
 import { scratch } from '../../../support/member.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
@@ -300,18 +304,22 @@ it('knows which changes were made while no run followed the cluster', async () =
   files.close();
 });
 
+const ambiguous = (from: number, to: number): ReturnType<typeof withReason> =>
+  withReason('revisionTimeAmbiguous', `--revision=${from} to --revision=${to}`);
+
 it('does not count times before the backup: a clock was wrong', async () => {
   await piece(11, 1, 2);
   await piece(13, 3, -100_000, -99_999);
   await piece(16, -99_998);
   await piece(17, 8, 9);
-  expect([await at(0.5), await at(2), await at(3), await at(8), await at(9)]).toEqual([10, 12, 16, 17, 18]);
+  expect([await at(0.5), await at(2), await at(8), await at(9)]).toEqual([10, 12, 17, 18]);
+  await expect(at(3)).rejects.toThrow(ambiguous(13, 16));
 });
 
-it('takes the later changes of a time that came twice', async () => {
+it('refuses a time that came twice, and names the candidates', async () => {
   await piece(11, 1, 2, 3);
   await piece(14, 2, 3, 4);
-  expect(await at(2)).toBe(14);
+  await expect(at(2)).rejects.toThrow(ambiguous(12, 14));
 });
 
 /** What a restore says about the clocks, without the flags that it suggests. */
@@ -363,7 +371,6 @@ it('goes by the machine whose times fit the backup when two recorded the changes
 it('says so when a clock was set back, or those of two machines differ, and names the other revision', async () => {
   await piece(11, 1, 2, 3);
   await piece(14, 2, 3, 4);
-  expect([await at(2), await doubts(2)]).toEqual([14, ['revision 13 --revision=12']]);
   expect([await at(1), await doubts(1)]).toEqual([11, []]);
   await piece(17, 11, 12);
   await piece(17, 6, 7, 8);
@@ -373,7 +380,7 @@ it('says so when a clock was set back, or those of two machines differ, and name
   expect([await at(9), await doubts(9)]).toEqual([16, ['revision 19 --revision=19']]);
   // Nobody knows when these changes were made, only that they came after the backup.
   await piece(21, -500);
-  expect(await doubts(30)).toEqual(['revision 21 --revision=20']);
+  await expect(at(30)).rejects.toThrow(ambiguous(20, 21));
 });
 
 it('finds a sound backup for a revision, and names one that leads there in another history', () => {
@@ -438,4 +445,54 @@ it('knows an earlier backup whose changes lead to the same state, for a damaged 
   const last = await listed(13, second.name);
   expect((await otherWay(last, 13))?.name).toBe(second.name);
   expect((await otherWay(last, 13, second.name))?.name).toBe(first.name);
+});
+
+it('reads changes without a temporary directory', async () => {
+  await piece(11, 1, 2);
+  vi.stubEnv('TMPDIR', join(there.dir, 'missing'));
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(await at({})).toBe(12);
+});
+
+it('keeps segments readable when they exceed the memory limit', () => {
+  const files = new SegmentScratchFile(disk);
+  const parts = [20 << 20, 20 << 20, 5].map((bytes, i) => Buffer.alloc(bytes, i + 1));
+  const added = parts.map((part) => ({ part, file: files.add(part, 'segment') }));
+  for (const { part, file } of added) expect(readWholeDiskFile(file).equals(part)).toBe(true);
+  files.close();
+});
+
+it.each([1, 2, 3, 4, 5, 6, 7, 8])('selects the right revision or none when the clock jumps: seed %i', async (seed) => {
+  const next = random(seed);
+  const pick = (below: number): number => Math.floor(next() * below);
+  const [from, count] = [5 + pick(8), seed <= 4 ? 1 : 2 + pick(4)];
+  const offset = (seed % 2 === 0 ? 1 : -1) * (8 + pick(10 ** pick(6)));
+  const isWrong = (i: number): boolean => i >= from && i < from + count;
+  for (let i = 1; i < 24; i += 3) await piece(10 + i, ...[i, i + 1, i + 2].map((n) => (isWrong(n) ? n + offset : n)));
+  for (let i = 1; i <= 24; i++) {
+    const mayRefuse = count > 1 || isWrong(i) || isWrong(i + 1);
+    const selected = await at(i + 0.5).catch(({ reason }: { reason: string }) => reason);
+    expect(mayRefuse ? [10 + i, 'revisionTimeAmbiguous'] : [10 + i]).toContain(selected);
+  }
+});
+
+it('ignores a backup from a slow clock that contains changes recorded after the target time', async () => {
+  for (const { minutes, ...fields } of [
+    { minutes: 0, revision: 10, line },
+    { minutes: 30, revision: 13 },
+  ]) {
+    const id = newBackupId(start + minutes * minute);
+    const [name, time] = [backupDataFileName(id), new Date(start + minutes * minute).toISOString()];
+    const ids = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v' };
+    await place.write(name, Buffer.from('x'));
+    await place.write(manifestFileName(id), encodeManifest({ name, time, bytes: 1, sha256: name, ...ids, ...fields }));
+  }
+  for (const i of [1, 2, 3]) await piece(10 + i, 60 + i);
+  const log = vi.fn();
+  const context = { backups, storage: place, tool: createOfflineToolContext(0), reporter: { log }, quiet: vi.fn() };
+  const target = { atMs: start + 61.5 * minute, clusterId: '' };
+  const point = await openRestorePoint({ target, backupName: '', keys }, context as unknown as StorageContext);
+  point.close();
+  expect(point.changes.revision).toBe(11);
+  expect(log).toHaveBeenCalledWith(expect.stringContaining('the clock of h was wrong'));
 });

@@ -290,3 +290,16 @@ it('says what it leaves out, and refuses what cannot be meant', async () => {
   expect(none.stderr.split('\n').slice(0, -2)).toEqual([`left out: ${noEntry} is not a valid backup manifest`]);
   expect(into).not.toHaveBeenCalled();
 });
+
+it.each([
+  ['verify', [], { ok: true, checks: [{ check: 'backup', ok: true, message: 'sound' }] }],
+  ['verify', ['--max-age=1h'], { ok: true, checks: [{ check: 'age', ok: true }] }],
+  ['prune', ['--keep=1d', '--dry-run'], { removed: 0, dryRun: true }],
+  ['prune', ['--keep=1d'], { removed: 0, failed: 0, dryRun: false }],
+  ['restore', [`--data-dir=${at('json.etcd')}`], { dataDir: at('json.etcd') }],
+  ['fetch', [at('json.db')], { file: at('json.db') }],
+])('backup %s prints JSON with -w json (case %#)', async (command, words, expected) => {
+  if (!existsSync(at('json'))) await desk.run(['backup', 'run', `--to=${at('json')}`]);
+  const { stdout } = await desk.run(['backup', command, `--from=${at('json')}`, '-w', 'json', ...words]);
+  expect(JSON.parse(stdout)).toMatchObject(expected);
+});

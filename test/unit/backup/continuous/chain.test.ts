@@ -198,8 +198,6 @@ it('keeps the base of a chain although its manifest was rebuilt without the chai
     return entries.map(({ name }) => name);
   };
   expect(await findExpired()).toEqual([first]);
-  const state = buildChainState(new ChainTailChecksums(20), false, { clusterId: 'c', timeMs: now, idle: 0 });
-  place.put(chainStateFileName(line), Buffer.from(JSON.stringify({ ...state, bases: [first] })));
   place.put(file(6, 20, now).name, Buffer.from('x'));
   expect(await findExpired()).toEqual([]);
 });
@@ -271,4 +269,18 @@ it('names changes that no listed backup leads to', () => {
     `changes from revision 6 to 12 cannot be restored: no listed backup leads to them; if the full backup that they follow has lost its .json manifest, run \`backup relist\` and add "line": "${line}" to the new manifest`,
   ]);
   expect(describeOrphanedChains(files, [base('first', 5, now)])).toEqual([]);
+});
+
+it('ends the recovery window at the present when files of two days are dated in the future', () => {
+  const days = [-7, 358, 359, -3, -2, -1, 0];
+  const entries = days.map((offset, i) => base(`day ${offset}`, i * 10, now + offset * day));
+  const { bases } = planChainRetention(entries, [], [{ unit: 'd', count: 1 }], new Set(), now);
+  expect([...bases]).toEqual(['day -1', 'day 0']);
+});
+
+it('keeps the base that the planner needs for the start of the window when the next base is dated in the future', () => {
+  const entries = [base('needed', 10, now - 3 * day), base('ahead', 20, now + 300 * day)];
+  const files = [file(11, 20, now - 2.5 * day), file(21, 30, now - 2 * day), file(31, 40, now)];
+  const { bases, expired } = planChainRetention(entries, files, [{ unit: 'd', count: 1 }], new Set(), now);
+  expect({ bases: [...bases], expired }).toEqual({ bases: ['needed', 'ahead'], expired: [] });
 });

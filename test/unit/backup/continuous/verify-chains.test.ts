@@ -45,9 +45,20 @@ it('misses changes between others, although a later backup leads on', async () =
   const upToBase = 'false changes from revision 2 to 50: changes from revision 11 to 30 are missing';
   expect(await said([[2, 10], [31, 50]], bases)).toEqual([upToBase]); // prettier-ignore
   expect(await said([[2, 10], [41, 50]], bases)).toEqual([`${upToBase}; changes from revision 31 to 40 are missing`]); // prettier-ignore
-  // `--keep` has removed the changes before the later one, or is about to.
+  // `--keep` has removed the changes before the later one.
   expect(await said([[31, 50]], bases)).toEqual(['true changes from revision 31 to 50: sound']);
-  expect(await said([[11, 30], [31, 50]], bases)).toEqual(['true changes from revision 11 to 50: sound']); // prettier-ignore
+  expect(await said([[25, 50]], bases)).toEqual(['true changes from revision 31 to 50: sound']);
+});
+
+it('reports the loss of the first segment after an older base', async () => {
+  const missing = 'false changes from revision 2 to 50: changes from revision 2 to 10 are missing';
+  expect(await said([[11, 30], [31, 50]], [base(1), base(30)])).toEqual([missing]); // prettier-ignore
+});
+
+it('fails for changes whose base was relisted without its chain, but not before the first base exists', async () => {
+  const relisted = { ...base(1), line: undefined, memberId: 'unknown' } as unknown as Manifest;
+  expect(await said([[2, 10]], [relisted])).toEqual([expect.stringMatching(/^false .*cannot be restored/)]);
+  expect(await said([[2, 10]], [])).toEqual([expect.stringMatching(/^true .*cannot be restored/)]);
 });
 
 /** A later backup: whether it is continuous, of which cluster, and how long after the stalled job's last report. */

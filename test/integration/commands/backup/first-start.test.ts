@@ -1,0 +1,63 @@
+// A restore for one member must not silently start with the flags of a larger cluster.
+import { join } from 'node:path';
+import { beforeAll, expect, it } from 'vitest';
+import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
+import { adviseOnRestoringPeers } from '../../../../src/commands/backup/new-cluster.ts';
+import { Desk } from '../../../support/command-line.ts';
+import { withReason } from '../../../support/error-reason.ts';
+import { scratch } from '../../../support/member.ts';
+import { keptLog, startOn } from '../../../unit/server/bootstrap/harness.ts';
+
+const place = scratch();
+const at = (name: string): string => join(place.dir, name);
+const from = `--from=${at('backups')}`;
+const twoMembers = ['--name=a', '--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2'];
+let desk: Desk;
+const run = async (words: string[]): Promise<void> => expect(await desk.run(words)).toMatchObject({ code: 0 });
+
+beforeAll(async () => {
+  desk = await Desk.open();
+  await desk.put({ k: 'v' });
+  await run(['backup', 'run', `--to=${at('backups')}`]);
+});
+
+/** Starts and stops a member without ports, and returns the events that it logged. */
+async function start(dir: string, flags: readonly string[]): Promise<unknown[]> {
+  const { log, lines } = keptLog();
+  const member = await startOn(createOfflineToolContext(0).disk, { log, args: [`--data-dir=${at(dir)}`, ...flags] });
+  await member.stop();
+  return lines.map(({ fields }) => fields['event']);
+}
+
+it('refuses only the first start after backup restore when its flags name other members', async () => {
+  await run(['backup', 'restore', from, `--data-dir=${at('own')}`]);
+  for (let attempt = 0; attempt < 2; attempt++)
+    await expect(start('own', twoMembers)).rejects.toThrow(withReason('restoredWithoutMembers', 'names b,'));
+  expect(await start('own', ['--name=a'])).not.toContain('initialClusterDiffers');
+  expect(await start('own', twoMembers)).toContain('initialClusterDiffers');
+});
+
+it('warns after snapshot restore when the flags name other members', async () => {
+  await run(['backup', 'fetch', at('snapshot.db'), from]);
+  await run(['snapshot', 'restore', at('snapshot.db'), `--data-dir=${at('etcdutl')}`]);
+  expect(await start('etcdutl', twoMembers)).toContain('initialClusterDiffers');
+});
+
+it('prints the command for each former member when a cluster is restored without --initial-cluster', () => {
+  const flags = { given: (name: string) => name === 'data-dir', string: () => '/data/b.etcd' };
+  const former = ['a', 'b'].map((name) => ({
+    id: 1n,
+    name,
+    peerUrls: [`http://${name}:1`],
+    clientUrls: [],
+    isLearner: false,
+  }));
+  const [warning, ...commands] = adviseOnRestoringPeers(flags as never, { name: 'default' } as never, [], [], former);
+  expect(warning).toMatch(/^warning: .*2 members/);
+  expect(commands).toEqual(
+    former.map(
+      ({ name }) =>
+        `  tsetcd backup restore --initial-cluster=a=http://a:1,b=http://b:1 --name=${name} --initial-advertise-peer-urls=http://${name}:1 --data-dir=/data/${name}.etcd`,
+    ),
+  );
+});
