@@ -200,8 +200,8 @@ describe.each(storedStores)('the store %s', (name) => {
 describe('a data directory whose entries have times', () => {
   // Revision 5 was stamped with 30, by a clock that was set back.
   it.each([
-    ['as it was left', undefined, [10, 20, 40, 40, 50]],
-    ['without its file of times, from the WAL alone', 'member/revision-times', [undefined, undefined, 40, 40, 50]],
+    ['as it was left', undefined, [10, 20, 40, 30, 50]],
+    ['without its file of times, from the WAL alone', 'member/revision-times', [undefined, undefined, 40, 30, 50]],
   ])('opens with the times of its revisions: %s', async (_, lost, seconds) => {
     const top = mkdtempSync(join(tmpdir(), 'tsetcd-stored-'));
     try {
