@@ -35,6 +35,9 @@ export const settings: Readonly<Record<string, Setting>> = {
     here: {
       '/mnt/backups': 'backups',
       '2026-01-31 08:03:20': '0s',
+      '10.0.0.1:2380': '127.0.0.1:2380',
+      '10.0.0.2:2380': '127.0.0.1:22380',
+      '10.0.0.3:2380': '127.0.0.1:32380',
       '--revision=123456': '--revision=1',
       'tsetcd backup restore': 'rm -rf restored; tsetcd backup restore',
       'etcdutl snapshot restore': 'rm -rf restored; etcdutl snapshot restore',
