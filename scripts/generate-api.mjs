@@ -443,6 +443,7 @@ const shownFiles = [
   'mvccpb/kv.proto',
   'tsetcdpb/backup.proto',
   'tsetcdpb/history.proto',
+  'tsetcdpb/usage.proto',
   'v3electionpb/election.proto',
   'v3lockpb/lock.proto',
 ];

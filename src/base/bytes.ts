@@ -92,5 +92,8 @@ export function keyAfter(key: Uint8Array): Uint8Array {
 }
 
 export function hasPrefix(key: Uint8Array, prefix: Uint8Array): boolean {
-  return equalBytes(key.subarray(0, prefix.length), prefix);
+  if (key.length < prefix.length) return false;
+  // Backwards, since related prefixes differ at their ends.
+  for (let i = prefix.length - 1; i >= 0; i--) if (key[i] !== prefix[i]) return false;
+  return true;
 }

@@ -135,6 +135,14 @@ export class MetricsRegistry {
     this.#add(name, kind, help, (out) => out.push(formatSample(name, '', value())));
   }
 
+  /** Registers gauges that differ in one label, and are computed at scrape time. */
+  readGauges(name: string, help: string, label: string, values: () => readonly [string, number][]): void {
+    const write = (out: string[]): void => {
+      for (const [text, value] of values()) out.push(formatSample(name, formatLabels({ [label]: text }), value));
+    };
+    this.#add(name, 'gauge', help, write, [label]);
+  }
+
   histogram(name: string, help: string, bounds: readonly number[]): Histogram {
     const h = new Histogram(bounds);
     this.show(name, help, h);

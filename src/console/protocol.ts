@@ -1,4 +1,5 @@
 /** The console's API: JSON over POST, with a request type and a response type for each method. */
+import type { ClientLoad } from '../api/client-load.ts';
 import type { HealthFinding, MemberOverview } from '../client/health/cluster-health.ts';
 
 export type {
@@ -224,6 +225,7 @@ export interface ClusterOverview {
   readonly leader: string;
   readonly revision: number;
   readonly findings: readonly HealthFinding[];
+  readonly clients?: readonly ClientLoad[] | undefined;
 }
 
 export interface LeaseSummary {

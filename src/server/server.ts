@@ -53,6 +53,7 @@ import type { Tracing } from './observe/tracing.ts';
 import type { DbSnapshotSource } from './services/snapshot-source.ts';
 import { BoltSnapshot, viewAfterRevision } from '../store/bbolt/bolt-snapshot.ts';
 import type { ServerOptions, RunningServer } from './server-types.ts';
+import { registerQuotaMetrics } from './services/sharing/prefix-quotas.ts';
 
 /** The member has applied its own removal from the cluster. */
 export class MemberRemovedError extends Error {
@@ -177,7 +178,7 @@ async function startComponents(
   if (peerNetwork !== undefined && audit !== undefined) peerNetwork.onPromoted = (id, peer) => audit.promoted(id, peer);
   if (audit !== undefined) member.duties.onExpired = (lease, revision) => audit.expired(lease, revision);
   const onHandlerError = createHandlerErrorCallback(log, fatalError.report);
-  const { logins, endWaits } = registerServices(table, member, {
+  const { logins, clients, quotas, endWaits } = registerServices(table, member, {
     snapshots: createSnapshotSource(member, clock),
     watchTimes: metrics.watchTimes,
     audit,
@@ -185,12 +186,13 @@ async function startComponents(
     onHandlerError,
   });
   bindMetrics(options, metrics, member, table, logins);
+  registerQuotaMetrics(metrics.registry, quotas);
   logMemberServing(options, member);
 
   const tracing = listen ? await openTracing(options) : undefined;
   if (tracing !== undefined) undo.push(() => tracing.close());
   const clientServer = listen
-    ? await openClientServer({ options, member, table, metrics, tls, tracing, audit, times })
+    ? await openClientServer({ options, member, table, metrics, tls, tracing, audit, times, clients })
     : undefined;
   for (const port of ports.metrics) {
     log.info('serving metrics', { address: port.url });

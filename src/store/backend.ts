@@ -249,6 +249,8 @@ export interface Backend {
    */
   leaseKeys(lease: bigint, max?: number, from?: Uint8Array): Uint8Array[];
   leaseOf(key: Uint8Array): bigint;
+  /** Notified of each row that is appended or removed; see `PrefixCounter`. */
+  prefixCounters?: readonly { rowChanged(key: Uint8Array, main: number, sub: number, bytes: number): void }[];
 
   // Live rows in revision order.
   /** Reads the rows with `from` ≤ main < `to` as of now; later calls to `kill` do not affect this scan. */

@@ -43,6 +43,9 @@ export interface CallPeerInfo {
   readonly user?: string | undefined;
 }
 
+/** Identifies the connection of a call, also for calls through the JSON gateway. */
+export const connectionKey = (peer: CallPeerInfo): string | number => peer.connection ?? peer.address;
+
 interface CallBase {
   readonly method: MethodDef;
   readonly metadata: CallMetadata;
@@ -54,6 +57,8 @@ interface CallBase {
   readonly span?: CallSpan | undefined;
   /** The user, once the caller is authenticated. */
   user?: string | undefined;
+  /** Set by the handler: how many keys the call's ranges cover. */
+  keysScanned?: number;
   /**
    * Set by the handler. Called when the call ends without a response: the client cancelled or disconnected, the
    * deadline passed, or the handler threw.

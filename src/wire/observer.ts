@@ -24,6 +24,7 @@ export interface CompletedCallInfo {
   /** Set for ranges: the number of returned rows, and of all matching rows. */
   readonly rows?: number;
   readonly rowsInAll?: number;
+  readonly keysScanned?: number;
   /**
    * Monotonic timestamps in ms. `agreedMs`: when a linearizable read was confirmed. `workedMs`: when the main work was
    * done, such as reading a large range or applying a compaction.
@@ -44,8 +45,8 @@ export interface MethodObserver {
    * Called for each received or sent message, with its uncompressed size
    * (`grpc_server_msg_received_total`, `…_sent_total`).
    */
-  received(bytes: number): void;
-  sent(bytes: number): void;
+  received(bytes: number, call?: CompletedCallInfo): void;
+  sent(bytes: number, call?: CompletedCallInfo): void;
 }
 
 export interface GrpcCallObserver {

@@ -310,6 +310,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
   user: string | undefined = undefined;
   rows = 0;
   rowsInAll = 0;
+  keysScanned = 0;
   agreedMs: number | undefined = undefined;
   workedMs: number | undefined = undefined;
   cancelled = false;
@@ -558,6 +559,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
     else
       this.#entry.observer.sent(
         this.#transport.sendMessage(this.#entry.method.response as ProtoCodec<unknown>, response, false),
+        this,
       );
     return this.#afterSend();
   }
@@ -612,7 +614,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
       });
       this.#transport.sendParts([zipped], zipped.length, true, last);
     } else this.#transport.sendParts(parts, bytes, false, last);
-    this.#entry.observer.sent(bytes);
+    this.#entry.observer.sent(bytes, this);
     if (!last) return;
     this.#closeWithResponse(parts);
   }
@@ -760,7 +762,7 @@ export class ServerCall implements UnaryCall, StreamCall, DeadlineEntry, Complet
       this.refuse({ code: Code.Internal, message: `grpc: ${what}: proto: cannot parse invalid wire-format data` });
       return;
     }
-    entry.observer.received(body.length);
+    entry.observer.received(body.length, this);
     try {
       if (entry.unary !== undefined) {
         this.request = message;

@@ -8,6 +8,7 @@ import { controlPlane } from './control-plane.mjs';
 import { bench, etcdctl, last, median, ours, put, tool } from './loads.mjs';
 import { bin, node, top } from './members.mjs';
 import { muchAtOnce } from './much-at-once.mjs';
+import { noisy } from './noisy.mjs';
 import { outages } from './outages/faults.mjs';
 import { scale } from './scale.mjs';
 import { threeMembers } from './three-members.mjs';
@@ -289,6 +290,7 @@ export function workloadsFor(count) {
         };
       },
     },
+    ...noisy,
     ...outages,
   };
 }

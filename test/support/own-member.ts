@@ -1,6 +1,6 @@
 /** A member in the process of the tests, in memory, for tests that need no other. */
 import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
-import { type EmbeddedMember, startMember } from '../../src/server/embed.ts';
+import { type EmbeddedMember, startMember, type StartMemberOptions } from '../../src/server/embed.ts';
 
 type Use = (member: EmbeddedMember) => unknown;
 
@@ -8,16 +8,17 @@ type Use = (member: EmbeddedMember) => unknown;
 export const memberForEach = (use: Use): void => start(beforeEach, afterEach, use);
 
 /** The same with one member for all tests. */
-export const memberForAll = (use: Use): void => start(beforeAll, afterAll, use);
+export const memberForAll = (use: Use, options?: StartMemberOptions): void => start(beforeAll, afterAll, use, options);
 
 function start(
   before: typeof beforeEach | typeof beforeAll,
   after: typeof afterEach | typeof afterAll,
   use: Use,
+  options?: StartMemberOptions,
 ): void {
   let member: EmbeddedMember;
   before(async () => {
-    member = await startMember();
+    member = await startMember(options);
     await use(member);
   });
   after(() => member.close());

@@ -222,6 +222,231 @@ export const Written: ProtoCodec<Written> = /* @__PURE__ */ createProtoCodec<Wri
   },
 });
 
+export interface UsageRequest {
+  largestPrefixes: boolean;
+}
+export const UsageRequest: ProtoCodec<UsageRequest> = /* @__PURE__ */ createProtoCodec<UsageRequest>({
+  typeName: 'tsetcdpb.UsageRequest',
+  create() {
+    return { largestPrefixes: false };
+  },
+  write(m, w) {
+    if (m.largestPrefixes === true) {
+      w.varint32(8);
+      w.varint32(m.largestPrefixes ? 1 : 0);
+    }
+  },
+  read(r, end) {
+    const m = UsageRequest.create();
+    r.enter();
+    while (r.pos < end) {
+      const tag = r.varint32();
+      switch (tag) {
+        case 8:
+          m.largestPrefixes = r.bool();
+          break;
+        default:
+          r.skip(tag);
+      }
+    }
+    r.leave(r.pos, end);
+    return m;
+  },
+});
+
+export interface UsageResponse {
+  clients: ClientUsage[];
+  periodMs: number;
+  quotas: PrefixUsage[];
+  largestPrefixes: PrefixUsage[];
+}
+export const UsageResponse: ProtoCodec<UsageResponse> = /* @__PURE__ */ createProtoCodec<UsageResponse>({
+  typeName: 'tsetcdpb.UsageResponse',
+  create() {
+    return { clients: [], periodMs: 0, quotas: [], largestPrefixes: [] };
+  },
+  write(m, w) {
+    if (m.clients !== undefined)
+      for (const e of m.clients) {
+        w.varint32(10);
+        const mark = w.beginMessage();
+        ClientUsage.write(e, w);
+        w.endMessage(mark);
+      }
+    if (m.periodMs !== undefined && m.periodMs !== 0) {
+      w.varint32(16);
+      w.int64(m.periodMs);
+    }
+    if (m.quotas !== undefined)
+      for (const e of m.quotas) {
+        w.varint32(26);
+        const mark = w.beginMessage();
+        PrefixUsage.write(e, w);
+        w.endMessage(mark);
+      }
+    if (m.largestPrefixes !== undefined)
+      for (const e of m.largestPrefixes) {
+        w.varint32(34);
+        const mark = w.beginMessage();
+        PrefixUsage.write(e, w);
+        w.endMessage(mark);
+      }
+  },
+  read(r, end) {
+    const m = UsageResponse.create();
+    r.enter();
+    while (r.pos < end) {
+      const tag = r.varint32();
+      switch (tag) {
+        case 10:
+          m.clients.push(ClientUsage.read(r, r.messageEnd()));
+          break;
+        case 16:
+          m.periodMs = r.int64();
+          break;
+        case 26:
+          m.quotas.push(PrefixUsage.read(r, r.messageEnd()));
+          break;
+        case 34:
+          m.largestPrefixes.push(PrefixUsage.read(r, r.messageEnd()));
+          break;
+        default:
+          r.skip(tag);
+      }
+    }
+    r.leave(r.pos, end);
+    return m;
+  },
+});
+
+export interface ClientUsage {
+  address: string;
+  user: string;
+  userAgent: string;
+  calls: number;
+  bytes: number;
+  keysScanned: number;
+  watchers: number;
+}
+export const ClientUsage: ProtoCodec<ClientUsage> = /* @__PURE__ */ createProtoCodec<ClientUsage>({
+  typeName: 'tsetcdpb.ClientUsage',
+  create() {
+    return { address: '', user: '', userAgent: '', calls: 0, bytes: 0, keysScanned: 0, watchers: 0 };
+  },
+  write(m, w) {
+    if (m.address !== undefined && m.address.length !== 0) {
+      w.varint32(10);
+      w.string(m.address);
+    }
+    if (m.user !== undefined && m.user.length !== 0) {
+      w.varint32(18);
+      w.string(m.user);
+    }
+    if (m.userAgent !== undefined && m.userAgent.length !== 0) {
+      w.varint32(26);
+      w.string(m.userAgent);
+    }
+    if (m.calls !== undefined && m.calls !== 0) {
+      w.varint32(32);
+      w.int64(m.calls);
+    }
+    if (m.bytes !== undefined && m.bytes !== 0) {
+      w.varint32(40);
+      w.int64(m.bytes);
+    }
+    if (m.keysScanned !== undefined && m.keysScanned !== 0) {
+      w.varint32(48);
+      w.int64(m.keysScanned);
+    }
+    if (m.watchers !== undefined && m.watchers !== 0) {
+      w.varint32(56);
+      w.int64(m.watchers);
+    }
+  },
+  read(r, end) {
+    const m = ClientUsage.create();
+    r.enter();
+    while (r.pos < end) {
+      const tag = r.varint32();
+      switch (tag) {
+        case 10:
+          m.address = r.string();
+          break;
+        case 18:
+          m.user = r.string();
+          break;
+        case 26:
+          m.userAgent = r.string();
+          break;
+        case 32:
+          m.calls = r.int64();
+          break;
+        case 40:
+          m.bytes = r.int64();
+          break;
+        case 48:
+          m.keysScanned = r.int64();
+          break;
+        case 56:
+          m.watchers = r.int64();
+          break;
+        default:
+          r.skip(tag);
+      }
+    }
+    r.leave(r.pos, end);
+    return m;
+  },
+});
+
+export interface PrefixUsage {
+  prefix: Uint8Array;
+  usedBytes: number;
+  quotaBytes: number;
+}
+export const PrefixUsage: ProtoCodec<PrefixUsage> = /* @__PURE__ */ createProtoCodec<PrefixUsage>({
+  typeName: 'tsetcdpb.PrefixUsage',
+  create() {
+    return { prefix: empty, usedBytes: 0, quotaBytes: 0 };
+  },
+  write(m, w) {
+    if (m.prefix !== undefined && m.prefix.length !== 0) {
+      w.varint32(10);
+      w.bytes(m.prefix);
+    }
+    if (m.usedBytes !== undefined && m.usedBytes !== 0) {
+      w.varint32(16);
+      w.int64(m.usedBytes);
+    }
+    if (m.quotaBytes !== undefined && m.quotaBytes !== 0) {
+      w.varint32(24);
+      w.int64(m.quotaBytes);
+    }
+  },
+  read(r, end) {
+    const m = PrefixUsage.create();
+    r.enter();
+    while (r.pos < end) {
+      const tag = r.varint32();
+      switch (tag) {
+        case 10:
+          m.prefix = r.bytes();
+          break;
+        case 16:
+          m.usedBytes = r.int64();
+          break;
+        case 24:
+          m.quotaBytes = r.int64();
+          break;
+        default:
+          r.skip(tag);
+      }
+    }
+    r.leave(r.pos, end);
+    return m;
+  },
+});
+
 export const Backup = {
   changes: {
     path: '/tsetcdpb.Backup/Changes',
@@ -246,4 +471,17 @@ export const History = {
     responseStream: false,
     httpPath: '',
   } as MethodDef<WrittenRequest, WrittenResponse>,
+} as const;
+
+export const Usage = {
+  report: {
+    path: '/tsetcdpb.Usage/Report',
+    service: 'tsetcdpb.Usage',
+    name: 'Report',
+    request: UsageRequest,
+    response: UsageResponse,
+    requestStream: false,
+    responseStream: false,
+    httpPath: '',
+  } as MethodDef<UsageRequest, UsageResponse>,
 } as const;

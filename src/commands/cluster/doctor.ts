@@ -10,6 +10,7 @@ import type { DoctorReport } from '../../ops/doctor/diagnose.ts';
 import { captureConnectionArgs } from './remedy-command.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { processClock } from '../../host/process-clock.ts';
+import { formatClientTable } from './client-table.ts';
 
 /** Exit codes as in Nagios plugins. */
 const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = {
@@ -104,7 +105,7 @@ async function examine(
   }
 }
 
-function formatReport({ verdict, members, spare, findings, unseen }: DoctorReport): string {
+function formatReport({ verdict, members, spare, findings, unseen, clients = [] }: DoctorReport): string {
   const count = (severity: FindingSeverity): number => findings.filter((f) => f.severity === severity).length;
   const [critical, warnings] = [count('critical'), count('warning')];
   const found = [
@@ -121,5 +122,6 @@ function formatReport({ verdict, members, spare, findings, unseen }: DoctorRepor
     for (const line of remedy.split('  # ')) lines.push(`${' '.repeat(10)}${line}`);
   }
   for (const what of unseen) lines.push(`${'unseen'.padEnd(8)}  ${what}`);
+  lines.push(...formatClientTable(clients));
   return `${lines.join('\n')}\n`;
 }

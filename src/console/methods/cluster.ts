@@ -12,6 +12,8 @@ import { checkCluster } from '../../client/health/cluster-check.ts';
 import { idToHex } from '../bytes.ts';
 import type { ConsoleResponse, HealthFinding, MemberOverview, MemberStatus } from '../protocol.ts';
 import { mapWithConcurrency, type ConsoleRequest } from './request.ts';
+import { rankClients } from '../../api/client-ranking.ts';
+import { Usage, type UsageResponse } from '../../api/gen/tsetcdpb.ts';
 
 /** Timeout of a status call, ms. A healthy member responds immediately. */
 const statusMs = 2_000;
@@ -110,6 +112,7 @@ export async function handleClusterState({
   const options = { timeoutMs: statusMs, signal };
   const alarms = access.client.alarms(options).catch(() => []);
   let revision = 0;
+  const reports: { member: string; usage: UsageResponse | undefined }[] = [];
   const fetchStatus = async (m: Member): Promise<MemberOverview> => {
     const line = {
       id: idToHex(m.ID),
@@ -121,9 +124,13 @@ export async function handleClusterState({
     if (m.clientURLs.length === 0) return line;
     const began = performance.now();
     try {
-      const { status } = await connectToMember(access, m, options);
+      const { client, status } = await connectToMember(access, m, options);
+      const tookMs = performance.now() - began;
+      // etcd has no such report, and only administrators may see it.
+      if (brief !== true)
+        reports.push({ member: m.name, usage: await client.call(Usage.report, {}, options).catch(() => undefined) });
       revision = Math.max(revision, status.header?.revision ?? 0);
-      return { ...line, status: toMemberStatus(status, performance.now() - began) };
+      return { ...line, status: toMemberStatus(status, tookMs) };
     } catch (error) {
       return { ...line, unreachable: rootCauseMessage(error) };
     }
@@ -164,7 +171,13 @@ export async function handleClusterState({
     severe: true,
     member: idToHex(memberId),
   }));
-  return { members, leader, revision, findings: [...raised, ...diagnoseClusterHealth(members, leader)] };
+  return {
+    members,
+    leader,
+    revision,
+    clients: rankClients(reports),
+    findings: [...raised, ...diagnoseClusterHealth(members, leader)],
+  };
 }
 
 interface Diagnosis {

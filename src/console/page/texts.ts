@@ -329,6 +329,8 @@ export const englishTexts = {
     quota: (text: string) => `quota ${text}`,
     entries: (n: number) => (n === 0 ? '–' : plural(n, 'entry', 'entries')),
     plots: 'Metrics',
+    clients: 'Busiest clients',
+    clientColumns: ['Address', 'User', 'User agent', 'Member', 'Calls/s', 'Bytes/s', 'Keys scanned/s', 'Watchers'],
     plotAbout: (revision: number) =>
       `Sampled every two seconds while this view is open. The store is at revision ${formatThousands(revision)}.`,
     noFigures: 'No member’s metrics can be read from here.',

@@ -46,6 +46,7 @@ import { measureMemberLatencies } from './latency.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { DoctorConnectionArgs } from './remedy-command.ts';
 import type { OperationClock } from '../../base/clock.ts';
+import { fetchUsageReports } from './usage-facts.ts';
 
 /** Maximum number of endpoints that are probed; a longer list is a mistake. */
 const endpointsMax = 64;
@@ -149,14 +150,23 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
       isStalled,
       listed: members,
     });
-    const read = await fetchDataHashes(probes, probeOptions, unseen);
+    const raised = alarms?.alarms ?? parseStatusAlarms(probes);
+    const [read, usage] = await Promise.all([
+      fetchDataHashes(probes, probeOptions, unseen),
+      fetchUsageReports(
+        probes,
+        probeOptions,
+        raised.some(({ alarm }) => alarm === AlarmType.NOSPACE),
+      ),
+    ]);
     return {
       nowMs: options.clock.wall(),
       probes,
       peerProbes,
       called: options.called,
       members,
-      alarms: alarms?.alarms ?? parseStatusAlarms(probes),
+      alarms: raised,
+      usage,
       isStalled,
       ...access,
       loginRefused: login.refused,

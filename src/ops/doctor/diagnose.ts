@@ -4,6 +4,12 @@ import type { DoctorFacts } from './facts.ts';
 import { findMetricProblems } from './metric-rules.ts';
 import { findMemberProblems } from './member-rules.ts';
 import { findConnectivityProblems } from './connectivity-rules.ts';
+import type { ClientLoad } from '../../api/client-load.ts';
+import { rankClients } from '../../api/client-ranking.ts';
+import { findQuotaProblems, nameLargestPrefixes } from './usage-rules.ts';
+
+/** A client is listed if it costs as much as this many small calls per second. */
+const busyScoreMin = 50;
 
 export interface DoctorReport {
   /** `unknown`: the checks that ran found nothing, but the members could not be checked. */
@@ -14,11 +20,20 @@ export interface DoctorReport {
   readonly spare: number;
   readonly findings: readonly DoctorFinding[];
   readonly unseen: readonly string[];
+  /** The busiest clients, if any is busy. They do not affect the verdict. */
+  readonly clients?: readonly ClientLoad[];
 }
 
 export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorReport {
   const c = new RuleContext(facts, program);
-  const found = [...findMemberProblems(c), ...findConnectivityProblems(c), ...findMetricProblems(c)];
+  const found = [
+    ...findMemberProblems(c),
+    ...findConnectivityProblems(c),
+    ...findMetricProblems(c),
+    ...findQuotaProblems(c),
+  ].map((finding) => nameLargestPrefixes(c, finding));
+  const reports = [...(facts.usage ?? [])].map(([id, usage]) => ({ member: c.nameOf(id), usage }));
+  const clients = rankClients(reports, busyScoreMin);
   const findings = [
     ...found.filter((f) => f.severity === 'critical'),
     ...found.filter((f) => f.severity === 'warning'),
@@ -33,5 +48,6 @@ export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorRepo
     spare: leader === 0n && faultTolerance > 0 ? 0 : Math.max(0, faultTolerance),
     findings,
     unseen: facts.unseen,
+    ...(clients.length > 0 ? { clients } : {}),
   };
 }

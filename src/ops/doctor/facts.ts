@@ -4,6 +4,7 @@ import type { PeerPortProbe } from '../../client/health/peer-port-probe.ts';
 import type { CertValidityPeriod, EndpointProbe } from '../../client/health/endpoint-probe.ts';
 import type { MemberLatencySample } from './latency.ts';
 import type { DoctorConnectionArgs } from './remedy-command.ts';
+import type { UsageResponse } from '../../api/gen/tsetcdpb.ts';
 
 export interface MemberDataHash {
   readonly member: bigint;
@@ -41,6 +42,8 @@ export interface DoctorFacts {
   readonly ownCertificate?: CertValidityPeriod | undefined;
   /** Current disk and network latency, by member. */
   readonly latencies?: readonly MemberLatencySample[] | undefined;
+  /** The busiest clients and prefix quotas, by id of the members that report them. */
+  readonly usage?: ReadonlyMap<bigint, UsageResponse> | undefined;
   readonly hashes: readonly MemberDataHash[];
   /** Whether a single-member cluster has a corrupt row on disk, so that it cannot read all its data. */
   readonly isCorrupt?: boolean | undefined;

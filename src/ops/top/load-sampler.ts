@@ -11,6 +11,9 @@ import { classifyMembers } from '../../client/health/presence.ts';
 import { type Observation, memberIdFromMetrics } from '../../client/health/observation.ts';
 import { canonicalEndpointAddress, probeHttp, type ProbeOptions } from '../../client/health/endpoint-probe.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
+import type { ClientLoad } from '../../api/client-load.ts';
+import { rankClients } from '../../api/client-ranking.ts';
+import { Usage, type UsageResponse } from '../../api/gen/tsetcdpb.ts';
 
 /** Maximum number of members that are read; a longer list is a mistake. */
 const membersMax = 64;
@@ -26,6 +29,7 @@ interface MemberReading {
   readonly atMs: number;
   readonly status?: StatusResponse | undefined;
   readonly metrics?: ScrapedMetrics | undefined;
+  readonly usage?: UsageResponse | undefined;
   /** Why the member's status is missing. */
   readonly away?: string | undefined;
   readonly observation?: Observation | undefined;
@@ -70,6 +74,8 @@ export interface ClusterLoad {
   readonly leases?: number | undefined;
   /** Empty if only a gRPC proxy responds, which does not report the members. */
   readonly members: readonly MemberLoad[];
+  /** The busiest clients. Only tsetcd members report them, and only to administrators. */
+  readonly clients?: readonly ClientLoad[];
 }
 
 export class ClusterLoadSampler {
@@ -129,7 +135,8 @@ export class ClusterLoadSampler {
     this.#before = new Map(readings.map((r) => [r.member.ID, r]));
     await leases;
     const revision = Math.max(0, ...readings.map((r) => r.status?.header?.revision ?? 0));
-    return { at: new Date().toISOString(), revision, leases: this.#leases, members };
+    const clients = rankClients(readings.map(({ member, usage }) => ({ member: member.name, usage })));
+    return { at: new Date().toISOString(), revision, leases: this.#leases, members, clients };
   }
 
   close(): void {
@@ -179,6 +186,9 @@ export class ClusterLoadSampler {
     const http = probeHttp(target, '/metrics', this.#probeOptions);
     try {
       const status = await this.#status(endpoint);
+      const usage = await this.#getClient(endpoint)
+        .call(Usage.report, {}, { timeoutMs: this.#probeOptions.probeTimeoutMs })
+        .catch(() => undefined);
       const { code, body } = await http;
       const metrics = code === 200 ? new ScrapedMetrics(body ?? '') : undefined;
       return {
@@ -186,6 +196,7 @@ export class ClusterLoadSampler {
         atMs,
         status,
         metrics,
+        usage,
         observation: { endpoint, address: canonicalEndpointAddress(target), status, metrics },
       };
     } catch (error) {

@@ -103,6 +103,7 @@ const watch: RpcAuthRule = {
 type NonEtcdMethodPath =
   | '/tsetcdpb.Backup/Changes'
   | '/tsetcdpb.History/Written'
+  | '/tsetcdpb.Usage/Report'
   | '/grpc.health.v1.Health/Check'
   | '/grpc.health.v1.Health/List'
   | '/grpc.health.v1.Health/Watch'
@@ -153,6 +154,7 @@ const rules: Readonly<Record<MethodPath | NonEtcdMethodPath, RpcAuthRule>> = {
   '/etcdserverpb.Maintenance/HashKV': admin,
   '/etcdserverpb.Maintenance/Snapshot': admin,
   '/tsetcdpb.Backup/Changes': admin,
+  '/tsetcdpb.Usage/Report': admin,
   '/etcdserverpb.Maintenance/MoveLeader': admin,
   '/etcdserverpb.Maintenance/Downgrade': admin,
 

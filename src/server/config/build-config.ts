@@ -25,6 +25,7 @@ import {
   parseTlsVersion,
 } from './tls.ts';
 import { isHttpOrigin } from '../../base/origin.ts';
+import { parsePrefixQuotas } from './prefix-quotas.ts';
 
 const electionMsMax = 50_000;
 /** etcd's recommended maximums. Exceeding them only logs a warning. */
@@ -237,7 +238,7 @@ function buildMemberSettings(
   };
 }
 
-function buildCompactionSettings({ text, bool }: TypedFlagValues) {
+function buildCompactionSettings({ text, bool, list }: TypedFlagValues) {
   const mode = text('auto-compaction-mode') === 'revision' ? 'revision' : 'periodic';
   let retention: number;
   try {
@@ -251,6 +252,7 @@ function buildCompactionSettings({ text, bool }: TypedFlagValues) {
     autoCompactionMode: retention === 0 ? '' : mode,
     autoCompactionRetentionValue: retention,
     autoFreeSpace: bool('auto-free-space'),
+    quotaPrefixBytes: parsePrefixQuotas(list('quota-prefix-bytes')),
   } as const;
 }
 

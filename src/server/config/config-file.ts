@@ -134,6 +134,7 @@ function typeMismatchError(key: string, type: string, shown: string): ConfigErro
 
 /** Settings that are lists in a config file; all other lists are one string with commas. */
 const listSettings = new Set([
+  'quota-prefix-bytes',
   'log-outputs',
   'cipher-suites',
   'discovery-endpoints',

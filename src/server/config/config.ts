@@ -62,6 +62,8 @@ export interface ServerConfig {
   readonly snapshotSendBytesPerSecond: number;
   readonly autoCompactionMode: '' | 'periodic' | 'revision';
   readonly autoFreeSpace: boolean;
+  /** Storage quotas in bytes, by key prefix. */
+  readonly quotaPrefixBytes: ReadonlyMap<string, number>;
   readonly compactionBatchLimit: number;
   readonly compactionSleepMs: number;
   readonly watchProgressNotifyMs: number;

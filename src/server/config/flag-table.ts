@@ -234,6 +234,12 @@ section('Clustering', (flag) => {
     'false',
     'When the database exceeds 80 % of the quota, compact early, defragment, and clear the NOSPACE alarm.',
   );
+  flag(
+    'quota-prefix-bytes',
+    'strings',
+    '',
+    'PREFIX=N: refuse puts under PREFIX once its keys and their history take N bytes. Repeatable.',
+  );
   flag('v2-deprecation', 'enum', 'write-only', 'Has no effect, as in etcd.', {
     choices: ['write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'],
   });

@@ -93,7 +93,9 @@ function parseArgv(argv: readonly string[]): { given: Map<string, ServerFlagValu
     }
     if (flag.kind === 'ignored') continue;
     try {
-      given.set(name, parseFlagValue(flag, text));
+      // As in etcd, the last value of a repeated flag counts, except that quotas accumulate.
+      const earlier = name === 'quota-prefix-bytes' ? ((given.get(name) ?? []) as readonly string[]) : [];
+      given.set(name, parseFlagValue(flag, [...earlier, text].join(',')));
     } catch (error) {
       if (!(error instanceof FlagValueError)) throw error;
       throw new ConfigError(

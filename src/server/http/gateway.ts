@@ -348,13 +348,13 @@ class JsonLinesWriter {
 const timeoutUnits: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
 
 /**
- * Converts HTTP headers to gRPC metadata: `Authorization` (from which the auth store reads the token) and
+ * Converts HTTP headers to gRPC metadata: `Authorization` (from which the auth store reads the token), `User-Agent` and
  * `X-Forwarded-For` are kept, `Grpc-Metadata-X` becomes `x`, and `Grpc-Timeout` becomes the deadline.
  */
 export function callOptionsFromHeaders(headers: ReadonlyMap<string, string>): CallOptions | Status {
   const metadata: Record<string, string> = {};
   for (const [name, value] of headers) {
-    if (name === 'authorization' || name === forwardedForHeader) metadata[name] = value;
+    if (name === 'authorization' || name === 'user-agent' || name === forwardedForHeader) metadata[name] = value;
     else if (name.startsWith('grpc-metadata-')) metadata[name.slice('grpc-metadata-'.length)] = value;
   }
   const timeout = headers.get('grpc-timeout');

@@ -5,7 +5,7 @@
  * was current when the pass began. It runs in time slices, interleaved with writes. At its end a watcher becomes synced
  * if nothing was written meanwhile; otherwise it waits for the next pass, which is short. Watchers whose revisions are
  * far apart do not share a pass, so that a watcher that reads the whole history does not delay one that is only a
- * second behind.
+ * second behind. The owners of the watchers, which are connections, take turns at starting passes.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { RevisionRow, RowScan, Backend } from '../../store/backend.ts';
@@ -27,7 +27,7 @@ import { watchEventBytes } from './pending-events.ts';
 export const catchUpWatchersPerPassMax = 512;
 /**
  * Maximum number of concurrent catch-up passes (scans of the history): three for the watchers that are least behind,
- * one for those furthest behind.
+ * one for those furthest behind. As many again are reserved for owners that have no pass yet.
  */
 export const catchUpPassesMax = 4;
 /** Maximum number of distinct revisions in one delivery, as in etcd. */
@@ -58,7 +58,8 @@ export class UnsyncedWatcherCatchUp {
   readonly #clock: Clock;
   readonly #hub: CatchUpHub;
   readonly #store: WatchHistorySource;
-  readonly #waiting = new UnsyncedWatcherQueue();
+  /** The waiting watchers by owner, in the order of the owners' turns. No queue is empty. */
+  readonly #waiting = new Map<unknown, UnsyncedWatcherQueue>();
   #passes: WatcherCatchUpPass[] = [];
   #scheduled = false;
   #closed = false;
@@ -73,13 +74,21 @@ export class UnsyncedWatcherCatchUp {
 
   /** Adds an unsynced watcher whose stream is not blocked. It gets its first events in a later event-loop turn. */
   add(w: Watcher): void {
-    this.#waiting.add(w);
+    this.#enqueue(w);
     this.#schedule();
   }
 
+  #enqueue(w: Watcher): void {
+    const queue = this.#waiting.get(w.stream.owner) ?? new UnsyncedWatcherQueue();
+    if (queue.size === 0) this.#waiting.set(w.stream.owner, queue);
+    queue.add(w);
+  }
+
   remove(w: Watcher): void {
-    if (w.pass !== undefined) w.pass.leave(w);
-    else this.#waiting.delete(w);
+    if (w.pass !== undefined) return w.pass.leave(w);
+    const queue = this.#waiting.get(w.stream.owner);
+    queue?.delete(w);
+    if (queue?.size === 0) this.#waiting.delete(w.stream.owner);
   }
 
   /**
@@ -89,7 +98,7 @@ export class UnsyncedWatcherCatchUp {
   restart(): void {
     const passes = this.#passes;
     this.#passes = [];
-    for (const pass of passes) for (const w of pass.abandon()) this.#waiting.add(w);
+    for (const pass of passes) for (const w of pass.abandon()) this.#enqueue(w);
     if (this.#waiting.size > 0) this.#schedule();
   }
 
@@ -131,14 +140,19 @@ export class UnsyncedWatcherCatchUp {
     } catch (error) {
       this.#awaitsRow = error instanceof RowRepairPendingError;
       if (!this.#awaitsRow && !(error instanceof SnapshotExpiredError)) throw error;
-      for (const w of pass.abandon()) this.#waiting.add(w);
+      for (const w of pass.abandon()) this.#enqueue(w);
       return true;
     }
   }
 
   #beginPasses(): void {
-    while (this.#waiting.size > 0 && this.#passes.length < catchUpPassesMax) {
-      const members = this.#takeNextGroup(this.#passes.length === catchUpPassesMax - 1 ? 'oldest' : 'newest');
+    for (const [owner, queue] of this.#waiting) {
+      if (this.#passes.length >= 2 * catchUpPassesMax) return;
+      const running = this.#passes.filter((pass) => pass.owner === owner).length;
+      if (running > 0 && this.#passes.length >= catchUpPassesMax) continue;
+      const members = this.#takeNextGroup(queue, running === catchUpPassesMax - 1 ? 'oldest' : 'newest');
+      // Move the owner to the end, where this loop reaches it again.
+      if (queue.size > 0 && this.#waiting.delete(owner)) this.#waiting.set(owner, queue);
       // None of the watchers just taken from the queue needs a scan. Check the rest in the next event-loop turn.
       if (members.length === 0) return;
       this.#passes.push(new WatcherCatchUpPass({ clock: this.#clock, hub: this.#hub, store: this.#store, members }));
@@ -146,33 +160,38 @@ export class UnsyncedWatcherCatchUp {
   }
 
   /**
-   * Dequeues the watchers for the next catch-up scan: those that need the oldest revisions, or the newest. A watcher
-   * that cannot read now is returned to the hub instead: its revision is compacted or in the future, or its stream is
-   * blocked.
+   * Dequeues the watchers for the next catch-up scan: those of one owner that need the oldest revisions, or the newest,
+   * and those of other owners that are about as far behind. A watcher that cannot read now is returned to the hub
+   * instead: its revision is compacted or in the future, or its stream is blocked.
    */
-  #takeNextGroup(end: 'oldest' | 'newest'): Watcher[] {
+  #takeNextGroup(first: UnsyncedWatcherQueue, end: 'oldest' | 'newest'): Watcher[] {
     const { currentRev, compactRev } = this.#store;
     const members: Watcher[] = [];
-    let reach = 0;
-    for (let checked = 0; checked < catchUpWatchersPerPassMax; checked++) {
-      const w = this.#waiting.peek(end);
-      if (w === undefined) break;
-      const ahead = w.nextRev > currentRev || w.stream.blocked;
-      if (!ahead && w.nextRev >= compactRev) {
-        if (members.length === 0)
-          reach = end === 'oldest' ? 0 : w.nextRev - Math.max(watcherBucketRevisions, currentRev - w.nextRev);
-        if (w.nextRev < reach) break;
-        members.push(w);
+    const others = this.#waiting.values();
+    /** The oldest revision at which a scan may start without delaying this watcher much. */
+    const reachOf = (w: Watcher): number => w.nextRev - Math.max(watcherBucketRevisions, currentRev - w.nextRev);
+    const fits = (w: Watcher, head = members[0] ?? w): boolean =>
+      w.nextRev >= reachOf(head) && (w.stream.owner === head.stream.owner || head.nextRev >= reachOf(w));
+    let queue: UnsyncedWatcherQueue | undefined = first;
+    for (let checked = 0; queue !== undefined && checked < catchUpWatchersPerPassMax; checked++) {
+      const w = queue.peek(end);
+      const ahead = w !== undefined && (w.nextRev > currentRev || w.stream.blocked);
+      if (w === undefined || (!ahead && w.nextRev >= compactRev && !fits(w))) {
+        queue = others.next().value;
+        continue;
       }
-      this.#waiting.delete(w);
+      this.remove(w);
       if (ahead) this.#hub.enter(w);
       else if (w.nextRev < compactRev) this.#hub.endCompacted(w);
+      else members.push(w);
     }
     return members;
   }
 }
 
 export class WatcherCatchUpPass {
+  /** The owner whose turn started this pass. */
+  readonly owner: unknown;
   readonly #clock: Clock;
   readonly #hub: CatchUpHub;
   readonly #matcher = new WatchMatcher<Watcher>();
@@ -187,6 +206,7 @@ export class WatcherCatchUpPass {
   constructor(options: { clock: Clock; hub: CatchUpHub; store: WatchHistorySource; members: readonly Watcher[] }) {
     this.#clock = options.clock;
     this.#hub = options.hub;
+    this.owner = options.members[0]?.stream.owner;
     this.#members = new Set(options.members);
     this.#end = options.store.currentRev + 1;
     let from = this.#end;

@@ -95,6 +95,8 @@ export interface WatchDelivery {
 export class WatchStream {
   readonly hub: WatchStreamHub;
   deliver: (d: WatchDelivery) => boolean;
+  /** Identifies the client. Owners take turns at catching up. Set it before the first watcher is created. */
+  owner: unknown;
   readonly watchers = new Map<number, Watcher>();
   /**
    * True after the receiver refused a delivery, until it accepts one. Meanwhile, `victims` contains at least one

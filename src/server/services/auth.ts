@@ -13,7 +13,7 @@ import type { UnaryCall } from '../../wire/call.ts';
 import { forwardedForAddresses } from '../../wire/metadata.ts';
 import type { ApplyResult, RaftRequest } from '../../api/proposal.ts';
 import type { LoginBackoff } from '../auth/login-backoff.ts';
-import { ProposalCall, type ServiceContext } from './context.ts';
+import { type ServiceContext } from './context.ts';
 
 /**
  * Maximum number of attempts for a login that is retried because users or roles changed meanwhile; after that the
@@ -38,7 +38,7 @@ export function registerAuthService(context: ServiceContext): void {
       request[field] = call.request as InternalRaftRequest[F];
       context.member.auth.prepare(request, (error, prepared) => {
         if (prepared === undefined) call.fail(error ?? errors.authFailed);
-        else context.member.propose(prepared, info, new ProposalCall(context, call));
+        else context.propose(call, info, prepared);
       });
     });
   forward(Auth.authEnable, 'authEnable');

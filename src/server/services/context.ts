@@ -8,7 +8,7 @@
 import { StreamCallScope } from './stream-scope.ts';
 import { UnaryCallAdmission, type AuthorizedHandler } from './unary-admission.ts';
 import { varintSize, writeBigVarint, writeVarint } from '../../base/varint.ts';
-import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
+import type { PutRequest, ResponseHeader, TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, type MethodDef } from '../../api/gen/methods.ts';
 import { diskStalledStatus, errors, type Status } from '../../api/status.ts';
 import type { TraceSpan } from '../../base/trace.ts';
@@ -25,6 +25,9 @@ import { WatchSendMetrics } from '../times/watch-send-metrics.ts';
 import { GrpcHealthState } from './health.ts';
 import { beginRequestSpan } from '../observe/request-spans.ts';
 import type { RpcCaller } from './call-authorizer.ts';
+import { ClientTable } from '../observe/client-table.ts';
+import { PrefixQuotas, type QuotaReservation, releaseQuota } from './sharing/prefix-quotas.ts';
+import { type ScheduledWrite, WriteScheduler } from './sharing/write-scheduler.ts';
 
 const utf8Strict = new TextDecoder('utf-8', { fatal: true });
 
@@ -73,7 +76,16 @@ const largeResponseMethods: ReadonlySet<string> = new Set(
 /** The parts of a unary call that a proposal needs, whatever its message types. */
 export type EncodedUnaryCall = Pick<
   UnaryCall,
-  'method' | 'request' | 'requestBytes' | 'metadata' | 'peer' | 'fail' | 'replyEncoded' | 'span'
+  | 'method'
+  | 'request'
+  | 'requestBytes'
+  | 'metadata'
+  | 'peer'
+  | 'fail'
+  | 'replyEncoded'
+  | 'span'
+  | 'cancelled'
+  | 'keysScanned'
 >;
 
 export class ServiceContext {
@@ -85,6 +97,9 @@ export class ServiceContext {
   readonly logins: LoginBackoff;
   readonly table: GrpcHandlerTable;
   readonly health: GrpcHealthState;
+  readonly clients: ClientTable;
+  readonly quotas: PrefixQuotas;
+  readonly writes: WriteScheduler;
   /** The encoded cluster ID and member ID fields of the response header. */
   readonly #ids: Uint8Array;
   readonly #authScope: RpcAuthScope;
@@ -102,6 +117,9 @@ export class ServiceContext {
     this.logins = new LoginBackoff(member.clock, member.random);
     this.health = new GrpcHealthState(member.log);
     member.stall.onChange((state) => this.health.set(state === 'none', 'stall'));
+    this.clients = new ClientTable(member.clock);
+    this.quotas = new PrefixQuotas(member);
+    this.writes = new WriteScheduler(member.clock);
     this.#authScope = { auth: member.auth };
     const ids = Buffer.alloc(22);
     let at = 0;
@@ -279,17 +297,21 @@ export class ServiceContext {
       : undefined;
   }
 
-  /** Sends the request through raft, and answers with the result of applying it. */
-  propose(call: EncodedUnaryCall, info: AuthInfo | undefined, request: RaftRequest): void {
-    this.member.propose(request, info, new ProposalCall(this, call));
-  }
-
   /**
-   * Like `propose`, for a request that is forwarded in the client's encoding. `field` is its number
-   * in InternalRaftRequest.
+   * Sends a request through raft, and answers with the result of applying it.
+   *
+   * @param request  for a request that is proposed in the client's encoding: its field number in InternalRaftRequest
+   * @param puts  the request, if prefix quotas apply to it
    */
-  proposeEncoded(call: EncodedUnaryCall, info: AuthInfo | undefined, field: number): void {
-    this.member.proposeEncoded(field, call.requestBytes, info, new ProposalCall(this, call), call.request);
+  propose(
+    call: EncodedUnaryCall,
+    info: AuthInfo | undefined,
+    request: RaftRequest | number,
+    puts?: PutRequest | TxnRequest,
+  ): void {
+    const reserved = puts === undefined ? undefined : this.quotas.reserve(puts);
+    if (reserved !== undefined && 'code' in reserved) call.fail(reserved);
+    else this.writes.submit(new ProposalCall(this, call, info, request, reserved));
   }
 
   /** The whole response body: the header, then the result of apply. */
@@ -307,22 +329,47 @@ export class ServiceContext {
   }
 }
 
-/** A unary call that waits for its proposal to be applied. */
-export class ProposalCall implements ProposalCallback {
+/** A unary call that waits for its turn, and then for its proposal to be applied. */
+class ProposalCall implements ProposalCallback, ScheduledWrite {
   readonly span: TraceSpan | undefined;
+  readonly call: EncodedUnaryCall;
   readonly #context: ServiceContext;
-  readonly #call: EncodedUnaryCall;
+  readonly #info: AuthInfo | undefined;
+  readonly #request: RaftRequest | number;
+  readonly #reserved: QuotaReservation | undefined;
 
-  constructor(context: ServiceContext, call: EncodedUnaryCall) {
+  constructor(
+    context: ServiceContext,
+    call: EncodedUnaryCall,
+    info: AuthInfo | undefined,
+    request: RaftRequest | number,
+    reserved: QuotaReservation | undefined,
+  ) {
     this.span = call.span?.work;
+    this.call = call;
     this.#context = context;
-    this.#call = call;
+    this.#info = info;
+    this.#request = request;
+    this.#reserved = reserved;
+  }
+
+  propose(): void {
+    const { member } = this.#context;
+    if (typeof this.#request !== 'number') member.propose(this.#request, this.#info, this);
+    else member.proposeEncoded(this.#request, this.call.requestBytes, this.#info, this, this.call.request);
+  }
+
+  refuse(status: Status): void {
+    releaseQuota(this.#reserved);
+    this.call.fail(status);
   }
 
   complete(error: Status | undefined, result: ApplyResult | undefined): void {
+    releaseQuota(this.#reserved);
     const failed = error ?? result?.error;
-    if (failed !== undefined) this.#call.fail(failed);
-    else if (result !== undefined) this.#call.replyEncoded(this.#context.frame(result));
+    if (failed !== undefined) this.call.fail(failed);
+    else if (result !== undefined) this.call.replyEncoded(this.#context.frame(result));
+    this.#context.writes.finish(this);
   }
 }
 

@@ -24,6 +24,7 @@ import {
 import { failCallOnError, type ServiceContext } from './context.ts';
 import type { QuotaGuard } from './quota-guard.ts';
 import { registerRangeStream } from './range/stream.ts';
+import { countKeysInRange, estimateTxnScan } from './sharing/scan-cost.ts';
 
 export function registerKVService(context: ServiceContext, quota: QuotaGuard): void {
   const { member } = context;
@@ -33,13 +34,16 @@ export function registerKVService(context: ServiceContext, quota: QuotaGuard): v
     check: (call) => failCallOnError(call, checkRangeRequest(call.request)),
     read: (r) => !r.serializable,
   });
-  context.unary(KV.put, (call, info) => context.proposeEncoded(call, info, raftRequestFieldNumber.put), {
+  context.unary(KV.put, (call, info) => context.propose(call, info, raftRequestFieldNumber.put, call.request), {
     check: (call) =>
       quota.admits(call, putQuotaCost(call.request)) && failCallOnError(call, checkPutRequest(call.request)),
   });
   context.unary(
     KV.deleteRange,
-    (call, info) => context.proposeEncoded(call, info, raftRequestFieldNumber.deleteRange),
+    (call, info) => {
+      call.keysScanned = countKeysInRange(member.backend, call.request);
+      context.propose(call, info, raftRequestFieldNumber.deleteRange);
+    },
     {
       check: (call) => failCallOnError(call, checkDeleteRangeRequest(call.request)),
     },
@@ -47,8 +51,9 @@ export function registerKVService(context: ServiceContext, quota: QuotaGuard): v
   context.unary(
     KV.txn,
     (call, info) => {
+      call.keysScanned = estimateTxnScan(member.backend, call.request);
       if (isReadOnlyTxn(call.request)) ranges.txn(call, info);
-      else context.proposeEncoded(call, info, raftRequestFieldNumber.txn);
+      else context.propose(call, info, raftRequestFieldNumber.txn, call.request);
     },
     {
       check: (call) =>

@@ -20,12 +20,13 @@ import { registerMaintenanceService } from './maintenance.ts';
 import { QuotaGuard } from './quota-guard.ts';
 import { registerReflectionService } from './reflection.ts';
 import { registerWatchService } from './watch.ts';
+import { registerUsageService } from './sharing/usage.ts';
 
 export function registerServices(
   table: GrpcHandlerTable,
   member: MemberFacade,
   dependencies: ServiceDependencies,
-): Pick<ServiceContext, 'logins'> & Pick<LockElectionContext, 'endWaits'> {
+): Pick<ServiceContext, 'logins' | 'clients' | 'quotas'> & Pick<LockElectionContext, 'endWaits'> {
   const context = new ServiceContext(table, member, dependencies);
   const quota = new QuotaGuard(member);
   registerKVService(context, quota);
@@ -35,6 +36,7 @@ export function registerServices(
   registerMaintenanceService(context);
   registerBackupService(context);
   registerAuthService(context);
+  registerUsageService(context);
   // The Lock and Election services are built on the services registered above.
   const calls = new LockElectionContext(context, dependencies.onHandlerError);
   registerLockService(calls);
@@ -45,5 +47,6 @@ export function registerServices(
   registerReflectionService(table);
   // Every method must have a permission rule (rule G-A-1), even one that was not registered through `ServiceContext`.
   for (const { method } of [...table.unary.values(), ...table.streams.values()]) assertHasAuthRule(method);
-  return { logins: context.logins, endWaits: () => calls.endWaits() };
+  const { logins, clients, quotas } = context;
+  return { logins, clients, quotas, endWaits: () => calls.endWaits() };
 }

@@ -36,6 +36,7 @@ import {
 } from './watch-encoder.ts';
 import { beginWatchSpan } from '../observe/request-spans.ts';
 import type { WatchDelivery, WatchStream } from '../mvcc/watcher.ts';
+import { connectionKey } from '../../wire/call.ts';
 
 /**
  * etcd's id for "no watch": used in the response to a failed create request, and in progress notifications for the
@@ -107,6 +108,8 @@ class WatchSession {
     this.#shared = shared;
     this.#stream = context.member.kv.watchers.open((d) => this.#deliver(d));
     const { call } = scope;
+    this.#stream.owner = connectionKey(call.peer);
+    const listed = context.clients.watchStreams.add({ caller: call, stream: this.#stream });
     const gatherMs = parseWatchBatchDelayMs(call.metadata);
     if (gatherMs > 0 && shared.gathering < batchingWatchStreamsMax) {
       const gathered = new WatchEventBatcher({
@@ -127,6 +130,7 @@ class WatchSession {
     scope.onStreamEnd(() => {
       this.#progressTimer?.cancel();
       this.#countCompacted(-this.#compacted);
+      context.clients.watchStreams.delete(listed);
       this.#stream.close();
     });
   }

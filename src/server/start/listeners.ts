@@ -42,6 +42,7 @@ import type { AuditLog } from '../observe/audit-log.ts';
 import type { GrpcCallObserver } from '../../wire/observer.ts';
 import type { Tracing } from '../observe/tracing.ts';
 import type { ServerOptions } from '../server-types.ts';
+import type { ClientTable } from '../observe/client-table.ts';
 
 /**
  * At shutdown, open calls may take this long, ms, plus two election timeouts, to finish. The sum is the request
@@ -194,10 +195,11 @@ export interface ClientServerOptions {
   readonly tracing: Tracing | undefined;
   readonly audit: AuditLog | undefined;
   readonly times: RevisionTimes;
+  readonly clients: ClientTable;
 }
 
 export async function openClientServer(parts: ClientServerOptions): Promise<ClientServer> {
-  const { options, member, table, metrics, tls, tracing, audit, times } = parts;
+  const { options, member, table, metrics, tls, tracing, audit, times, clients } = parts;
   const { config, clock, log } = options;
   // The gRPC server modules are imported lazily, since only members that listen on a port need them.
   const onHandlerError = createHandlerErrorCallback(log, options.onFatal);
@@ -214,7 +216,9 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
     applyBeganMs: () => member.applyBeganMs,
     onSlowRead: () => member.slowApplies++,
   });
-  const observer = audit === undefined ? requestLog : audit.over(requestLog);
+  const observer = clients.over(audit === undefined ? requestLog : audit.over(requestLog));
+  const clientPeriods = clients.start();
+  member.onStop(() => clientPeriods.cancel());
   const limits = wireLimitsFromConfig(config, options.processMetrics);
   const grpc = new GrpcServer({
     table,
@@ -319,7 +323,7 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
 /** The share of V8's maximum heap that large JSON responses may use while they are sent. */
 const jsonHeapShare = 0.25;
 
-interface PageParts extends Omit<ClientServerOptions, 'tls' | 'audit'> {
+interface PageParts extends Omit<ClientServerOptions, 'tls' | 'clients' | 'audit'> {
   readonly observer: GrpcCallObserver;
   readonly servesClients: () => boolean;
   readonly onHandlerError: (error: unknown) => void;

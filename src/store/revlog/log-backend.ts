@@ -98,6 +98,7 @@ export function openBackend(options: LogBackendOptions): LogBackend {
 }
 
 export class LogBackend implements Backend {
+  prefixCounters: NonNullable<Backend['prefixCounters']> = [];
   readonly #parts: StoreComponents;
   // Direct references to the store components that are used most often.
   readonly #index: KeyIndex;
@@ -291,6 +292,7 @@ export class LogBackend implements Backend {
     this.#state.lastMain = main;
     this.#state.lastSub = sub;
     this.#state.liveRows++;
+    for (const counter of this.prefixCounters) counter.rowChanged(key, main, sub, size);
     this.#state.noteVersion(main, tombstone, version);
     this.#state.size.addRow(boltRowElementBytes(size));
     this.#commits.addRow(size);
@@ -321,6 +323,7 @@ export class LogBackend implements Backend {
       this.#state.liveRows--;
       this.#state.size.removeRow(boltRowElementBytes(v.size));
       this.#parts.dead.mark(v);
+      for (const counter of this.prefixCounters) counter.rowChanged(key, v.main, v.sub, -v.size);
     }
   }
 

@@ -21,6 +21,7 @@ const troubles: Readonly<Record<string, readonly [series: string, value: number]
   MemberDown: ['up', 0],
   NoLeader: ['etcd_server_has_leader', 0],
   StoreNearlyFull: ['etcd_mvcc_db_total_size_in_bytes', 1.9e9],
+  PrefixNearlyFull: ['tsetcd_prefix_used_bytes', 9e5],
   DiskNearlyFull: ['tsetcd_disk_free_bytes', 3e6],
   DiskStalled: ['tsetcd_disk_stalled', 1],
   SlowDisk: ['etcd_disk_wal_fsync_duration_seconds_bucket', NaN],
@@ -32,16 +33,19 @@ const troubles: Readonly<Record<string, readonly [series: string, value: number]
 
 const table = new SeriesTable();
 const last = 120;
-memberForAll(async (member) => {
-  const clock = { wall: () => 1e12 };
-  const job = new BackupJobStatus(clock, { everyMs: 3_600_000, isContinuous: false });
-  job.backupMade({ timeMs: clock.wall(), revision: 1, bytes: 1 } as Manifest);
-  for (let at = 0; at <= last; at += 60) {
-    await member.client.put('a', String(at));
-    table.scrape(at, { job: 'etcd', instance: 'a' }, parseScrape(member.metrics()).samples);
-    table.scrape(at, { job: 'etcd-backup', instance: 'b' }, parseScrape(job.metrics.text()).samples);
-  }
-});
+memberForAll(
+  async (member) => {
+    const clock = { wall: () => 1e12 };
+    const job = new BackupJobStatus(clock, { everyMs: 3_600_000, isContinuous: false });
+    job.backupMade({ timeMs: clock.wall(), revision: 1, bytes: 1 } as Manifest);
+    for (let at = 0; at <= last; at += 60) {
+      await member.client.put('a', String(at));
+      table.scrape(at, { job: 'etcd', instance: 'a' }, parseScrape(member.metrics()).samples);
+      table.scrape(at, { job: 'etcd-backup', instance: 'b' }, parseScrape(job.metrics.text()).samples);
+    }
+  },
+  { flags: { 'quota-prefix-bytes': 'a=1000000' } },
+);
 
 it.each(rules)('$alert', ({ alert, expr }) => {
   expect(evaluate(expr, table, last)).toEqual([]);

@@ -3,6 +3,7 @@ import { humanBytes } from '../../../base/text/human-bytes.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../../base/text/quote.ts';
 import type { HotKeyCount } from '../../../ops/top/hot-keys.ts';
 import type { ClusterLoad, MemberLoad } from '../../../ops/top/load-sampler.ts';
+import { formatClientTable } from '../client-table.ts';
 
 export interface TopViewData {
   readonly load: ClusterLoad;
@@ -73,7 +74,10 @@ export function renderTopLines({ load, changes }: TopViewData, { rows, columns: 
           `${nameOf(m)} ${m.role === 'away' ? 'is down' : m.isStalled === true ? 'is stalled' : 'is cut off'}: ${quoteIfUnprintable(argumentToBytes(m.away))}`,
         ],
   );
-  return [head, '', ...lines, ...down, '', ...changeLines(changes, rows - lines.length - down.length - 3)];
+  // Clients get at most half of the lines that are left.
+  const clientsMax = Math.max(0, Math.floor((rows - lines.length - down.length - 7) / 2));
+  const above = [head, '', ...lines, ...down, ...formatClientTable(load.clients?.slice(0, clientsMax) ?? []), ''];
+  return [...above, ...changeLines(changes, rows - above.length)];
 }
 
 function tableLines(members: readonly MemberLoad[], shown: typeof columns): string[] {

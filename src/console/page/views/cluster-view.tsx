@@ -10,6 +10,7 @@ import { type Column, DataTable } from '../table/data-table.tsx';
 import { countVotersUp, isOutage } from './cluster-health.tsx';
 import { ErrorNotice, Notice, Pending, type Polled } from '../components.tsx';
 import { t } from '../texts.ts';
+import { BusiestClients } from './busiest-clients.tsx';
 
 export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Polled<ClusterOverview> }): JSX.Element {
   const { value: state, error, reload } = cluster;
@@ -75,6 +76,7 @@ export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Pol
           </>
         )}
       </DataTable>
+      <BusiestClients clients={state.clients} />
       <h2>{t.cluster.plots}</h2>
       <p class="quiet">{t.cluster.plotAbout(state.revision)}</p>
       <MetricsPlots {...metrics} />

@@ -32,13 +32,14 @@ import { revisionErrorStatus, readErrorStatusOrThrow } from '../../txn/revision-
 import type { ServiceContext } from '../context.ts';
 import { sendLargeRangeResponse, syncRangeRowsMax } from './large-response.ts';
 import { ChunkedRangeSender } from './chunked-range-sender.ts';
-import { ReadScheduler, type ScheduledRead } from './read-scheduler.ts';
+import { ReadScheduler, type ScheduledRead, shortReadKeysMax } from './read-scheduler.ts';
 import { ReadOnlyTxnJob } from './txn-read.ts';
 import type { MvccReadError } from '../../mvcc/errors.ts';
+import { estimateRangeScan } from '../sharing/scan-cost.ts';
 
 /** Maximum number of `RangeRead` objects kept for reuse: about the number of reads in one event-loop turn. */
 const pooledReadsMax = 1024;
-/** A Range request whose `limit` is at most this is exempt from the per-connection limit on large reads. */
+/** A Range request whose `limit` is at most this has a response of bounded size. */
 const smallLimit = 500;
 /** For ranges with more rows than this, the time of the read is recorded for the slow-request log. */
 const timedRowsMin = 1024;
@@ -51,6 +52,8 @@ export class RangeRequestHandler {
   readonly turns: ReadScheduler;
   /** Schedules the sorting, filtering and encoding of rows that have been read. */
   readonly work: CooperativeScheduler;
+  /** Runs short transactions, which must not wait for a long sort. */
+  readonly #shortWork: CooperativeScheduler;
   readonly #parts: ChunkedRangeSender;
   readonly #idle: RangeRead[] = [];
 
@@ -58,6 +61,7 @@ export class RangeRequestHandler {
     this.context = context;
     this.turns = new ReadScheduler(context.member.clock);
     this.work = new CooperativeScheduler(context.member.clock);
+    this.#shortWork = new CooperativeScheduler(context.member.clock);
     this.#parts = new ChunkedRangeSender(context);
   }
 
@@ -74,7 +78,8 @@ export class RangeRequestHandler {
    * serializable.
    */
   txn(call: TxnCall, info: AuthInfo | undefined): void {
-    const { context, turns, work } = this;
+    const { context, turns } = this;
+    const work = (call.keysScanned ?? 0) <= shortReadKeysMax ? this.#shortWork : this.work;
     const read = new ReadOnlyTxnJob({ context, turns, work, call, info });
     if (read.boundless) this.turns.enter(read);
     else read.run();
@@ -125,6 +130,13 @@ class RangeRead implements ScheduledRead {
     return limit <= 0 || limit > smallLimit;
   }
 
+  estimateCost(): number {
+    return estimateRangeScan(
+      this.#ranges.context.member.backend,
+      mustExist(this.call, 'a new read has its call').request,
+    );
+  }
+
   run(): void {
     const call = mustExist(this.call, 'a read at work has its call');
     const { member } = this.#ranges.context;
@@ -161,6 +173,7 @@ class RangeRead implements ScheduledRead {
     // If there is neither a result nor an error, the call was cancelled meanwhile.
     if (result === undefined) return turns.end(this);
     call.rowsInAll = result.count;
+    call.keysScanned = result.kvs.length + (result.encoded?.count ?? 0) + (result.unread?.rows ?? 0);
     if (result.kvs.length > timedRowsMin) call.workedMs = context.member.clock.mono();
     if (result.kvs.length > syncRangeRowsMax) return work.run(this.#ranges.respondLarge(this, call, result));
     turns.end(this);

@@ -65,14 +65,20 @@ export class RangeStreamScheduler {
     // and short lists would never go first.
     const starved = this.#hadStarved ? undefined : this.#mostStarved();
     this.#hadStarved = starved !== undefined;
-    const rank = (s: ScheduledRangeStream): number => (s === starved ? -1 : s.rowsLeft);
     this.#isDeferred = false;
-    this.#streams = this.#streams.filter((s) => s.state !== 'over').sort((a, b) => rank(a) - rank(b));
+    this.#streams = this.#streams.filter((s) => s.state !== 'over').sort((a, b) => a.rowsLeft - b.rowsLeft);
+    // The shorter streams of the same connection count too, so that many short streams cannot crowd out other clients.
+    const rowsByConnection = new Map<object, number>();
+    const ranked = this.#streams.map((stream) => {
+      const rows = (rowsByConnection.get(stream.connection ?? stream) ?? 0) + stream.rowsLeft;
+      rowsByConnection.set(stream.connection ?? stream, rows);
+      return { stream, rank: stream === starved ? -1 : rows };
+    });
     // Connections that are already sending a chunk. Further chunks would only compete with it for the connection.
     const taken = new Set<object | undefined>();
     let isAnyParked = false;
     let untilMs: number | undefined;
-    for (const stream of this.#streams) {
+    for (const { stream } of ranked.sort((a, b) => a.rank - b.rank)) {
       if (stream.state === 'ready' && taken.has(stream.connection)) isAnyParked = true;
       else
         while (stream.state === 'ready') {

@@ -105,6 +105,7 @@ function startRangeStream(
           return;
         }
         const wanted = request.countOnly ? 0 : request.limit > 0 ? Math.min(request.limit, result.count) : result.count;
+        scope.call.keysScanned = wanted;
         const { keysOnly, limit } = request;
         const sharing = streams.shared.join(
           JSON.stringify([rev, wanted, limit, keysOnly, bytesToLatin1(request.key), bytesToLatin1(request.rangeEnd)]),

@@ -51,6 +51,10 @@ export class ReadOnlyTxnJob implements ScheduledRead {
       [...success, ...failure].some((op) => (op.requestRange?.rangeEnd.length ?? 0) > 0);
   }
 
+  estimateCost(): number {
+    return this.#options.call.keysScanned ?? 0;
+  }
+
   run(): void {
     if (this.boundless) this.#options.work.run(this.#runInSlices());
     else this.#respond(runStepsToCompletion(this.#read(unlimitedTimeSlice)));

@@ -2,14 +2,10 @@
 import { expect, it } from 'vitest';
 import { ResponseHeader } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Cluster, KV, Maintenance, Watch } from '../../../../src/api/gen/methods.ts';
+import type { ProposalCallback } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
-import {
-  failCallOnError,
-  ProposalCall,
-  ServiceContext,
-  type EncodedUnaryCall,
-} from '../../../../src/server/services/context.ts';
+import { failCallOnError, ServiceContext, type EncodedUnaryCall } from '../../../../src/server/services/context.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { LoneMember, noAuth, refusal, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
 import { until } from '../../../support/wait.mjs';
@@ -55,13 +51,17 @@ it('a header follows revision and term', () => {
 });
 
 it('a proposal answers once, with header and body or with the reason', () => {
-  const context = contextOf({});
+  let proposal!: ProposalCallback;
+  const context = contextOf({
+    propose: (_request: unknown, _auth: unknown, done: ProposalCallback) => (proposal = done),
+  });
   const said: unknown[] = [];
   const call = {
+    requestBytes: new Uint8Array(0),
     fail: (s: Status) => said.push(s),
     replyEncoded: (parts: readonly Uint8Array[]) => said.push(parts.slice(1)),
   };
-  const proposal = new ProposalCall(context, call as unknown as EncodedUnaryCall);
+  context.propose(call as unknown as EncodedUnaryCall, undefined, {});
   const [a, b] = [utf8Bytes('a'), utf8Bytes('b')];
   const result = { error: undefined, rev: 1, whenCompacted: undefined };
   for (const body of [[], [a], [a, b]]) proposal.complete(undefined, { ...result, body });

@@ -112,14 +112,14 @@ describe('a keepalive stream', () => {
     return { services, renewals, said, call };
   }
 
-  it('renews one after the other, and tells of leases that are gone', async () => {
+  it('renews concurrently, and responds in the order of the requests', async () => {
     const { services, renewals, said, call } = keepAlive();
-    for (const ID of [1n, 2n, 3n]) call.onMessage?.({ ID });
-    expect(renewals.map((r) => r.id)).toEqual([1n]);
+    call.onMessage?.({ ID: 1n });
     await services.put('k');
-    renewals[0]?.done(undefined, 30);
-    expect(renewals.map((r) => r.id)).toEqual([1n, 2n]);
+    for (const ID of [2n, 3n]) call.onMessage?.({ ID });
+    expect(renewals.map((r) => r.id)).toEqual([1n, 2n, 3n]);
     renewals[1]?.done(errors.leaseNotFound, 0);
+    renewals[0]?.done(undefined, 30);
     call.onHalfClose?.();
     expect(said).toEqual(['1: 30 at 1', '2: 0 at 2']);
     renewals[2]?.done(undefined, 10);
@@ -130,22 +130,22 @@ describe('a keepalive stream', () => {
   it('ends with any other error, and renews nothing more', () => {
     const { renewals, said, call, services } = keepAlive();
     call.onMessage?.({ ID: 1n });
-    call.onMessage?.({ ID: 2n });
     renewals[0]?.done(errors.timeout, 0);
+    call.onMessage?.({ ID: 2n });
     expect([said, renewals.length, services.member.listeners]).toEqual([[errors.timeout], 1, 0]);
   });
 
   it('waits for a client that does not read, and reads no further when too many renewals wait', () => {
     const { renewals, said, call } = keepAlive();
     call.room = false;
-    for (let ID = 0n; ID < 1026n; ID++) call.onMessage?.({ ID });
-    // One is at work, 1025 wait.
+    for (let ID = 0n; ID < 128n + 1025n; ID++) call.onMessage?.({ ID });
+    // 128 are in progress, and 1025 wait.
     expect(said).toEqual(['pause']);
     renewals[0]?.done(undefined, 1);
-    expect([said.length, renewals.length]).toEqual([2, 1]);
+    expect([said.length, renewals.length]).toEqual([2, 128]);
     call.onDrain?.();
     expect(said.slice(2)).toEqual(['resume']);
-    expect(renewals.length).toBe(2);
+    expect(renewals.length).toBe(129);
   });
 
   it('ends at once when nothing waits any more', () => {
@@ -160,6 +160,6 @@ describe('a keepalive stream', () => {
     call.onMessage?.({ ID: 2n });
     call.onCancel?.();
     renewals[0]?.done(undefined, 1);
-    expect([said, renewals.length]).toEqual([[], 1]);
+    expect([said, renewals.length]).toEqual([[], 2]);
   });
 });

@@ -65,6 +65,7 @@ describe.each([
       'grpc.reflection.v1alpha.ServerReflection',
       'tsetcdpb.Backup',
       'tsetcdpb.History',
+      'tsetcdpb.Usage',
       'v3electionpb.Election',
       'v3lockpb.Lock',
     ]);

@@ -912,3 +912,16 @@ describe('the way there', () => {
     expect(about(-1)).toEqual(['critical certificate-ends: the certificate of m1 ended on 2025-12-31']);
   });
 });
+
+it('reports members whose prefix quotas differ, but not a different order', () => {
+  const usageOf = (prefixes: string[]) => ({
+    clients: [],
+    periodMs: 1,
+    largestPrefixes: [],
+    quotas: prefixes.map((prefix) => ({ prefix: Buffer.from(prefix), quotaBytes: 100, usedBytes: 0 })),
+  });
+  const idsWith = (...members: string[][]) =>
+    findings({ usage: new Map(members.map((prefixes, i) => [BigInt(i + 1), usageOf(prefixes)])) }).map((f) => f.id);
+  expect(idsWith(['a', 'b'], ['b', 'a'])).toEqual([]);
+  expect(idsWith(['a', 'b'], ['a'])).toEqual(['prefix-quotas-differ']);
+});

@@ -9,6 +9,7 @@ const own = [
   ['join-user', 'string', ''],
   ['join-password-file', 'string', ''],
   ['auto-free-space', 'bool', 'false'],
+  ['quota-prefix-bytes', 'strings', ''],
   ['unsafe-skip-fencing', 'bool', 'false'],
   ['backend-cache-bytes', 'uint', '100663296'],
   ['snapshot-send-bytes-per-second', 'uint', '0'],

@@ -18,3 +18,19 @@ test.each([
   h.clock.drain();
   expect(reads).toEqual(expected);
 });
+
+test('a watcher does not wait for thousands of older watchers of another connection', () => {
+  const h = new Harness();
+  for (let i = 0; i < 3000; i++) h.put(i % 2999 === 0 ? 'watched' : 'other', 'v');
+  const served: string[] = [];
+  const watch = (owner: string, count: number, startRev: number): void => {
+    const stream = h.store.watchers.open(() => (served.push(owner), true));
+    stream.owner = owner;
+    for (let i = 0; i < count; i++) stream.watch(watchOptions(keyRange('watched'), { startRev }), 0);
+  };
+  watch('light', 1, 1500);
+  for (const startRev of [1, 2900]) watch('heavy', 5000, startRev);
+  h.clock.drain();
+  expect(served).toHaveLength(10_001);
+  expect(served.indexOf('light')).toBeLessThan(1024);
+});

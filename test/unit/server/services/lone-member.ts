@@ -62,6 +62,7 @@ export class LoneMember implements MemberFacade {
     this.config = {
       maxTxnOps: 128,
       maxRequestBytes: 1_572_864,
+      quotaPrefixBytes: new Map(),
       quotaBackendBytes: 0,
       watchProgressNotifyMs: 600_000,
       ...options.config,

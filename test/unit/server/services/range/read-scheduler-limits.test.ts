@@ -22,7 +22,11 @@ class Reading implements ScheduledRead {
   constructor(name: string, connection: object = {}, boundless = true) {
     this.name = name;
     this.boundless = boundless;
-    this.call = { cancelled: false, connectionLoad: { largeReads: 0 }, ...connection };
+    const peer = { address: name, commonName: undefined, viaGateway: false };
+    this.call = { peer, fail() {}, cancelled: false, connectionLoad: { largeReads: 0 }, ...connection };
+  }
+  estimateCost(): number {
+    return this.boundless ? 10_000 : 1;
   }
   run(): void {
     begun.push(this.name);

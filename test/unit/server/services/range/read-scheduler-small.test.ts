@@ -33,6 +33,7 @@ function ask(services: Services, path: string, request: object, connection: Conn
 
 it('a range of up to five hundred keys passes larger ones', async () => {
   const services = new Services();
+  for (let i = 0; i < 600; i++) await services.put(`a${i}`);
   const busy = { largeReads: 2, congested: false };
   const range = (limit: number): { answered: boolean } =>
     ask(

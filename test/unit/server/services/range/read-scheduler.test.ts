@@ -19,6 +19,8 @@ const value = 'v'.repeat(100);
 
 /** One client connection, as far as the services see it. */
 class Connection implements ConnectionLoad {
+  static count = 0;
+  readonly peer = { address: `test:${Connection.count++}`, commonName: undefined, viaGateway: false };
   largeReads = 0;
   congested = false;
   /** Most ranges gathered for it at a time. */
@@ -28,7 +30,6 @@ class Connection implements ConnectionLoad {
 class Call {
   readonly method = KV.range;
   readonly metadata = new Map();
-  readonly peer = { address: 'test', commonName: undefined, viaGateway: false };
   readonly deadlineMs = Infinity;
   readonly request: RangeRequest;
   readonly requestBytes: Uint8Array;
@@ -47,6 +48,10 @@ class Call {
     this.request = { ...RangeRequest.create(), serializable: true, ...request };
     this.requestBytes = RangeRequest.encode(this.request);
     this.#answered = answered;
+  }
+
+  get peer() {
+    return this.connectionLoad.peer;
   }
 
   get congested(): boolean {

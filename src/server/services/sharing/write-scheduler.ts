@@ -1,0 +1,73 @@
+/**
+ * Limits the writes that this member has in raft at a time. The log is first in, first out, so whatever one client puts
+ * into it delays all others. Writes beyond the limit wait here, where connections take turns.
+ */
+import { errors, type Status } from '../../../api/status.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { FairQueue } from '../../../base/fair-queue.ts';
+import { connectionKey, type UnaryCall } from '../../../wire/call.ts';
+
+/** The cost of the writes in raft at which further ones wait: 4 MiB of values, or about 3,000 small puts. */
+const proposedCostMax = 4 * 1024 * 1024;
+/** The size of the waiting requests at which the heaviest connection's are refused, in bytes. */
+const waitingBytesMax = 256 * 1024 * 1024;
+/** A write that has waited this long for its turn is refused, ms. That is etcd's default request timeout. */
+const waitMsMax = 7000;
+/** A write and a scanned key take about as long as this many bytes of a value. */
+const costPerWrite = 1024;
+const costPerScannedKey = 64;
+
+export interface ScheduledWrite {
+  readonly call: Pick<UnaryCall, 'cancelled' | 'keysScanned' | 'peer' | 'requestBytes'>;
+  /** Proposes the write. It must call `WriteScheduler.finish` when it has a result. */
+  propose(): void;
+  refuse(status: Status): void;
+}
+
+const writeBytes = ({ call }: ScheduledWrite): number => costPerWrite + call.requestBytes.length;
+const writeCost = (write: ScheduledWrite): number =>
+  writeBytes(write) + costPerScannedKey * (write.call.keysScanned ?? 0);
+
+export class WriteScheduler {
+  readonly #clock: Pick<Clock, 'mono'>;
+  readonly #waiting = new FairQueue<{ readonly write: ScheduledWrite; readonly sinceMs: number }>();
+  #waitingBytes = 0;
+  #proposedCost = 0;
+  #isProposing = false;
+
+  constructor(clock: Pick<Clock, 'mono'>) {
+    this.#clock = clock;
+  }
+
+  submit(write: ScheduledWrite): void {
+    if (this.#proposedCost < proposedCostMax && this.#waiting.length === 0) return this.#propose(write);
+    this.#waiting.push(connectionKey(write.call.peer), { write, sinceMs: this.#clock.mono() }, writeCost(write));
+    this.#waitingBytes += writeBytes(write);
+    while (this.#waitingBytes > waitingBytesMax) {
+      const heaviest = this.#waiting.takeFromHeaviest()?.write as ScheduledWrite;
+      this.#waitingBytes -= writeBytes(heaviest);
+      heaviest.refuse(errors.tooManyRequestsUnknown);
+    }
+  }
+
+  finish(write: ScheduledWrite): void {
+    this.#proposedCost -= writeCost(write);
+    // A proposal may fail synchronously, which must not re-enter the loop.
+    if (this.#waiting.length === 0 || this.#isProposing) return;
+    this.#isProposing = true;
+    while (this.#proposedCost < proposedCostMax) {
+      const next = this.#waiting.take();
+      if (next === undefined) break;
+      this.#waitingBytes -= writeBytes(next.write);
+      const isOverdue = next.write.call.cancelled || this.#clock.mono() - next.sinceMs >= waitMsMax;
+      if (isOverdue) next.write.refuse(errors.tooManyRequestsUnknown);
+      else this.#propose(next.write);
+    }
+    this.#isProposing = false;
+  }
+
+  #propose(write: ScheduledWrite): void {
+    this.#proposedCost += writeCost(write);
+    write.propose();
+  }
+}

@@ -1,0 +1,62 @@
+// `runaway.mjs LOAD URL`: one of the loads of noisy.mjs. It discards responses undecoded, so that it needs little CPU.
+// Stops after 12 s, and prints the number of its completed calls.
+import { connect } from 'node:http2';
+import protobuf from 'protobufjs';
+
+const durationMs = 12_000;
+const [name, url] = process.argv.slice(2);
+
+/** Encodes a message, given as its values by field number. */
+function encode(fields) {
+  const writer = protobuf.Writer.create();
+  for (const [number, values] of Object.entries(fields))
+    for (const value of [values].flat())
+      if (typeof value === 'number') writer.uint32(number * 8).uint32(value);
+      else writer.uint32(number * 8 + 2).bytes(typeof value === 'string' ? Buffer.from(value) : encode(value));
+  return writer.finish();
+}
+
+function frame(fields) {
+  const message = Buffer.concat([Buffer.alloc(5), encode(fields)]);
+  message.writeUInt32BE(message.length - 5, 1);
+  return message;
+}
+
+const open = () => connect(url, { maxSessionMemory: 1000 }).on('error', () => {});
+const shared = open();
+const call = (method, body, session = shared) =>
+  new Promise((resolve) => {
+    const headers = { ':method': 'POST', ':path': `/etcdserverpb.${method}`, 'content-type': 'application/grpc' };
+    session.request(headers).on('error', resolve).on('close', resolve).resume().end(body);
+  });
+const repeat = (method, body) => () => call(method, body);
+
+const allKeys = { 1: 'noisy/', 2: 'noisy0' };
+const hundredPuts = (n) => Array.from({ length: 100 }, (_, i) => ({ 2: { 1: `noisy/${n}/${i}`, 2: 'v'.repeat(100) } }));
+const loads = {
+  fill: { callers: 4, calls: 500, next: (n) => call('KV/Txn', frame({ 2: hundredPuts(n) })) },
+  lists: { callers: 100, calls: 10_000, next: repeat('KV/Range', frame(allKeys)) },
+  // The newest key: descending by mod revision, with a limit of 1.
+  'sorted-lists': { callers: 100, calls: 10_000, next: repeat('KV/Range', frame({ ...allKeys, 3: 1, 5: 2, 6: 3 })) },
+  'large-puts': { callers: 50, calls: 1000, next: repeat('KV/Put', frame({ 1: 'large', 2: 'v'.repeat(1e6) })) },
+  'old-watches': { callers: 500, calls: 500, next: repeat('Watch/Watch', frame({ 1: { ...allKeys, 3: 1 } })) },
+  connections: {
+    callers: 500,
+    calls: 20_000,
+    async next() {
+      const session = open();
+      await call('KV/Range', frame({ 1: 'key' }), session);
+      session.destroy();
+    },
+  },
+};
+
+const { callers, calls, next } = loads[name];
+let [started, completed] = [0, 0];
+async function runCaller() {
+  for (; started < calls; completed++) await next(started++);
+}
+const deadline = new Promise((resolve) => setTimeout(resolve, name === 'fill' ? 10 * durationMs : durationMs));
+await Promise.race([Promise.all(Array.from({ length: callers }, runCaller)), deadline]);
+console.log(String(completed));
+process.exit(0);

@@ -1,0 +1,50 @@
+import { beforeEach, expect, it } from 'vitest';
+import { type ScheduledWrite, WriteScheduler } from '../../../../../src/server/services/sharing/write-scheduler.ts';
+import { FakeClock } from '../../../../support/fake-clock.ts';
+
+const large = { requestBytes: new Uint8Array(1 << 20) };
+let clock: FakeClock;
+let writes: WriteScheduler;
+let proposed: ScheduledWrite[];
+let refused: string[];
+beforeEach(() => {
+  clock = new FakeClock();
+  [writes, proposed, refused] = [new WriteScheduler(clock), [], []];
+});
+
+function submit(address: string, count: number, call = {}): void {
+  for (let i = 0; i < count; i++) {
+    const peer = { address, commonName: undefined, viaGateway: false };
+    const write: ScheduledWrite = {
+      call: { cancelled: false, peer, requestBytes: new Uint8Array(10), ...call },
+      propose: () => void proposed.push(write),
+      refuse: () => void refused.push(address),
+    };
+    writes.submit(write);
+  }
+}
+
+it.each([
+  ['large values', large],
+  ['large scans', { keysScanned: 16_384 }],
+])('a small write overtakes the %s of another connection', (_, call) => {
+  submit('heavy', 50, call);
+  submit('light', 1);
+  for (const write of proposed) writes.finish(write);
+  expect(proposed.findIndex((write) => write.call.peer.address === 'light')).toBe(4);
+  expect(proposed).toHaveLength(51);
+});
+
+it('refuses the heaviest connection when the queue is full', () => {
+  submit('heavy', 259, large);
+  submit('light', 2, large);
+  expect(refused).toEqual(['heavy', 'heavy']);
+});
+
+it('does not propose a write that was cancelled, or waited past the request timeout', () => {
+  submit('overdue', 5, large);
+  clock.now += 7000;
+  submit('cancelled', 1, { cancelled: true });
+  writes.finish(proposed[0]!);
+  expect(refused).toEqual(['cancelled', 'overdue']);
+});
