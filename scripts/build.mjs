@@ -219,7 +219,7 @@ async function write(types) {
   const apart = {
     name: 'apart',
     setup(b) {
-      b.onResolve({ filter: /^(yaml|ora|cli-table3|selfsigned)$/ }, ({ path }) => ({
+      b.onResolve({ filter: /^(yaml|ora|cli-table3|selfsigned|protobufjs)$/ }, ({ path }) => ({
         path: `./lib/${path}.cjs`,
         external: true,
       }));
@@ -237,7 +237,7 @@ async function write(types) {
   };
   await build({
     ...commonJs,
-    entryPoints: ['yaml', 'ora', 'cli-table3', 'selfsigned'],
+    entryPoints: ['yaml', 'ora', 'cli-table3', 'selfsigned', 'protobufjs'],
     outdir: join(next, 'lib'),
     outExtension: { '.js': '.cjs' },
     // For a module converted from ESM, `require` must return the default export, as the requiring bundle expects.

@@ -333,7 +333,7 @@ describe('tidy', () => {
     const owner: Record<string, readonly Module[]> = {
       '@grpc/grpc-js': ['wire'],
       'node:http2': ['wire', 'server/http', 'client'],
-      protobufjs: ['api'],
+      protobufjs: ['api', 'decode'],
       commander: ['commands'],
       chalk: ['commands'],
       ora: ['commands'],

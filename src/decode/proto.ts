@@ -5,17 +5,18 @@
  */
 import { ProtoDecodeError, ProtoReader } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';
-import { wellKnownTypeToJson, wellKnownTypesSchema } from './proto-well-known.ts';
+import { wellKnownTypeToJson } from './proto-well-known.ts';
+import {
+  parseProtoSchema,
+  ProtoSchemaError,
+  withImports,
+  type ProtoField,
+  type ProtoImportReader,
+  type ProtoSchema,
+} from './proto-schema.ts';
 
-/** Longest schema, in characters. */
-const schemaMax = 1024 * 1024;
-/** Deepest nesting of messages within messages, in a schema. */
-const depthMax = 100;
 /** Number of message names that an error lists. */
 const namesMax = 20;
-
-/** The schema is incomplete, or the value does not match it. */
-export class ProtoSchemaError extends Error {}
 
 const scalars: ReadonlySet<string> = new Set([
   ...[
@@ -35,146 +36,9 @@ const scalars: ReadonlySet<string> = new Set([
   ...['bool', 'string', 'bytes'],
 ]);
 
-interface Field {
-  readonly name: string;
-  readonly type: string;
-  readonly repeated: boolean;
-  /** The type of the keys, for a map. */
-  readonly mapKey: string | undefined;
-}
-
-interface Schema {
-  readonly messages: Map<string, Map<number, Field>>;
-  readonly enums: Map<string, Map<number, string>>;
-}
-
-const token = /\/\/[^\n]*|\/\*[\s\S]*?\*\/|"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|[\w.]+|[^\s\w]/g;
-
-/**
- * Parses a schema. Skips options, services and everything else that does not affect the encoding.
- */
-class Parser {
-  readonly schema: Schema = { messages: new Map(), enums: new Map() };
-  readonly #tokens: readonly string[];
-  #at = 0;
-
-  constructor(text: string) {
-    this.#tokens = [...text.matchAll(token)].map(([t]) => t).filter((t) => !t.startsWith('//') && !t.startsWith('/*'));
-    let scope = '';
-    while (this.#at < this.#tokens.length) {
-      const word = this.#next();
-      if (word === 'package') {
-        scope = `${this.#next()}.`;
-        this.#expect(';');
-      } else if (word === 'message') this.#message(scope, 0);
-      else if (word === 'enum') this.#enum(scope);
-      else if (word !== ';') this.#skipStatement();
-    }
-  }
-
-  #next(): string {
-    const word = this.#tokens[this.#at++];
-    if (word === undefined) throw new ProtoSchemaError('the schema ends unexpectedly');
-    return word;
-  }
-
-  #expect(wanted: string): void {
-    const word = this.#next();
-    if (word !== wanted)
-      throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where ${JSON.stringify(wanted)} is expected`);
-  }
-
-  /**
-   * Skips to the end of a statement: its semicolon, or the brace that closes its block. Options in
-   * brackets may contain braces of their own.
-   */
-  #skipStatement(): void {
-    let depth = 0;
-    for (;;) {
-      const word = this.#next();
-      if (word === '{' || word === '[') depth++;
-      else if (word === ']') depth--;
-      else if (word === '}' && --depth <= 0) return;
-      else if (word === ';' && depth === 0) return;
-    }
-  }
-
-  #number(): number {
-    const negative = this.#tokens[this.#at] === '-';
-    if (negative) this.#at++;
-    const word = this.#next();
-    const value = Number(word);
-    if (!Number.isSafeInteger(value))
-      throw new ProtoSchemaError(`the schema has ${JSON.stringify(word)} where a number is expected`);
-    return negative ? -value : value;
-  }
-
-  #enum(scope: string): void {
-    const values = new Map<number, string>();
-    this.schema.enums.set(scope + this.#next(), values);
-    this.#expect('{');
-    for (let name = this.#next(); name !== '}'; name = this.#next()) {
-      if (name === ';') continue;
-      if (name === 'option' || name === 'reserved') {
-        this.#skipStatement();
-        continue;
-      }
-      this.#expect('=');
-      const number = this.#number();
-      if (!values.has(number)) values.set(number, name);
-      this.#skipStatement();
-    }
-  }
-
-  #message(scope: string, depth: number): void {
-    if (depth > depthMax) throw new ProtoSchemaError('the schema is nested too deeply');
-    const name = scope + this.#next();
-    const fields = new Map<number, Field>();
-    this.schema.messages.set(name, fields);
-    this.#expect('{');
-    this.#body(`${name}.`, fields, depth);
-  }
-
-  #body(scope: string, fields: Map<number, Field>, depth: number): void {
-    for (let word = this.#next(); word !== '}'; word = this.#next()) {
-      if (word === ';') continue;
-      if (word === 'message') this.#message(scope, depth + 1);
-      else if (word === 'enum') this.#enum(scope);
-      else if (word === 'oneof') {
-        this.#next();
-        this.#expect('{');
-        this.#body(scope, fields, depth);
-      } else if (['option', 'reserved', 'extensions', 'extend'].includes(word)) this.#skipStatement();
-      else this.#field(word, fields);
-    }
-  }
-
-  #field(first: string, fields: Map<number, Field>): void {
-    const labelled = first === 'repeated' || first === 'optional' || first === 'required';
-    let type = labelled ? this.#next() : first;
-    let mapKey: string | undefined;
-    if (type === 'map') {
-      this.#expect('<');
-      mapKey = this.#next();
-      this.#expect(',');
-      type = this.#next();
-      this.#expect('>');
-    }
-    const name = this.#next();
-    this.#expect('=');
-    fields.set(this.#number(), { name, type, repeated: first === 'repeated', mapKey });
-    this.#skipStatement();
-  }
-}
-
-function parse(text: string): Schema {
-  if (text.length > schemaMax) throw new ProtoSchemaError('the schema is too long');
-  return new Parser(text).schema;
-}
-
 /** The full names of all message types in a schema. @throws ProtoSchemaError */
 export function listProtoMessageTypes(schema: string): string[] {
-  return [...parse(schema).messages.keys()];
+  return [...parseProtoSchema(schema).messages.keys()];
 }
 
 /** @param type  the full name of a message. @throws ProtoSchemaError, ProtoDecodeError */
@@ -188,29 +52,35 @@ export function decodeProto(value: Uint8Array, schema: string, type: string): un
  * schema has one message
  * @throws ProtoSchemaError
  */
-export function createProtoDecoder(schema: string, type?: string): (value: Uint8Array) => unknown {
-  const parsed = parse(schema);
-  const names = [...parsed.messages.keys()];
-  const fitting =
-    type === undefined ? names : parsed.messages.has(type) ? [type] : names.filter((name) => name.endsWith(`.${type}`));
+export function createProtoDecoder(
+  schema: string,
+  type?: string,
+  readImport?: ProtoImportReader,
+): (value: Uint8Array) => unknown {
+  const own = parseProtoSchema(schema);
+  const parsed = withImports(own, readImport);
+  const inOwnFile = findMessages(own, type);
+  const fitting = inOwnFile.length > 0 ? inOwnFile : findMessages(parsed, type);
   const [name] = fitting;
   if (name === undefined)
     throw new ProtoSchemaError(type === undefined ? 'the schema has no message' : `the schema has no message ${type}`);
   if (fitting.length > 1)
     throw new ProtoSchemaError(`the schema has several messages: name one of ${fitting.slice(0, namesMax).join(', ')}`);
-  const known = parse(wellKnownTypesSchema);
-  for (const [type, fields] of known.messages) if (!parsed.messages.has(type)) parsed.messages.set(type, fields);
-  for (const [type, values] of known.enums) if (!parsed.enums.has(type)) parsed.enums.set(type, values);
   return (value) => new Decoder(parsed, new ProtoReader(value)).message(name, value.length);
+}
+
+function findMessages({ messages }: ProtoSchema, type: string | undefined): string[] {
+  if (type !== undefined && messages.has(type)) return [type];
+  return [...messages.keys()].filter((name) => type === undefined || name.endsWith(`.${type}`));
 }
 
 type Json = Record<string, unknown>;
 
 class Decoder {
-  readonly #schema: Schema;
+  readonly #schema: ProtoSchema;
   readonly #reader: ProtoReader;
 
-  constructor(schema: Schema, reader: ProtoReader) {
+  constructor(schema: ProtoSchema, reader: ProtoReader) {
     this.#schema = schema;
     this.#reader = reader;
   }
@@ -230,11 +100,12 @@ class Decoder {
     return wellKnownTypeToJson(type, out);
   }
 
-  #field(scope: string, { name, type, repeated, mapKey }: Field, wire: number, out: Json): void {
+  #field(scope: string, { name, type, repeated, mapKey }: ProtoField, wire: number, out: Json): void {
     const reader = this.#reader;
     if (mapKey !== undefined) {
       const end = reader.messageEnd();
-      let [key, value]: [unknown, unknown] = ['', null];
+      let key = this.#defaultValue(scope, mapKey);
+      let value = this.#defaultValue(scope, type);
       while (reader.pos < end) {
         const tag = reader.varint32();
         if (tag >>> 3 === 1) key = this.#value(scope, mapKey, tag & 7);
@@ -262,6 +133,15 @@ class Decoder {
     while (reader.pos < end) list.push(this.#value(scope, type, each));
   }
 
+  /** The value of a map's key or value that the encoder omitted. */
+  #defaultValue(scope: string, type: string): unknown {
+    if (type === 'string' || type === 'bytes') return '';
+    if (scalars.has(type)) return type === 'bool' ? false : 0;
+    const message = this.#messageName(scope, type);
+    if (message !== undefined) return wellKnownTypeToJson(message, {});
+    return this.#schema.enums.get(this.#enumName(scope, type) ?? '')?.get(0) ?? null;
+  }
+
   /** Resolves a type name: the innermost surrounding scope wins. */
   #nameIn(names: ReadonlyMap<string, unknown>, scope: string, type: string): string | undefined {
     if (type.startsWith('.')) return names.has(type.slice(1)) ? type.slice(1) : undefined;
@@ -281,7 +161,7 @@ class Decoder {
   }
 
   /**
-   * Reads a field whose type is unknown because the schema imports it from another file. Length-delimited data is
+   * Reads a field whose type is unknown because its imported file is not available. Length-delimited data is
    * returned as base64, a varint as a number.
    */
   #unknownValue(wire: number): unknown {

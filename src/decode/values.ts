@@ -21,8 +21,9 @@ import {
 import { decodeMsgpack } from './msgpack.ts';
 import { createProtoDecoder } from './proto.ts';
 import { parseYaml, formatAsYaml } from './yaml-text.ts';
+import type { ProtoImportReader } from './proto-schema.ts';
 
-export { ProtoSchemaError } from './proto.ts';
+export { ProtoSchemaError } from './proto-schema.ts';
 
 export const valueFormats = ['auto', 'kubernetes', 'json', 'yaml', 'msgpack', 'cbor', 'proto', 'text'] as const;
 export type ValueFormat = (typeof valueFormats)[number];
@@ -46,6 +47,7 @@ export type ValueDecoder = (value: Uint8Array) => DecodedValue;
 export interface ProtoSchemaSource {
   readonly schema: string;
   readonly type?: string | undefined;
+  readonly readImport?: ProtoImportReader;
 }
 
 /** @throws ProtoSchemaError if the schema cannot be used */
@@ -66,7 +68,7 @@ export function createValueDecoder(form: ValueFormat, proto?: ProtoSchemaSource)
     case 'text':
       return text;
     case 'proto': {
-      const read = createProtoDecoder(proto?.schema ?? '', proto?.type);
+      const read = createProtoDecoder(proto?.schema ?? '', proto?.type, proto?.readImport);
       return allowFinalNewline((value) => structure(form, read(value)));
     }
   }

@@ -1,5 +1,6 @@
 /** `--decode` and its related flags, for all commands that show values. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { detectUtf16Bom } from '../../base/text/file-text.ts';
 import type { ValueDecoder, DecodedValue } from '../../decode/values.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -22,7 +23,15 @@ export const decodeFlags = [
     name: 'proto-file',
     type: 'string',
     value: 'FILE',
-    usage: '.proto file that describes the values; imported types are shown as bytes',
+    usage: '.proto file that describes the values',
+    tsetcdOnly: true,
+    complete: 'files',
+  },
+  {
+    name: 'proto-path',
+    type: 'strings',
+    value: 'DIR',
+    usage: 'directories to search for imported .proto files, before that of --proto-file and the current one',
     tsetcdOnly: true,
     complete: 'files',
   },
@@ -35,6 +44,22 @@ export const decodeFlags = [
   },
 ] as const satisfies readonly FlagSpec[];
 export type DecodeFlags = FlagsOf<typeof decodeFlags>;
+
+function readSchemaFile(file: string): string {
+  const bytes = readFileSync(file);
+  return new TextDecoder(detectUtf16Bom(bytes) ?? 'utf-8').decode(bytes);
+}
+
+/** A missing import is not an error, since many imports only declare options. */
+function readImportedSchema(name: string, directories: readonly string[]): string | undefined {
+  const file = directories.map((directory) => join(directory, name)).find((path) => existsSync(path));
+  if (file !== undefined) return readSchemaFile(file);
+  if (!name.startsWith('google/protobuf/'))
+    writeStderr(
+      `hint: the imported file ${name} was not found, so its types are shown as bytes; name its root directory with --proto-path\n`,
+    );
+  return undefined;
+}
 
 /** The decoder selected by the flags; undefined without one. @throws CommandError */
 export async function valueDecoderFromFlags(
@@ -51,9 +76,11 @@ export async function valueDecoderFromFlags(
   if (!isValueFormat(form))
     throw new CommandError(ExitCode.BadFeature, `unknown --decode format ${form}: use ${valueFormats.join(', ')}`);
   try {
-    const bytes = file === '' ? new Uint8Array(0) : readFileSync(file);
-    const schema = new TextDecoder(detectUtf16Bom(bytes) ?? 'utf-8').decode(bytes);
-    return createValueDecoder(form, { schema, type: flags.string('proto-type') || undefined });
+    return createValueDecoder(form, {
+      schema: file === '' ? '' : readSchemaFile(file),
+      type: flags.string('proto-type') || undefined,
+      readImport: (name) => readImportedSchema(name, [...flags.strings('proto-path'), dirname(file), '.']),
+    });
   } catch (error) {
     if (error instanceof ProtoSchemaError) throw badArgsError(`${file}: ${error.message}`, 'unusableProtoSchema');
     throw new CommandError(ExitCode.IO, formatIoError(error));

@@ -2,7 +2,8 @@ import protobuf from 'protobufjs';
 import { expect, it } from 'vitest';
 import { ProtoDecodeError } from '../../../src/api/proto-io.ts';
 import { wellKnownTypesSchema } from '../../../src/decode/proto-well-known.ts';
-import { decodeProto, ProtoSchemaError, listProtoMessageTypes } from '../../../src/decode/proto.ts';
+import { decodeProto, listProtoMessageTypes } from '../../../src/decode/proto.ts';
+import { ProtoSchemaError } from '../../../src/decode/proto-schema.ts';
 
 const schema = `
   syntax = "proto3"; // a comment; with "signs" {
@@ -64,12 +65,28 @@ it('a value of another type is refused', () => {
   expect(() => decodeProto(Buffer.from([0x08, 1]), 'message A { string a = 1; }', 'A')).toThrow(ProtoDecodeError);
 });
 
-it('names of JavaScript are names like any other', () => {
-  const text = 'message __proto__ { string __proto__ = 1; map<string, string> constructor = 2; }';
-  const value = Buffer.from('\x0a\x01x\x12\x0e\x0a\x09__proto__\x12\x01y', 'latin1');
-  const found = decodeProto(value, text, '__proto__') as Record<string, unknown>;
-  expect(Object.keys(found)).toEqual(['__proto__', 'constructor']);
-  expect(({} as Record<string, unknown>)['x']).toBeUndefined();
+it('treats names of JavaScript as data, and refuses the one that protobufjs would drop', () => {
+  const value = Buffer.from('\x12\x0e\x0a\x09__proto__\x12\x01y', 'latin1');
+  const found = decodeProto(value, 'message toString { map<string, string> constructor = 2; }', 'toString');
+  expect(JSON.stringify(found)).toBe('{"constructor":{"__proto__":"y"}}');
+  expect(() => listProtoMessageTypes('message A {\n string __proto__ = 1; }')).toThrow(/__proto__.*line 2/);
+});
+
+it('reports a missing semicolon with its line', () => {
+  expect(() => listProtoMessageTypes('message A {\n string a = 1\n string b = 2;\n}')).toThrow(/';'.*line 3/);
+});
+
+it('gives omitted map keys and values their defaults', () => {
+  const found = decodeProto(Buffer.from('0a0210010a020807', 'hex'), 'message A { map<int32,bool> m = 1; }', 'A');
+  expect(found).toEqual({ m: { 0: true, 7: false } });
+});
+
+it.each([
+  'message A { required int32 a = 1; }',
+  '// a required field\nmessage A { int32 a = 1; bool required = 2; }',
+  'edition = "2023"; message A { int32 a = 1; }',
+])('reads a schema without a syntax statement: %j', (text) => {
+  expect(decodeProto(Buffer.from([8, 1]), text, 'A')).toEqual({ a: 1 });
 });
 
 it('options with braces of their own are passed over', () => {
@@ -79,7 +96,7 @@ it('options with braces of their own are passed over', () => {
       string name = 1 [(buf.validate.field).string = {min_len: 1, pattern: "^[a-z]{1,}$"}, deprecated = false];
       repeated int32 ids = 2 [(buf.validate.field).repeated = {items: {int32: {gt: 0}}, max_items: 5}];
       Kind kind = 3;
-      oneof of { option (buf.validate.oneof).required = true; bytes raw = 4 [(a) = {}, (b) = [{}, {}]]; }
+      oneof of { option (buf.validate.oneof).required = true; bytes raw = 4 [(a) = {}, (b) = {c: [{}, {}]}]; }
     }
     enum Kind { NONE = 0 [(label) = {text: "n"}]; ADMIN = 1 [(label) = {text: "a"}]; }`;
   expect(decodeProto(Buffer.from('0a03626f6212020102180122017a', 'hex'), text, 'User')).toEqual({

@@ -7,8 +7,9 @@ import { toEditableValue } from '../../../src/decode/editable.ts';
 import { compactJson, indentedJson, spacedJson } from '../../../src/decode/json-layout.ts';
 import { stringifyDecodedJson, parseJsonTree } from '../../../src/decode/json-text.ts';
 import { decodeMsgpack, encodeMsgpack } from '../../../src/decode/msgpack.ts';
-import { createProtoDecoder, ProtoSchemaError } from '../../../src/decode/proto.ts';
+import { createProtoDecoder } from '../../../src/decode/proto.ts';
 import { createValueDecoder, type ValueFormat } from '../../../src/decode/values.ts';
+import { ProtoSchemaError } from '../../../src/decode/proto-schema.ts';
 
 const bytes = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 const shown = (form: ValueFormat, value: string | Uint8Array): readonly [string, string] => {
