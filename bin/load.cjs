@@ -92,10 +92,23 @@ function outliveTerminal() {
   if (![0, 1, 2].some((fd) => isatty(fd))) process.on('SIGHUP', () => {});
 }
 
+/**
+ * PID 1, such as the entry point of a container, has no default signal actions (pid_namespaces(7)). This handler takes
+ * their place whenever the program has none of its own.
+ */
+function endOnSignalsAsInit() {
+  if (process.pid !== 1) return;
+  for (const name of ['SIGINT', 'SIGTERM'])
+    process.on(name, (_name, number) => {
+      if (process.listenerCount(name) === 1) process.exit(128 + number);
+    });
+}
+
 /** Runs the program that the name it was called by and the first argument ask for. `bundle` gives the exports of a file of dist/. */
 function start(bundle) {
   const program = basename(process.argv[1]).replace(/\.(js|mjs|cjs)$|(-(linux|windows)-(x64|arm64))?(\.exe)?$/i, '');
   const args = process.argv.slice(2);
+  endOnSignalsAsInit();
   outliveTerminal();
   const serves = ['server', 'gateway', 'grpc-proxy'].includes(args[0]);
   if (program === 'etcd' || (program !== 'etcdctl' && program !== 'etcdutl' && serves)) {

@@ -22,7 +22,8 @@ export interface ExportHeader {
   readonly revision: number;
 }
 
-function encodeBytesField(name: string, bytes: Uint8Array): Record<string, string> {
+/** Returns `{ NAME: text }`, or `{ NAME_base64: … }` for bytes that are not UTF-8. */
+export function encodeBytesField(name: string, bytes: Uint8Array): Record<string, string> {
   const b = asBuffer(bytes);
   return isUtf8(bytes) ? { [name]: b.utf8Slice(0, b.length) } : { [`${name}_base64`]: b.toString('base64') };
 }

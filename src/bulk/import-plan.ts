@@ -1,10 +1,11 @@
 /** Decides what an import does with each key-value pair of a file, for the command and the console. */
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import { bytesToLatin1, equalBytes, hasPrefix } from '../base/bytes.ts';
+import { bytesToLatin1, equalBytes, hasPrefix, compareBytes } from '../base/bytes.ts';
 import { quoteIfUnprintable } from '../base/text/quote.ts';
 import { invalidInputError } from './formats/input-text.ts';
 import type { KeyValueFile } from './formats/key-value-file.ts';
-import type { FileKeyValue } from './formats/records.ts';
+import type { FileKeyValue, PositionedKeyValue } from './formats/records.ts';
+import { readReportingAll, type InputErrors } from './formats/input-errors.ts';
 
 /** Keys that are read at a time while the changes are planned. */
 const lookupBatchKeys = 100;
@@ -31,7 +32,7 @@ export async function* readImportBatches(
 ): AsyncGenerator<FileKeyValue[], void> {
   let batch: FileKeyValue[] = [];
   let bytes = 0;
-  for await (const { entry, at } of file.read()) {
+  for await (const { entry, at } of readReportingAll((errors) => readDistinctKeys(file, errors))) {
     const size = entry.key.length + entry.value.length;
     if (batch.length > 0 && (batch.length === lookupBatchKeys || bytes + size > lookupBatchBytes)) {
       yield batch;
@@ -55,22 +56,56 @@ export function replaceKeyPrefix(key: Uint8Array, { from, to }: Record<'from' | 
   return Buffer.concat([to, key.subarray(from.length)]);
 }
 
-/**
- * Refuses a file that contains a key twice, since one of the values would be lost.
- * @throws OperationError
- */
-export async function refuseDuplicateKeys(file: KeyValueFile): Promise<void> {
-  const seen = new Map<string, number>();
-  for await (const { entry, line } of file.read()) {
-    const key = bytesToLatin1(entry.key);
-    const before = seen.get(key);
-    if (before !== undefined)
-      throw invalidInputError(
-        `${file.name}:${line}: key ${quoteIfUnprintable(entry.key)} is already defined in line ${before}`,
-        'duplicateKeyInInput',
+/** Reads a whole file without using it. @throws OperationError with all its errors */
+export async function checkImportFile(file: KeyValueFile): Promise<void> {
+  for await (const _batch of readImportBatches(file));
+}
+
+/** Yields each key once. A key that is repeated with another value is an error, since one value would be lost. */
+async function* readDistinctKeys(file: KeyValueFile, errors: InputErrors): AsyncGenerator<PositionedKeyValue, void> {
+  // While the keys are ascending, as they are in an export, there is no duplicate and nothing to remember.
+  let last: Uint8Array = new Uint8Array(0);
+  let seen: Map<string, SeenKey> | undefined;
+  for await (const pair of file.read()) {
+    const { key } = pair.entry;
+    if (seen === undefined && compareBytes(last, key) >= 0) seen = await rememberKeysUpTo(file, last);
+    last = key;
+    const before = seen?.get(bytesToLatin1(key));
+    if (before === undefined) {
+      if (seen !== undefined) rememberKey(seen, pair, file.name);
+      yield pair;
+    } else if (before.digest !== digestEntry(pair.entry))
+      errors.add(
+        invalidInputError(
+          `${file.name}:${pair.line}: key ${quoteIfUnprintable(key)} is already defined in line ${before.line}`,
+          'duplicateKeyInInput',
+        ),
       );
-    if (seen.size === rememberedKeys)
-      throw invalidInputError(`${file.name}: more than ${rememberedKeys} keys that are not in order: sort the file`);
-    seen.set(key, line);
   }
+}
+
+interface SeenKey {
+  readonly line: number;
+  readonly digest: string;
+}
+
+function digestEntry({ value, lease, ttlSeconds }: FileKeyValue): string {
+  // Loaded only here, since it would slow down the start of every command.
+  const { createHash } = process.getBuiltinModule('node:crypto');
+  return createHash('sha256').update(`${lease} ${ttlSeconds} `).update(value).digest('binary');
+}
+
+function rememberKey(seen: Map<string, SeenKey>, { entry, line }: PositionedKeyValue, name: string): void {
+  if (seen.size === rememberedKeys)
+    throw invalidInputError(`${name}: more than ${rememberedKeys} keys that are not in order: sort the file`);
+  seen.set(bytesToLatin1(entry.key), { line, digest: digestEntry(entry) });
+}
+
+async function rememberKeysUpTo(file: KeyValueFile, last: Uint8Array): Promise<Map<string, SeenKey>> {
+  const seen = new Map<string, SeenKey>();
+  for await (const pair of file.read()) {
+    rememberKey(seen, pair, file.name);
+    if (equalBytes(pair.entry.key, last)) break;
+  }
+  return seen;
 }

@@ -37,7 +37,7 @@ export function isTimeoutOrUnavailable(error: unknown): boolean {
   return code === Code.DeadlineExceeded || code === Code.Unavailable;
 }
 
-function isTxnTooLarge(error: unknown): boolean {
+export function isTxnTooLarge(error: unknown): boolean {
   const reason = findEtcdErrorName(error);
   if (reason === 'tooManyOps' || reason === 'requestTooLarge') return true;
   // The message exceeds the size limit of the client or the server.

@@ -31,6 +31,9 @@ export async function runProgram(
   // Completion for `util` is done by the offline tool itself.
   if (own && argv[0] === '__complete' && argv[1] === 'util' && argv.length > 2)
     return runUtil(`${program} util`, ['__complete', ...argv.slice(2)], env);
+  // So is completion for the two `snapshot` commands that are its aliases.
+  if (own && argv.length > 3 && /^__complete snapshot (status|restore)$/.test(argv.slice(0, 3).join(' ')))
+    return runUtil(`${program} util`, argv, env);
   if (own && argv.length === 1 && /^(--version|-v|-V)$/.test(argv[0] ?? '')) {
     writeStdout(`${formatVersionOutput(program)}Release: ${versionBanner}\n`);
     return 0;

@@ -27,7 +27,7 @@ export const manCommand = defineCommand({
     if (folder !== '') {
       mkdirSync(join(folder, 'man1'), { recursive: true });
       for (const [name, text] of all) writeFileSync(join(folder, 'man1', name), text);
-      writeStdout(`${all.size} pages written\n`);
+      await inv.printResult({ pages: all.size }, `${all.size} pages written\n`);
       return;
     }
     const text = all.get(`${['tsetcd', ...inv.args].join('-')}.1`);

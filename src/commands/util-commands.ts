@@ -4,7 +4,7 @@ import { type CommandSpec, type FlagSpec, defineCommand } from './cli/spec.ts';
 import { completeWordCommand, completionCommand } from './tools/completion.ts';
 import { helpCommandSpec } from './tools/help.ts';
 import { versionCommand } from './tools/version.ts';
-import { writeStderr, writeStdout } from './process/output.ts';
+import { writeStderr } from './process/output.ts';
 import { checkToolOutputFormat, printOfflineToolResult, runOfflineTool, skipCorruptFlag } from './util/run-tool.ts';
 import { etcdutlSnapshotCommand } from './util/snapshot.ts';
 
@@ -169,7 +169,13 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
         }),
       );
       const hex = (id: bigint): string => BigInt.asUintN(64, id).toString(16);
-      writeStdout(
+      await inv.printResult(
+        {
+          memberId: hex(moved.memberId),
+          clusterId: hex(moved.clusterId),
+          dataDir: flags.string('to'),
+          revision: moved.revision,
+        },
         `Member ${hex(moved.memberId)} of cluster ${hex(moved.clusterId)} moved to ${flags.string('to')} at revision ${moved.revision}\n`,
       );
       // Warn if the new directory is inside the old one. This is a common mistake: shell completion writes DIR=/data/

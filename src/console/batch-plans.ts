@@ -26,6 +26,7 @@ import {
   type RollbackBatch,
 } from './protocol.ts';
 import { readRangePages } from './reads.ts';
+import type { KeyValueFile } from '../bulk/formats/key-value-file.ts';
 
 /** Maximum number of ranges in one request. */
 const rangesMax = 10_000;
@@ -152,6 +153,17 @@ function digestContent({ content }: ImportBatch): string {
   return createHash('sha256').update(parseJsonBytes(content, 'the file')).digest('hex');
 }
 
+/**
+ * The part of a file's keys that the prefix `to` replaces. An export of single keys records no prefix; if they are all
+ * under `to`, they keep their names.
+ */
+async function findReplacedPrefix(file: KeyValueFile, to: Uint8Array): Promise<Uint8Array> {
+  if (to.length === 0 || file.prefix === undefined) return emptyBytes;
+  if (file.prefix.length > 0) return file.prefix;
+  for await (const { entry } of file.read()) if (!hasPrefix(entry.key, to)) return emptyBytes;
+  return to;
+}
+
 function parseImport(batch: ImportBatch): BatchPlanner {
   const name = requireStringField(batch.name, 'the name of the file');
   const to = utf8Bytes(requireStringField(batch.prefix, 'the prefix'));
@@ -160,12 +172,12 @@ function parseImport(batch: ImportBatch): BatchPlanner {
     const content = parseJsonBytes(batch.content, 'the file');
     if (content.length > importFileBytesMax) throw new BadRequest('the file is too large: use tsetcd import');
     const { openKeyValueFile } = await import('../bulk/formats/key-value-file.ts');
-    const { chooseImportAction, readImportBatches, refuseDuplicateKeys, replaceKeyPrefix } =
+    const { chooseImportAction, readImportBatches, checkImportFile, replaceKeyPrefix } =
       await import('../bulk/import-plan.ts');
     const file = await openKeyValueFile(name, content);
     try {
-      await refuseDuplicateKeys(file);
-      const prefixes = { from: to.length === 0 ? emptyBytes : (file.prefix ?? emptyBytes), to };
+      await checkImportFile(file);
+      const prefixes = { from: await findReplacedPrefix(file, to), to };
       const reader = new BatchedKeyReader(createCaller(context), context.revision);
       for await (const entries of readImportBatches(file)) {
         const renamed = entries.map((entry) => ({ ...entry, key: replaceKeyPrefix(entry.key, prefixes) }));

@@ -3,6 +3,7 @@ import { CsvRowReader } from './csv-rows.ts';
 import { quoteExcerpt, invalidInputError, isCommentLine, type InputLine } from './input-text.ts';
 import { tryDecodeBase64, type FileKeyValue, parseHexLeaseId, type PositionedKeyValue } from './records.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import type { InputErrors } from './input-errors.ts';
 
 /**
  * Possible separators: a comma, a semicolon (used by spreadsheets in many countries) or a tab. A space after it is
@@ -82,6 +83,28 @@ const isKeyValueLine = (line: InputLine): boolean =>
     return cells.length === 2 && cells.every((cell) => cell !== '');
   });
 
+/** Refuses a header that would make the reader skip data: a row above it, or a second key or value column. */
+function checkHeader(name: string, lines: readonly InputLine[], shape: CsvLayout): void {
+  for (const line of lines) {
+    const cells = parseHeaderCells(line, shape.separator);
+    if (
+      line.number < shape.headLine &&
+      cells.length === shape.cells &&
+      cells[shape.key] !== '' &&
+      cells[shape.value] !== ''
+    )
+      throw invalidInputError(
+        `${name}:${line.number}: this row is above the column titles: move it below them, or remove it`,
+        'rowAboveHeader',
+      );
+    if (line.number === shape.headLine && cells.filter((title) => /^(key|value)$/i.test(title)).length > 2)
+      throw invalidInputError(
+        `${name}:${line.number}: several columns have the title key or value: rename all but one`,
+        'duplicateColumn',
+      );
+  }
+}
+
 /**
  * Detects the layout of a table from its first lines. A two-column table needs no header.
  * @throws OperationError
@@ -96,7 +119,10 @@ export function detectCsvLayout(name: string, lines: readonly InputLine[]): CsvL
   };
   for (const line of rows) {
     const shape = layoutFromHeader(line);
-    if (shape !== undefined) return shape;
+    if (shape !== undefined) {
+      checkHeader(name, rows, shape);
+      return shape;
+    }
     for (const separator of candidates) {
       const [key = '', value = '', ...more] = parseHeaderCells(line, separator);
       if (more.length === 0 && areHeaders(key, value)) return twoColumns(separator, line.number);
@@ -113,6 +139,11 @@ export function detectCsvLayout(name: string, lines: readonly InputLine[]): CsvL
 }
 
 function decodeCell(cell: string, { isOwn }: CsvLayout, where: string): Uint8Array {
+  if (!isOwn && apostropheEscapedPattern.test(cell) && /^'[^']*'$/.test(cell))
+    throw invalidInputError(
+      `${where}: do the apostrophes belong to ${quoteExcerpt(cell)}? If so, write the first one twice; otherwise remove both`,
+      'ambiguousCell',
+    );
   if (!cell.startsWith('base64:')) return Buffer.from(cell.replace(apostropheEscapedPattern, ''), 'utf8');
   if (!isOwn)
     throw invalidInputError(
@@ -156,19 +187,32 @@ function isSkipped(line: InputLine, name: string, shape: CsvLayout): boolean {
  * The rows below the header, without comments and empty rows. `text` is the first line of a row.
  * @throws OperationError
  */
-async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: CsvLayout): AsyncGenerator<Row, void> {
-  const reader = new CsvRowReader(shape.separator);
+async function* readRows(
+  lines: AsyncIterable<InputLine>,
+  name: string,
+  shape: CsvLayout,
+  errors: InputErrors,
+): AsyncGenerator<Row, void> {
+  let reader = new CsvRowReader(shape.separator);
   let first: InputLine | undefined;
   for await (const line of lines) {
     // A byte order mark before a row comes from concatenated files.
     const text = first === undefined && !shape.isOwn ? line.text.replace(/^\ufeff/, '') : line.text;
     if (
       first === undefined &&
-      (line.number <= shape.headLine || text.trim() === '' || isSkipped({ ...line, text }, name, shape))
+      (line.number <= shape.headLine ||
+        text.trim() === '' ||
+        errors.attempt(() => isSkipped({ ...line, text }, name, shape)) !== false)
     )
       continue;
     first ??= line;
-    const cells = reader.read(text, `${name}:${first.number}`);
+    let cells: string[] | undefined = [];
+    try {
+      cells = reader.read(text, `${name}:${first.number}`);
+    } catch (error) {
+      errors.add(error);
+      reader = new CsvRowReader(shape.separator);
+    }
     if (cells === undefined) continue;
     // Spreadsheets often leave empty rows at the end.
     if (cells.some((cell) => cell !== '')) yield { ...first, at: line.at, cells };
@@ -179,7 +223,7 @@ async function* readRows(lines: AsyncIterable<InputLine>, name: string, shape: C
 }
 
 /** @throws OperationError */
-function parseRow(cells: readonly string[], shape: CsvLayout, where: string): FileKeyValue {
+function parseRow({ cells, text }: Row, shape: CsvLayout, where: string): FileKeyValue {
   const [key, value] = [cells[shape.key], cells[shape.value]];
   if (key === undefined || value === undefined)
     throw invalidInputError(`${where}: ${cells.length} cells where a key and a value are expected`, 'tooFewCells');
@@ -189,6 +233,11 @@ function parseRow(cells: readonly string[], shape: CsvLayout, where: string): Fi
       'tooManyCells',
     );
   if (key === '') throw invalidInputError(`${where}: no key`, 'missingKey');
+  if (shape.key === 0 && /^[ \t]/.test(text))
+    throw invalidInputError(
+      `${where}: the row is indented: remove the space, or put the key in double quotes if the space belongs to it`,
+      'ambiguousCell',
+    );
   const lease = shape.lease === undefined ? '' : (cells[shape.lease] ?? '');
   return {
     key: decodeCell(key, shape, where),
@@ -206,26 +255,28 @@ export async function* readCsvKeyValues(
   lines: AsyncIterable<InputLine>,
   name: string,
   shape: CsvLayout,
+  errors: InputErrors,
 ): AsyncGenerator<PositionedKeyValue, void> {
   // A row that looks like a header but lies between data rows is ambiguous, and is rejected: files may have been
   // concatenated, or a title above the real header was read as data. As the first or last row, it counts as data.
   let titles: Row | undefined;
   let isFirst = true;
-  const placed = ({ cells, number: line, at }: Row): PositionedKeyValue => ({
-    entry: parseRow(cells, shape, `${name}:${line}`),
-    at,
-    line,
-  });
-  for await (const row of readRows(lines, name, shape)) {
+  const placed = (row: Row): PositionedKeyValue[] =>
+    errors.attempt(() => [{ entry: parseRow(row, shape, `${name}:${row.number}`), at: row.at, line: row.number }]) ??
+    [];
+  for await (const row of readRows(lines, name, shape, errors)) {
     if (titles !== undefined)
-      throw invalidInputError(
-        `${name}:${titles.number}: are these column titles or a key? Titles belong in the first line only; if this is a key, move its row to the end of the file`,
+      errors.add(
+        invalidInputError(
+          `${name}:${titles.number}: are these column titles or a key? Titles belong in the first line only; if this is a key, move its row to the end of the file`,
+        ),
       );
+    titles = undefined;
     if (!isFirst && looksLikeHeader(row.cells, shape)) titles = row;
-    else yield placed(row);
+    else yield* placed(row);
     isFirst = false;
   }
-  if (titles !== undefined) yield placed(titles);
+  if (titles !== undefined) yield* placed(titles);
 }
 
 function looksLikeHeader(cells: readonly string[], shape: CsvLayout): boolean {

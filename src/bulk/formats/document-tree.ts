@@ -1,5 +1,6 @@
 /** The content of JSON and YAML files: values as they were written, with line numbers. */
 import { quoteExcerpt, invalidInputError } from './input-text.ts';
+import { mapReportingAll } from './input-errors.ts';
 
 /**
  * A value: text (also for numbers and booleans, as they were written), `null`, bytes, a list or a
@@ -25,15 +26,31 @@ export class DocumentMap {
     this.line = line;
   }
 
-  /** @throws OperationError for a repeated name, since one of the values would be lost */
+  /** @throws OperationError for a name that is repeated with another value, since one of them would be lost */
   add(field: DocumentField, file: string): void {
     const before = this.#fields.get(field.name);
+    if (typeof field.value === 'string' && before?.value === field.value) return;
     if (before !== undefined)
       throw invalidInputError(
         `${file}:${field.line}: key ${quoteExcerpt(field.name)} is already defined in line ${before.line}`,
         'duplicateKeyInInput',
       );
     this.#fields.set(field.name, field);
+  }
+
+  /**
+   * Every reader that picks fields from a map must call this, since a misspelt or misplaced field may hold data.
+   * @param what  names the map in messages
+   * @throws OperationError
+   */
+  refuseUnknownFields(known: readonly string[], what: string, file: string): void {
+    mapReportingAll(this.all, ({ name, line }) => {
+      if (!known.includes(name))
+        throw invalidInputError(
+          `${file}:${line}: unknown field ${quoteExcerpt(name)} in ${what}: check its spelling and indentation`,
+          'unknownField',
+        );
+    });
   }
 
   /** Returns undefined if there is no such field. */

@@ -4,6 +4,7 @@
  */
 import { quoteExcerpt, invalidInputError, type InputLine, inputTextBytesMax } from './input-text.ts';
 import { type PositionedKeyValue, keyValueFromStrings } from './records.ts';
+import type { InputErrors } from './input-errors.ts';
 
 /**
  * Matches `NAME=value`. The name may be a key such as `/app/port`, but must not start like a comment in any format. If
@@ -15,6 +16,13 @@ const assignment =
 /** Matches what may follow the closing quote of a value: whitespace or a comment. */
 const rest = /^(?:[ \t\r]*|[ \t]+#.*)$/;
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$' };
+
+/**
+ * - `env` refuses a value on which parsers disagree.
+ * - `dotenv` removes quotes and trailing comments, and expands no variables.
+ * - `docker-env` takes everything after the equals sign literally, as `docker run --env-file` does.
+ */
+export type EnvDialect = 'env' | 'dotenv' | 'docker-env';
 
 /** Whether a line is a `NAME=value` assignment, which suggests a file of environment variables. */
 export function isDotenvLine(line: string): boolean {
@@ -36,12 +44,14 @@ function closingQuote(text: string): number {
  * Returns the content of a quoted value. In double quotes, decodes the escapes `\n`, `\r`, `\t`, `\"`, `\\` and `\$`.
  * @throws OperationError
  */
-function quotedValue(text: string, end: number, where: string): string {
+function quotedValue(text: string, dialect: EnvDialect, where: string): string {
+  const end = closingQuote(text);
   if (!rest.test(text.slice(end + 1)))
     throw invalidInputError(`${where}: there is text after the closing quote of the value`);
   const inner = text.slice(1, end);
   if (text.startsWith("'")) return inner;
   return inner.replace(/\\([^])|\$[\w{($]+/g, (whole, c: string | undefined) => {
+    if (dialect === 'dotenv') return escapes[c ?? ''] ?? whole;
     // Shells and docker compose would insert a variable here, other programs would not.
     if (c === undefined)
       throw invalidInputError(
@@ -55,14 +65,43 @@ function quotedValue(text: string, end: number, where: string): string {
 }
 
 /** @throws OperationError */
-function plainValue(text: string, where: string): string {
+function plainValue(text: string, dialect: EnvDialect, where: string): string {
+  if (dialect === 'docker-env') return text;
+  if (dialect === 'dotenv') return text.replace(/[ \t]#.*/s, '').trim();
   let end = text.length;
   while (end > 0 && ' \t\r'.includes(text.charAt(end - 1))) end--;
   const value = text.slice(0, end);
   if (!/["'#\\$`]|^[ \t]|[ \t]\/\/[ \t]/.test(value)) return value;
   const how = value.includes("'") ? 'double quotes, as in NAME="it\'s"' : "single quotes, as in NAME='value'";
-  throw invalidInputError(`${where}: this value is ambiguous between .env parsers: put it in ${how}`, 'ambiguousValue');
+  throw invalidInputError(
+    `${where}: this value is ambiguous between .env parsers: put it in ${how}, or choose a parser with --format`,
+    'ambiguousValue',
+  );
 }
+
+interface Assignment {
+  readonly variable: string;
+  /** The quote that opens the value; undefined for an unquoted one. */
+  readonly quote: string | undefined;
+  /** The lines of the value so far. */
+  readonly texts: string[];
+  readonly start: InputLine;
+}
+
+/** @throws OperationError */
+function parseAssignment(start: InputLine, dialect: EnvDialect, where: string): Assignment {
+  if (start.text.trimStart().startsWith('['))
+    throw invalidInputError(`${where}: INI sections are not supported: write the full name of each key`);
+  const [, variable, text] = assignment.exec(start.text.replace(/\r$/, '')) ?? [];
+  if (variable === undefined || text === undefined)
+    throw invalidInputError(`${where}: neither NAME=value nor a comment`, 'invalidEnvLine');
+  const value = dialect === 'dotenv' ? text.replace(/^[ \t]+(?=["'])/, '') : text;
+  return { variable, quote: dialect === 'docker-env' ? undefined : /^["']/.exec(value)?.[0], texts: [value], start };
+}
+
+/** Searches only the newest line, since searching the whole value each time would take quadratic time. */
+const isComplete = ({ quote, texts }: Assignment): boolean =>
+  quote === undefined || closingQuote(`${texts.length > 1 ? quote : ''}${texts.at(-1)}`) >= 0;
 
 /**
  * The key-value pairs of a file. A quoted value may span several lines.
@@ -71,42 +110,23 @@ function plainValue(text: string, where: string): string {
 export async function* readDotenvKeyValues(
   lines: AsyncIterable<InputLine>,
   name: string,
+  dialect: EnvDialect,
+  errors: InputErrors,
 ): AsyncGenerator<PositionedKeyValue, void> {
-  let open:
-    | { readonly variable: string; readonly quote: string; readonly line: number; readonly texts: string[] }
-    | undefined;
-  let openedAt = 0;
-  for await (const { text, number, at } of lines) {
-    if (open !== undefined) {
-      open.texts.push(text.replace(/\r$/, ''));
-      if (at - openedAt > inputTextBytesMax) break;
-      // Search only the new line: searching the whole text each time would take long.
-      if (closingQuote(open.quote + text) < 0) continue;
-      const whole = open.texts.join('\n');
-      yield {
-        entry: keyValueFromStrings(open.variable, quotedValue(whole, closingQuote(whole), `${name}:${open.line}`)),
-        at,
-        line: open.line,
-      };
-      open = undefined;
-      continue;
-    }
-    if (text.trim() === '' || text.trimStart().startsWith('#')) continue;
-    openedAt = at;
-    const where = `${name}:${number}`;
-    if (text.trimStart().startsWith('['))
-      throw invalidInputError(`${where}: INI sections are not supported: write the full name of each key`);
-    const [, variable, value] = assignment.exec(text) ?? [];
-    if (variable === undefined || value === undefined)
-      throw invalidInputError(`${where}: neither NAME=value nor a comment`, 'invalidEnvLine');
-    if (!/^["']/.test(value))
-      yield { entry: keyValueFromStrings(variable, plainValue(value, where)), at, line: number };
-    else {
-      const end = closingQuote(value);
-      if (end >= 0) yield { entry: keyValueFromStrings(variable, quotedValue(value, end, where)), at, line: number };
-      else open = { variable, quote: value.charAt(0), line: number, texts: [value.replace(/\r$/, '')] };
-    }
+  let open: Assignment | undefined;
+  for await (const line of lines) {
+    if (open !== undefined) open.texts.push(line.text.replace(/\r$/, ''));
+    else if (!/^\s*(#|$)/.test(line.text))
+      open = errors.attempt(() => parseAssignment(line, dialect, `${name}:${line.number}`));
+    if (open === undefined) continue;
+    const { variable, quote, texts, start } = open;
+    if (line.at - start.at > inputTextBytesMax) break;
+    if (!isComplete(open)) continue;
+    open = undefined;
+    const parseValue = quote === undefined ? plainValue : quotedValue;
+    const value = errors.attempt(() => parseValue(texts.join('\n'), dialect, `${name}:${start.number}`));
+    if (value !== undefined) yield { entry: keyValueFromStrings(variable, value), at: line.at, line: start.number };
   }
   if (open !== undefined)
-    throw invalidInputError(`${name}:${open.line}: the quote of this value is not closed`, 'unclosedQuote');
+    throw invalidInputError(`${name}:${open.start.number}: the quote of this value is not closed`, 'unclosedQuote');
 }

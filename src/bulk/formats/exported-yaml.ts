@@ -50,16 +50,18 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
   };
   return {
     prefix: parseExportPrefix(fields, name),
-    async *read(): AsyncGenerator<PositionedKeyValue, void> {
+    async *read(errors): AsyncGenerator<PositionedKeyValue, void> {
       let part: string[] = [];
       let chars = 0;
       let begin = 0;
       let ended = false;
       const take = function* (at: number): Generator<PositionedKeyValue, void> {
-        for (const o of part.length === 0 ? [] : pairs(part.join('\n'), begin)) {
+        const records = part.length === 0 ? [] : errors.attempt(() => pairs(part.join('\n'), begin));
+        for (const o of records ?? []) {
           if (!(o instanceof DocumentMap))
             throw invalidInputError(`${name}:${begin}: not a key-value pair`, 'notKeyValuePair');
-          yield { entry: parseKeyValueRecord(o, `${name}:${o.line}`), at, line: o.line };
+          const entry = errors.attempt(() => parseKeyValueRecord(o, `${name}:${o.line}`));
+          if (entry !== undefined) yield { entry, at, line: o.line };
         }
         part = [];
         chars = 0;

@@ -12,9 +12,15 @@ import {
   hasLoneSurrogate,
   keyValueFieldNames,
   keyValueFromStrings,
+  exportHeaderFields,
+  isDumpRecord,
+  isExportHeader,
+  tryDecodePaddedBase64,
 } from './records.ts';
 import { type DocumentField, DocumentMap, isDocumentList, type DocumentTree } from './document-tree.ts';
 import type { OperationError } from '../../base/operation-error.ts';
+import { mapReportingAll, InputErrors } from './input-errors.ts';
+import { consulFields, etcdctlFields, kubernetesFields } from './known-fields.ts';
 
 export interface KeyValueWithLine {
   readonly entry: FileKeyValue;
@@ -53,7 +59,13 @@ const isMisspelt = (name: string): boolean => {
   const small = name.toLowerCase();
   const isNear = (word: string, edits: number): boolean =>
     small.length <= word.length + edits && editDistance(small, word) <= edits;
-  return keyValueFieldNames.has(small) || isNear('key', 1) || isNear('value', 2) || small.endsWith('base64');
+  return (
+    keyValueFieldNames.has(small) ||
+    isNear('key', 1) ||
+    /^(eky|kye)$/.test(small) ||
+    isNear('value', 2) ||
+    small.endsWith('base64')
+  );
 };
 
 /**
@@ -84,12 +96,11 @@ function isKeyValueRecord(o: DocumentMap, file: string, alone: boolean): boolean
  * @throws OperationError
  */
 function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | undefined {
-  const kvs = o.get('kvs');
-  if (
-    !o.has('header') ||
-    !(isDocumentList(kvs) || (kvs === undefined && o.names.every((name) => /^(header|count|more)$/.test(name))))
-  )
+  const [header, kvs] = [o.get('header'), o.get('kvs')];
+  if (header === undefined || !(isDocumentList(kvs) || (kvs === undefined && header instanceof DocumentMap)))
     return undefined;
+  o.refuseUnknownFields(etcdctlFields.response, 'the output of `get`', file);
+  if (header instanceof DocumentMap) header.refuseUnknownFields(etcdctlFields.header, 'the header', file);
   // Refuse incomplete output: `apply --prune` would delete the missing keys.
   if (o.get('more') === 'true')
     throw invalidInputError(
@@ -109,11 +120,12 @@ function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | 
       `${file}:${line}: expected keys and values in base64, as \`get -w json\` prints them without --utf8; create the file with \`export\` instead`,
       'dumpNotBase64',
     );
-  const pairs = found.map((kv) => {
-    const key = paddedBytes(kv.get('key'));
+  const pairs = mapReportingAll(found, (kv) => {
+    const key = tryDecodePaddedBase64(kv.get('key'));
     // Empty values are omitted in this format.
-    const value = paddedBytes(kv.get('value') ?? '');
+    const value = tryDecodePaddedBase64(kv.get('value') ?? '');
     if (key === undefined || value === undefined) throw refused(kv.line);
+    kv.refuseUnknownFields(etcdctlFields.keyValue, 'a key-value pair', file);
     const lease = kv.get('lease') ?? '0';
     if (typeof lease !== 'string' || !/^(-?\d{1,20}|0x[0-9a-f]{1,16})$/i.test(lease))
       throw invalidInputError(`${file}:${kv.line}: lease is not an integer; some JSON tools round large numbers`);
@@ -127,9 +139,6 @@ function parseEtcdctlOutput(o: DocumentMap, file: string): KeyValueWithLine[] | 
   return pairs;
 }
 
-const paddedBytes = (text: DocumentTree | undefined): Uint8Array | undefined =>
-  typeof text === 'string' && text.length % 4 === 0 ? tryDecodeBase64(text) : undefined;
-
 /**
  * A key-value pair from `consul kv export` or Consul's HTTP API; undefined for anything else. Its flags are ignored,
  * since etcd has none.
@@ -141,6 +150,9 @@ function parseConsulKeyValue(o: DocumentMap, file: string): KeyValueWithLine | u
       ? [o.get('key'), o.get('value')]
       : [];
   if (typeof key !== 'string') return undefined;
+  o.refuseUnknownFields(o.has('Flags') ? consulFields.api : consulFields.export, 'a Consul entry', file);
+  if (value === undefined)
+    throw invalidInputError(`${file}:${o.line}: no value: write "" for an empty one`, 'missingValue');
   const bytes = tryDecodeBase64(value ?? '');
   if (key === '' || bytes === undefined)
     throw invalidInputError(`${file}:${o.line}: the key is empty, or the value is not valid base64`);
@@ -160,7 +172,8 @@ function parseKubernetesObjects(o: DocumentMap, file: string): KeyValueWithLine[
   )
     return undefined;
   if (!isDocumentList(items)) return objectData(o, kind, file);
-  return items.flatMap((item) => {
+  checkKubernetesFields(o, 'List', file);
+  return mapReportingAll(items, (item) => {
     if (!(item instanceof DocumentMap))
       throw invalidInputError(`${file}:${o.line}: an item of this ${kind} is not an object`);
     // In a list from the API, such as a ConfigMapList, the items do not name their kind.
@@ -168,8 +181,31 @@ function parseKubernetesObjects(o: DocumentMap, file: string): KeyValueWithLine[
       parseKubernetesObjects(item, file) ??
       objectData(item, String(item.get('kind') ?? (kind.replace(/List$/, '') || kind)), file)
     );
-  });
+  }).flat();
 }
+
+/** Refuses unknown fields, and a data section that is indented into another section. @throws OperationError */
+function checkKubernetesFields(o: DocumentMap, kind: 'List' | 'ConfigMap' | 'Secret', file: string): void {
+  const errors = new InputErrors();
+  errors.attempt(() => o.refuseUnknownFields(kubernetesFields[kind], `a ${kind}`, file));
+  const sections = [o.get('data')];
+  const metadata = o.get('metadata');
+  if (metadata instanceof DocumentMap) {
+    errors.attempt(() => metadata.refuseUnknownFields(kubernetesFields.metadata, 'metadata', file));
+    sections.push(...metadata.all.flatMap(({ value }) => value));
+  }
+  for (const { name, value, line } of sections.flatMap((section) =>
+    section instanceof DocumentMap ? section.all : [],
+  ))
+    if (/^(data|binaryData|stringData|metadata)$/.test(name) && (value === null || value instanceof DocumentMap))
+      errors.add(
+        invalidInputError(`${file}:${line}: ${name} is inside another section: check its indentation`, 'unknownField'),
+      );
+  errors.throwIfAny();
+}
+
+export const encryptedBySopsError = (where: string): OperationError =>
+  invalidInputError(`${where}: the values are encrypted by sops: decrypt the file first`, 'encryptedBySops');
 
 /**
  * The data of a ConfigMap or a Secret.
@@ -182,8 +218,9 @@ function objectData(o: DocumentMap, kind: string, file: string): KeyValueWithLin
       `${where}: a ${kind} has no key-value pairs; use a ConfigMap or a Secret`,
       'unsupportedKind',
     );
-  if (o.has('sops'))
-    throw invalidInputError(`${where}: the values are encrypted by sops: decrypt the file first`, 'encryptedBySops');
+  if (o.has('sops')) throw encryptedBySopsError(where);
+  const errors = new InputErrors();
+  errors.attempt(() => checkKubernetesFields(o, kind, file));
   const collectFields = (name: string): DocumentField[] => {
     const fields = o.get(name) ?? null;
     if (fields === null) return [];
@@ -191,47 +228,69 @@ function objectData(o: DocumentMap, kind: string, file: string): KeyValueWithLin
     return fields.all;
   };
   const isSecret = kind === 'Secret';
-  const coded = collectFields(isSecret ? 'data' : 'binaryData').map(({ name, value, line }) => {
-    const bytes = tryDecodeBase64(value ?? '');
-    if (bytes === undefined)
-      throw invalidInputError(`${file}:${line}: ${quoteExcerpt(name)} is not valid base64`, 'invalidBase64');
-    return withLine(line, keyValueFromStrings(name, bytes));
-  });
-  return [...coded, ...collectFields(isSecret ? 'stringData' : 'data').map((field) => parseMapKeyValue(field, file))];
+  const readSection = (name: string, parse: typeof parseMapKeyValue): KeyValueWithLine[] =>
+    errors.attempt(() => mapReportingAll(collectFields(name), (field) => parse(field, file))) ?? [];
+  const coded = readSection(isSecret ? 'data' : 'binaryData', parseBase64KeyValue);
+  const plain = readSection(isSecret ? 'stringData' : 'data', parseMapKeyValue);
+  errors.throwIfAny();
+  return [...coded, ...plain];
 }
 
-function parseKeyValue(tree: DocumentTree, file: string, line: number): KeyValueWithLine {
+function parseBase64KeyValue({ name, value, line }: DocumentField, file: string): KeyValueWithLine {
+  const bytes = tryDecodeBase64(value ?? '');
+  if (bytes === undefined)
+    throw invalidInputError(`${file}:${line}: ${quoteExcerpt(name)} is not valid base64`, 'invalidBase64');
+  return withLine(line, keyValueFromStrings(name, bytes));
+}
+
+function parseKeyValue(tree: DocumentTree, file: string, line: number, inExport = false): KeyValueWithLine {
   if (!(tree instanceof DocumentMap))
     throw invalidInputError(`${file}:${line}: not a key-value pair`, 'notKeyValuePair');
-  return parseConsulKeyValue(tree, file) ?? withLine(tree.line, parseKeyValueRecord(tree, `${file}:${tree.line}`));
+  const where = `${file}:${tree.line}`;
+  if (!inExport && isDumpRecord(tree))
+    throw invalidInputError(
+      `${where}: this is what \`get -w jsonl\` prints, with keys and values in base64: use \`export\``,
+      'jsonlDump',
+    );
+  return parseConsulKeyValue(tree, file) ?? withLine(tree.line, parseKeyValueRecord(tree, where));
 }
 
 /**
  * All key-value pairs of a document, in order.
  * @param alone  the file contains nothing else
+ * @param inExport  the document is between the header and the end marker of an export
  * @throws OperationError
  */
 export function extractKeyValuesFromTree(
   tree: DocumentTree,
   file: string,
-  { alone, line = 1 }: { readonly alone: boolean; readonly line?: number },
+  {
+    alone,
+    inExport = false,
+    line = 1,
+  }: { readonly alone: boolean; readonly inExport?: boolean; readonly line?: number },
 ): KeyValueWithLine[] {
   if (isDocumentList(tree))
-    return tree.flatMap(
+    return mapReportingAll(
+      tree,
       (item) =>
         (item instanceof DocumentMap ? parseKubernetesObjects(item, file) : undefined) ??
         parseKeyValue(item, file, line),
-    );
+    ).flat();
   if (!(tree instanceof DocumentMap))
     throw invalidInputError(
       `${file}:${line}: expected a list of key-value pairs, a map, NAME=value lines or CSV with the titles key,value`,
       'unknownFileFormat',
     );
+  if (tree.get('sops') instanceof DocumentMap) throw encryptedBySopsError(`${file}:${tree.line}`);
   const keys = tree.get('keys');
-  if (isDocumentList(keys)) return keys.map((item) => parseKeyValue(item, file, line));
+  if (isDocumentList(keys)) {
+    tree.refuseUnknownFields([...exportHeaderFields, 'keys', 'end'], 'a file with a list of keys', file);
+    return mapReportingAll(keys, (item) => parseKeyValue(item, file, line, isExportHeader(tree)));
+  }
   const known = parseEtcdctlOutput(tree, file) ?? parseKubernetesObjects(tree, file);
   if (known !== undefined) return known;
   return isKeyValueRecord(tree, file, alone)
-    ? [parseKeyValue(tree, file, line)]
-    : tree.all.map((field) => parseMapKeyValue(field, file));
+    ? [parseKeyValue(tree, file, line, inExport)]
+    : mapReportingAll(tree.all, (field) => parseMapKeyValue(field, file));
 }

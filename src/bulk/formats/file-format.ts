@@ -8,12 +8,17 @@ import { isDotenvLine } from './env-file.ts';
 import type { InputLine } from './input-text.ts';
 
 /** The `yaml` format also accepts JSON, since YAML is a superset of it. */
-export type KeyValueFileFormat = 'json' | 'yaml' | 'csv' | 'env';
+export const keyValueFileFormats = ['json', 'yaml', 'csv', 'properties', 'env', 'dotenv', 'docker-env'] as const;
+export type KeyValueFileFormat = (typeof keyValueFileFormats)[number];
 
-const byName: readonly (readonly [RegExp, KeyValueFileFormat])[] = [
+/** A dialect of `.env` files is never guessed. */
+type DetectedFormat = Exclude<KeyValueFileFormat, 'dotenv' | 'docker-env'>;
+
+const byName: readonly (readonly [RegExp, DetectedFormat])[] = [
   [/\.(json[cl5]?|ndjson)$/i, 'json'],
   [/\.ya?ml$/i, 'yaml'],
   [/\.[ct]sv$/i, 'csv'],
+  [/\.properties$/i, 'properties'],
   [/\.env$|^\.env\./i, 'env'],
 ];
 
@@ -50,6 +55,7 @@ export function detectKeyValueFileFormat(name: string, lines: readonly InputLine
     case 'json':
       return named;
     case 'csv':
+    case 'properties':
       return /^\{\s*("|$)/.test(text) ? 'json' : named;
     case 'env':
       return detectFormatFromLines(lines) ?? named;

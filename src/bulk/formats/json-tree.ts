@@ -3,6 +3,7 @@ import { quoteExcerpt, invalidInputError } from './input-text.ts';
 import { documentDepthMax, DocumentMap, type DocumentTree } from './document-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { JsonReader, type JsonBuilder } from '../../decode/json-reader.ts';
+import { InputErrors } from './input-errors.ts';
 
 /** The text breaks JSON's grammar, as opposed to a limit or a rule about its content. */
 export class JsonSyntaxError extends OperationError {}
@@ -19,17 +20,20 @@ export interface JsonTreeWithLine {
  * @throws OperationError
  */
 export function parseJsonTrees(text: string, file: string, line = 1): JsonTreeWithLine[] {
+  const errors = new InputErrors();
   const builder: JsonBuilder<DocumentTree, DocumentMap> = {
     depthMax: documentDepthMax,
     string: (value) => value,
     literal: (value) => (value === 'null' ? null : value),
     list: (items) => items,
     object: (at) => new DocumentMap(at),
-    addField: (to, field) => to.add(field, file),
+    addField: (to, field) => errors.attempt(() => to.add(field, file)),
     excerpt: quoteExcerpt,
     syntaxError: (cause, at) =>
       new JsonSyntaxError('invalidInput', `${file}:${at}: invalid JSON: ${cause}`, { reason: 'invalidJson' }),
     limitError: (cause, at) => invalidInputError(`${file}:${at}: ${cause}`),
   };
-  return new JsonReader(text, builder, line).all();
+  const values = new JsonReader(text, builder, line).all();
+  errors.throwIfAny();
+  return values;
 }

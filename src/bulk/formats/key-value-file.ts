@@ -8,7 +8,7 @@ import { formatIoError } from '../../base/text/io-error.ts';
 import { readCsvKeyValues, detectCsvLayout } from './csv-file.ts';
 import { readDotenvKeyValues } from './env-file.ts';
 import { readYamlExport } from './exported-yaml.ts';
-import { detectKeyValueFileFormat } from './file-format.ts';
+import { detectKeyValueFileFormat, type KeyValueFileFormat } from './file-format.ts';
 import {
   invalidInputError,
   isCommentLine,
@@ -20,19 +20,30 @@ import {
   yamlBytesMax,
 } from './input-text.ts';
 import { JsonSyntaxError, type JsonTreeWithLine, parseJsonTrees } from './json-tree.ts';
-import { isExportHeader, parseExportPrefix, type KeyValueFileContent } from './records.ts';
-import { type KeyValueWithLine, extractKeyValuesFromTree } from './extract-key-values.ts';
+import {
+  isExportHeader,
+  parseExportPrefix,
+  type KeyValueFileContent,
+  exportHeaderFields,
+  type PositionedKeyValue,
+} from './records.ts';
+import { extractKeyValuesFromTree, encryptedBySopsError } from './extract-key-values.ts';
 import { DocumentMap, type DocumentTree } from './document-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { mapReportingAll, readReportingAll, type InputErrors } from './input-errors.ts';
+import { readPropertiesKeyValues } from './properties-file.ts';
+import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 
 /** Lines read to detect the format. Spreadsheets may have some above the header. */
 const firstLinesMax = 10;
 /** Format detection stops after this many characters, once it has two lines. */
 const firstCharsMax = 1024 * 1024;
 
-export interface KeyValueFile extends KeyValueFileContent {
+export interface KeyValueFile extends Pick<KeyValueFileContent, 'prefix'> {
   readonly name: string;
   readonly bytes: number;
+  /** All key-value pairs, in file order. @throws OperationError at the end, with all errors of the file */
+  read(): AsyncGenerator<PositionedKeyValue, void>;
   close(): void;
 }
 
@@ -52,23 +63,29 @@ const isHeader = (o: DocumentMap): boolean =>
 function readJsonSequence(
   name: string,
   first: JsonTreeWithLine,
-  values: () => AsyncIterable<PositionedJsonValue> | Iterable<PositionedJsonValue>,
+  values: (errors: InputErrors) => AsyncIterable<PositionedJsonValue> | Iterable<PositionedJsonValue>,
 ): KeyValueFileContent {
   return {
     prefix:
       first.tree instanceof DocumentMap && isHeader(first.tree)
         ? parseExportPrefix(first.tree, `${name}:${first.line}`)
         : undefined,
-    async *read() {
+    async *read(errors) {
       let ended = true;
-      for await (const { tree, line, at } of values()) {
+      for await (const { tree, line, at } of values(errors)) {
         if (!(tree instanceof DocumentMap))
-          throw invalidInputError(`${name}:${line}: expected a JSON object`, 'notJsonObject');
-        if (isHeader(tree)) {
+          errors.add(invalidInputError(`${name}:${line}: expected a JSON object`, 'notJsonObject'));
+        else if (isHeader(tree)) {
           if (!ended) throw truncatedFileError(name);
+          errors.attempt(() => tree.refuseUnknownFields(exportHeaderFields, 'the header of an export', name));
           ended = false;
         } else if (tree.size === 1 && tree.get('end') === 'true') ended = true;
-        else for (const pair of extractKeyValuesFromTree(tree, name, { alone: false, line })) yield { ...pair, at };
+        else {
+          const pairs = errors.attempt(() =>
+            extractKeyValuesFromTree(tree, name, { alone: false, inExport: !ended, line }),
+          );
+          for (const pair of pairs ?? []) yield { ...pair, at };
+        }
       }
       if (!ended) throw truncatedFileError(name);
     },
@@ -85,11 +102,9 @@ function readDocuments(
   const exported = root instanceof DocumentMap && isExportHeader(root) ? root : undefined;
   if (exported !== undefined && exported.get('end') !== 'true') throw truncatedFileError(name);
   const prefix = exported && parseExportPrefix(exported, name);
-  const list: KeyValueWithLine[] = [];
   // Files with several documents often contain an empty one.
-  for (const tree of trees)
-    if (tree !== null || trees.length === 1)
-      for (const pair of extractKeyValuesFromTree(tree, name, { alone: true, line })) list.push(pair);
+  const documents = trees.filter((tree) => tree !== null || trees.length === 1);
+  const list = mapReportingAll(documents, (tree) => extractKeyValuesFromTree(tree, name, { alone: true, line })).flat();
   return {
     prefix,
     async *read() {
@@ -120,9 +135,9 @@ function readJsonLines(
   if (first === undefined || second === undefined || !first.text.trimStart().startsWith('{')) return undefined;
   const [head] = tryParseJson(() => parseJsonTrees(first.text, name, first.number)) ?? [];
   if (head === undefined || !second.text.trimStart().startsWith('{') || second.text.trim() === '{') return undefined;
-  return readJsonSequence(name, head, async function* () {
+  return readJsonSequence(name, head, async function* (errors) {
     for await (const { text, number, at } of readInputLines(fd, name))
-      for (const value of parseJsonTrees(text, name, number)) yield { ...value, at };
+      for (const value of errors.attempt(() => parseJsonTrees(text, name, number)) ?? []) yield { ...value, at };
   });
 }
 
@@ -167,33 +182,69 @@ async function firstLines(fd: number, name: string): Promise<InputLine[]> {
   return found;
 }
 
-async function readContent(fd: number, name: string): Promise<KeyValueFileContent> {
+async function readContent(fd: number, name: string, chosen?: KeyValueFileFormat): Promise<KeyValueFileContent> {
   const lines = await firstLines(fd, name);
   if (lines.length === 0) throw noKeysError(name);
-  switch (detectKeyValueFileFormat(name, lines)) {
+  const format = chosen ?? detectKeyValueFileFormat(name, lines);
+  const allLines = (): AsyncIterable<InputLine> => readInputLines(fd, name, 'blank too');
+  switch (format) {
     case 'json':
       return readJsonLines(fd, name, lines) ?? readJsonDocument(fd, name);
     case 'yaml':
       return yaml(fd, name, lines);
     case 'csv': {
       const shape = detectCsvLayout(name, lines);
-      return { prefix: undefined, read: () => readCsvKeyValues(readInputLines(fd, name, 'blank too'), name, shape) };
+      return { prefix: undefined, read: (errors) => readCsvKeyValues(allLines(), name, shape, errors) };
     }
+    case 'properties':
+      return {
+        prefix: undefined,
+        read: (errors) => refuseSops(readPropertiesKeyValues(allLines(), name, errors), name),
+      };
     case 'env':
-      return { prefix: undefined, read: () => readDotenvKeyValues(readInputLines(fd, name, 'blank too'), name) };
+    case 'dotenv':
+    case 'docker-env':
+      return {
+        prefix: undefined,
+        read: (errors) => refuseSops(readDotenvKeyValues(allLines(), name, format, errors), name),
+      };
+  }
+}
+
+/** In a format without nesting, sops stores its checksum as one more key. */
+async function* refuseSops(
+  pairs: AsyncIterable<PositionedKeyValue>,
+  name: string,
+): AsyncGenerator<PositionedKeyValue, void> {
+  const checksumKey = utf8Bytes('sops_mac');
+  for await (const pair of pairs) {
+    if (equalBytes(pair.entry.key, checksumKey)) throw encryptedBySopsError(`${name}:${pair.line}`);
+    yield pair;
   }
 }
 
 /**
  * @param name  a file, or `-` for standard input. With `content`, it is not opened, and only suggests the format
+ * @param format  by default, it is detected
  * @throws OperationError
  */
-export async function openKeyValueFile(name: string, content?: Uint8Array): Promise<KeyValueFile> {
+export async function openKeyValueFile(
+  name: string,
+  content?: Uint8Array,
+  format?: KeyValueFileFormat,
+): Promise<KeyValueFile> {
   const shown = name === '-' ? 'standard input' : name;
   let opened: number | undefined;
   try {
     const fd = (opened = openInputAsUtf8(name, content));
-    return { ...(await readContent(fd, shown)), name: shown, bytes: fstatSync(fd).size, close: () => closeSync(fd) };
+    const { prefix, read } = await readContent(fd, shown, format);
+    return {
+      prefix,
+      read: () => readReportingAll(read),
+      name: shown,
+      bytes: fstatSync(fd).size,
+      close: () => closeSync(fd),
+    };
   } catch (error) {
     if (opened !== undefined) closeSync(opened);
     if (error instanceof OperationError) throw error;

@@ -1,7 +1,9 @@
 /** Parses the key-value pairs of an exported or handwritten file. */
+import { isUtf8 } from 'node:buffer';
 import { exportFormatVersion } from '../export-records.ts';
 import { quoteExcerpt, invalidInputError } from './input-text.ts';
 import type { DocumentMap, DocumentTree } from './document-tree.ts';
+import type { InputErrors } from './input-errors.ts';
 
 /** A key-value pair in a file. */
 export interface FileKeyValue {
@@ -84,16 +86,25 @@ export const keyValueFieldNames: ReadonlySet<string> = new Set([
   ...['key', 'key_base64', 'value', 'value_base64', 'create_revision', 'mod_revision', 'version', 'lease', 'ttl'],
 ]);
 
+/** Decodes base64 that has its padding; undefined for anything else. */
+export const tryDecodePaddedBase64 = (text: DocumentTree | undefined): Uint8Array | undefined =>
+  typeof text === 'string' && text.length % 4 === 0 ? tryDecodeBase64(text) : undefined;
+
 /**
- * @throws OperationError for an unknown field, such as a misspelt `value`, and for lines of
- * `get -w jsonl`, whose keys are base64
+ * Whether a record comes from `get -w json`, which has the fields of an export, but keys and values in base64. The
+ * order of the fields tells them apart. If a tool has changed the order, the content decides.
  */
+export function isDumpRecord(o: DocumentMap): boolean {
+  const order = o.names.join();
+  if (order.startsWith('key,create_revision')) return true;
+  if (order.startsWith('key,value,create_revision,mod_revision,version') || !/_revision|version/.test(order))
+    return false;
+  const key = tryDecodePaddedBase64(o.get('key'));
+  return key !== undefined && isUtf8(key) && tryDecodePaddedBase64(o.get('value') ?? '') !== undefined;
+}
+
+/** @throws OperationError for an unknown field, such as a misspelt `value` */
 function checkFields({ names }: DocumentMap, where: string): void {
-  if (names[0] === 'key' && names[1] === 'create_revision')
-    throw invalidInputError(
-      `${where}: this is what \`get -w jsonl\` prints, with keys and values in base64: use \`export\``,
-      'jsonlDump',
-    );
   const other = names.find((name) => !keyValueFieldNames.has(name));
   if (other !== undefined)
     throw invalidInputError(
@@ -125,6 +136,8 @@ export function parseKeyValueRecord(o: DocumentMap, where: string): FileKeyValue
   return { key, value, lease: lease ?? 0n, ttlSeconds: ttl };
 }
 
+export const exportHeaderFields = ['export', 'prefix', 'prefix_base64', 'revision'];
+
 /** Whether the object is an export header. */
 export const isExportHeader = (o: DocumentMap): boolean => /^\d+$/.test(String(o.get('export'))) && o.has('revision');
 
@@ -146,8 +159,8 @@ export interface KeyValueFileContent {
   /** The exported prefix, if the file contains it. */
   readonly prefix: Uint8Array | undefined;
   /**
-   * All key-value pairs, in file order.
-   * @throws OperationError
+   * All valid key-value pairs, in file order. Invalid ones are recorded in `errors`.
+   * @throws OperationError if the rest of the file cannot be read
    */
-  read(): AsyncGenerator<PositionedKeyValue, void>;
+  read(errors: InputErrors): AsyncGenerator<PositionedKeyValue, void>;
 }

@@ -2,6 +2,7 @@
 import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, parseAllDocuments, type Scalar } from 'yaml';
 import { quoteExcerpt, invalidInputError, inputTextBytesMax } from './input-text.ts';
 import { documentDepthMax, DocumentMap, type DocumentTree } from './document-tree.ts';
+import { mapReportingAll } from './input-errors.ts';
 
 /** Per-value overhead, in addition to its content, when measuring a document with its aliases expanded. */
 const valueBytes = 64;
@@ -81,14 +82,14 @@ class YamlReader {
   }
 
   #collection(node: unknown, depth: number): DocumentTree {
-    if (isSeq(node)) return node.items.map((item) => this.#tree(item, depth, node.flow === true));
+    if (isSeq(node)) return mapReportingAll(node.items, (item) => this.#tree(item, depth, node.flow === true));
     if (!isMap(node)) return null;
     const fields = new DocumentMap(this.#lineOf(node));
     const inBrackets = node.flow === true;
-    for (const { key, value } of node.items) {
+    mapReportingAll(node.items, ({ key, value }) => {
       const name = this.#name(key, depth, inBrackets);
       fields.add({ name, value: this.#tree(value, depth, inBrackets), line: this.#lineOf(key) }, this.#file);
-    }
+    });
     return fields;
   }
 
@@ -137,14 +138,13 @@ export function parseYamlTrees(text: string, file: string, line = 1): DocumentTr
     prettyErrors: false,
   });
   const reader = new YamlReader(lines, file, line);
-  return [...docs].map((doc) => {
-    const [wrong] = doc.errors;
-    if (wrong !== undefined) {
+  return mapReportingAll([...docs], (doc) => {
+    mapReportingAll(doc.errors, (wrong) => {
       const at = line - 1 + lines.linePos(wrong.pos[0]).line;
       const [what = ''] =
         wrong.code === 'RESOURCE_EXHAUSTION' ? ['it is nested too deeply'] : wrong.message.split('\n');
       throw invalidInputError(`${file}:${at}: invalid YAML: ${what.slice(0, 200)}`, 'invalidYaml');
-    }
+    });
     return reader.document(doc.contents);
   });
 }

@@ -1,15 +1,12 @@
 import { resolve } from 'node:path';
-import {
-  type CliContext,
-  contextFlags,
-  type CliContextsConfig,
-  updateContextsFile,
-  readContexts,
-} from '../cli/contexts.ts';
+import { type CliContext, contextFlags, updateContextsFile, readContexts, requireContext } from '../cli/contexts.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { type CommandSpec, defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { writeStderr, writeStdout } from '../process/output.ts';
+import { writeStderr } from '../process/output.ts';
+import { announceOverrides, namedContext, resolveSettings } from '../cli/apply-context.ts';
+import type { Setting, Settings } from '../cli/connection-settings.ts';
+import { envVariableForFlag } from '../cli/environment.ts';
 
 /** Context names appear in prompts and are used as file names. */
 const contextNamePattern = /^[\p{L}\p{N}][\p{L}\p{N}_.@-]{0,63}$/u;
@@ -20,11 +17,34 @@ function parseContextName(inv: CommandInvocation): string {
   return name;
 }
 
-function requireContext(contexts: CliContextsConfig, name: string): CliContext {
-  const context = contexts.all.get(name);
-  if (context === undefined)
-    throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``, 'unknownContext');
-  return context;
+/** The connection settings in flags and variables, with secrets masked. Unlike `readEnvironment`, this never fails. */
+function givenSettings({ flags, program }: CommandInvocation): Settings {
+  const settings = new Map<string, Setting>();
+  for (const name of [...contextFlags, 'context', 'password', 'auth-jwt-token'] as const) {
+    const text = flags.given(name) ? flags.typed(name) : (program.env[envVariableForFlag(name)] ?? '');
+    const value =
+      name === 'password' || name === 'auth-jwt-token' ? '***' : name === 'user' ? text.replace(/:.*/s, ':***') : text;
+    if (text !== '') settings.set(name, { value, source: flags.source(name) ?? 'variable' });
+  }
+  return settings;
+}
+
+function describeSetting(name: string, { value, source }: Setting, context: CliContext | undefined): string {
+  const origins = { flag: 'the command line', variable: envVariableForFlag(name), context: `context ${context?.name}` };
+  return `  --${name}=${value} (from ${origins[source]})\n`;
+}
+
+/** Warns if variables will keep the next commands from using the current context as it is saved. */
+function warnOfVariables(inv: CommandInvocation): void {
+  const { env } = inv.program;
+  const given = givenSettings(inv);
+  const resolved = resolveSettings(given, undefined, env);
+  const named = namedContext(given, env);
+  if (named === undefined || named === resolved.context?.name) announceOverrides(resolved);
+  else if (!inv.flags.given('context'))
+    writeStderr(
+      `Warning: commands use context ${named}, because ${given.has('context') ? 'ETCDCTL_CONTEXT' : 'TSETCD_CONTEXT'} is set\n`,
+    );
 }
 
 async function forget(inv: CommandInvocation, name: string): Promise<void> {
@@ -107,6 +127,7 @@ const use: CommandSpec = {
       const current = inv.args.length === 0 ? undefined : requireContext(before, parseContextName(inv)).name;
       return { ...before, current };
     });
+    warnOfVariables(inv);
   },
 };
 
@@ -119,13 +140,21 @@ const list: CommandSpec = {
     { command: 'context list', about: 'all of them' },
     { command: "context list | grep '^\\*'", about: 'the current context' },
   ],
-  run(inv) {
+  async run(inv) {
     if (inv.args.length > 0) throw badArgsError('context list command accepts no arguments', 'unexpectedArguments');
     const { current, all } = readContexts(inv.program.env);
-    for (const { name, flags, protected: guarded } of all.values()) {
-      const where = flags.get('endpoints') ?? flags.get('discovery-srv') ?? '';
-      writeStdout(`${name === current ? '*' : ' '} ${name}\t${where}${guarded ? '\tprotected' : ''}\n`);
-    }
+    const rows = [...all.values()].map(({ name, flags, protected: guarded }) => ({
+      name,
+      current: name === current,
+      protected: guarded,
+      flags: Object.fromEntries(flags),
+    }));
+    const lines = rows.map((row) => {
+      const where = row.flags['endpoints'] ?? row.flags['discovery-srv'] ?? '';
+      return `${row.current ? '*' : ' '} ${row.name}\t${where}${row.protected ? '\tprotected' : ''}\n`;
+    });
+    await inv.printResult(rows, lines.join(''));
+    if (rows.some((row) => row.current)) warnOfVariables(inv);
   },
 };
 
@@ -133,19 +162,38 @@ const show: CommandSpec = {
   name: 'show',
   args: '[name]',
   summary: 'Show the settings of a context',
-  about: ['Shows the flags of the named context, or of the current one.'],
+  about: [
+    'Prints the saved flags of the named context, or of the one that commands use.',
+    'The settings in effect, each with the flag, variable or context that it comes from, are part of the JSON output. Otherwise they go to standard error: on a terminal, or if any setting does not come from the context.',
+  ],
   examples: [
     { command: 'context show', about: 'the current context' },
     { command: 'context show prod', about: 'its flags, one per line' },
   ],
   complete: ['contexts'],
-  run(inv) {
-    const contexts = readContexts(inv.program.env);
-    const name = inv.args.length === 0 ? contexts.current : parseContextName(inv);
-    if (name === undefined) throw new CommandError(ExitCode.Error, 'no context is in use');
-    const context = requireContext(contexts, name);
-    const lines = [...context.flags].map(([flag, value]) => `--${flag}=${value}\n`);
-    writeStdout(`${lines.join('')}${context.protected ? '--protected\n' : ''}`);
+  async run(inv) {
+    const { env } = inv.program;
+    const given = givenSettings(inv);
+    const named = inv.args.length === 0 ? namedContext(given, env) : parseContextName(inv);
+    const { context, settings, isBypassed } = resolveSettings(given, named, env);
+    if (context !== undefined) {
+      const lines = [...context.flags].map(([flag, value]) => `--${flag}=${value}\n`);
+      await inv.printResult(
+        {
+          name: context.name,
+          protected: context.protected,
+          ignored: isBypassed,
+          flags: Object.fromEntries(context.flags),
+          settings: Object.fromEntries(settings),
+        },
+        `${lines.join('')}${context.protected ? '--protected\n' : ''}`,
+      );
+    }
+    if (!inv.printsJson && settings.size > 0 && (inv.showsHints || given.size > 0))
+      writeStderr(
+        `Settings in effect:\n${[...settings].map(([name, setting]) => describeSetting(name, setting, context)).join('')}`,
+      );
+    if (context === undefined) throw new CommandError(ExitCode.Error, 'no context is in use');
   },
 };
 

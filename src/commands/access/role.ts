@@ -1,6 +1,6 @@
-import { Permission_Type as PermissionType } from '../../api/gen/authpb.ts';
+import { Permission_Type as PermissionType, type Permission } from '../../api/gen/authpb.ts';
 import { Auth } from '../../api/gen/methods.ts';
-import { isUnboundedRangeEnd, prefixEnd } from '../../base/bytes.ts';
+import { isUnboundedRangeEnd, prefixEnd, equalBytes } from '../../base/bytes.ts';
 import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
@@ -8,6 +8,8 @@ import { responseWithMessage } from '../printers/response-kinds.ts';
 import { type CommandSpec, type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
+import { writeStderr } from '../process/output.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
 
 const types: Readonly<Record<string, PermissionType>> = {
   READ: PermissionType.READ,
@@ -123,6 +125,19 @@ const list: CommandSpec = {
   },
 };
 
+/**
+ * Whether the role still has access to a range that the granted permission does not give. If two ranges begin at the
+ * same key, a member adds a permission instead of replacing it (etcd-io/etcd#21845).
+ */
+async function hasOtherAccess(inv: CommandInvocation, role: string, granted: Permission): Promise<boolean> {
+  if (granted.permType === types['READWRITE']) return false;
+  const { perm } = await inv.call(Auth.roleGet, { role });
+  return perm.some(
+    ({ key, rangeEnd, permType }) =>
+      equalBytes(key, granted.key) && equalBytes(rangeEnd, granted.rangeEnd) && permType !== granted.permType,
+  );
+}
+
 const grant = defineCommand({
   name: 'grant-permission',
   args: '<role> <read|write|readwrite> <key> [endkey]',
@@ -143,7 +158,17 @@ const grant = defineCommand({
     const range = permissionRange(inv.flags, key, end);
     if (!(await confirmAction(inv, `let role ${role} ${type.toLowerCase()} ${formatPermissionRange(key, range)}`)))
       return;
-    const response = await inv.call(Auth.roleGrantPermission, { name: role, perm: { permType, ...range } });
+    const request = { name: role, perm: { permType, ...range } };
+    let response = await inv.call(Auth.roleGrantPermission, request);
+    if (inv.isTsetcd && (await hasOtherAccess(inv, role, request.perm))) {
+      await inv.call(Auth.roleRevokePermission, { role, ...range });
+      response = await inv.call(Auth.roleGrantPermission, request).catch((error: unknown) => {
+        writeStderr(
+          `The old permission was revoked, so role ${role} may now have none for these keys: run the command again.\n`,
+        );
+        throw error;
+      });
+    }
     inv.print('authChange', responseWithMessage(`Role ${role} updated`, response, 'AuthRoleGrantPermissionResponse'));
   },
 });

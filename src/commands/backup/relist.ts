@@ -39,6 +39,7 @@ export const backupRelistCommand = defineCommand({
             `${name} is not in ${storage.name}, or already has a manifest`,
             '`backup list` shows the available backups',
           );
+      const relisted: object[] = [];
       let failed = 0;
       // Rebuild the oldest manifest first, since a later backup's manifest refers to the backups before it.
       for (const name of (named.length > 0 ? named : lone).sort())
@@ -49,7 +50,8 @@ export const backupRelistCommand = defineCommand({
             check: (backup, tracer) => backups.verifyBackupContent({ offline, tool }, backup, tracer),
           });
           quiet();
-          writeStdout(`${manifest.name}: listed again, revision ${manifest.revision}\n`);
+          relisted.push({ name: manifest.name, revision: manifest.revision });
+          if (!inv.printsJson) writeStdout(`${manifest.name}: listed again, revision ${manifest.revision}\n`);
         } catch (error) {
           quiet();
           writeStderr(`${name}: ${backups.describeStorageError(error)}\n`);
@@ -62,6 +64,7 @@ export const backupRelistCommand = defineCommand({
       ))
         writeStderr(`${text}\n`);
       if (lone.length === 0) writeStderr('every backup has a manifest\n');
+      await inv.printResult({ relisted, failed }, '');
       return failed === 0 ? 0 : ExitCode.Error;
     }),
 });

@@ -8,7 +8,7 @@ import { isTimeoutOrUnavailable } from '../../bulk/txn-splitter.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { protectedContextForEndpoints, protectedContextForFlags, readContexts } from './contexts.ts';
 import type { CommandInvocation } from './invocation.ts';
-import { writeStderr, stdin, writeStdout } from '../process/output.ts';
+import { writeStderr, stdin } from '../process/output.ts';
 import type { FlagSpec, FlagsOf } from './spec.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 
@@ -102,32 +102,35 @@ export async function requiredConfirmationPrompt(
 
 /**
  * Handles `--dry-run` and the confirmation prompt. Calls `preview` only if its result will be shown.
- * @returns true if the command should make the change; false for a dry run, or if the user declines
+ * @returns true if the command should make the change; false for a dry run
+ * @throws CommandError if the user declines
  */
 export async function confirmWithPreview(
   inv: CommandInvocation<ConfirmationFlags>,
-  preview: () => Promise<ActionPreview>,
+  preview: () => Promise<ActionPreview & { readonly counts?: object }>,
   about: ConfirmationOptions = {},
 ): Promise<boolean> {
   const dryRun = inv.flags.bool('dry-run');
   const question = dryRun ? undefined : await requiredConfirmationPrompt(inv, about);
   if (!dryRun && question === undefined) return true;
-  const { action, items = [], more = 0 } = await preview();
+  const { action, items = [], more = 0, counts } = await preview();
   const list = `${items.map((i) => `  ${i}\n`).join('')}${more > 0 ? `  … and ${more} more\n` : ''}`;
   if (question === undefined) {
-    writeStdout(`would ${action}\n${list}`);
+    await inv.printResult({ dryRun: true, action, ...counts, items, more }, `would ${action}\n${list}`);
     return false;
   }
   writeStderr(`This will ${action}${list === '' ? '.' : ':'}\n${list}`);
-  return promptYesNo(question);
+  await requireYes(question);
+  return true;
 }
 
 /** `confirmWithPreview` for a command whose arguments already describe the change. */
 export const confirmAction = (inv: CommandInvocation<ConfirmationFlags>, action: string): Promise<boolean> =>
   confirmWithPreview(inv, () => Promise.resolve({ action }));
 
-/** Prompts on the terminal; resolves with true only for an explicit yes. Connections are kept alive while waiting. */
-export async function promptYesNo(question: string): Promise<boolean> {
+/** Prompts on the terminal. Connections are kept alive while waiting. @throws CommandError unless the answer is yes */
+export async function requireYes(question: string): Promise<void> {
   writeStderr(`${question} [y/N] `);
-  return /^y(es)?$/i.test((await stdin.nextLine())?.trim() ?? '');
+  if (!/^y(es)?$/i.test((await stdin.nextLine())?.trim() ?? ''))
+    throw new CommandError(ExitCode.Error, 'nothing was done: the change was not confirmed', { reason: 'declined' });
 }

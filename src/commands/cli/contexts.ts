@@ -9,9 +9,7 @@ import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
-import { FlagError } from './flag-errors.ts';
 import { ParsedFlags } from './flags.ts';
-import type { FlagSpec, AnyFlags } from './command-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { isDeletePendingError, permissionBits } from '../../host/platform/file-system.ts';
 import { userDirectory } from '../../host/platform/paths.ts';
@@ -230,66 +228,12 @@ function writeContexts(env: NodeJS.ProcessEnv, { current, all }: CliContextsConf
   }
 }
 
-/** Flags that select the cluster. */
-const clusterSelectionFlags = ['endpoints', 'discovery-srv'] as const;
-/**
- * Flags that identify the user. They must all come from one source, so that a password is not sent
- * to another cluster or for another user.
- */
-const loginFlags = ['user', 'password', 'password-file', 'password-command', 'auth-jwt-token', 'cert', 'key'] as const;
-
-/** Parses the context's settings like a command line. @throws CommandError */
-function parseContextFlags(context: CliContext, globals: readonly FlagSpec[]): ParsedFlags {
-  const settings = new ParsedFlags(globals);
-  for (const [name, value] of context.flags) {
-    const spec = settings.specs.get(name);
-    try {
-      if (spec !== undefined) settings.set(spec, value);
-    } catch (error) {
-      if (!(error instanceof FlagError)) throw error;
-      throw badArgsError(`context ${context.name}: ${error.message}`);
-    }
-  }
-  return settings;
-}
-
-/**
- * Fills in missing flags from the context that `--context` or `TSETCD_CONTEXT` names, or else from the current context.
- * The current context is skipped if the command line names a cluster, so that the context's password is not sent to
- * another cluster.
- * @throws CommandError
- */
-export function applyContextToFlags(
-  flags: ParsedFlags<AnyFlags>,
-  globals: readonly FlagSpec[],
-  env: NodeJS.ProcessEnv,
-  say: (line: string) => void,
-): void {
-  const wanted = flags.given('context') ? flags.string('context') : (env['TSETCD_CONTEXT'] ?? '');
-  const selectsCluster = clusterSelectionFlags.some((name) => flags.given(name));
-  if (wanted === '' && selectsCluster) return;
-  const { current, all } = readContexts(env);
-  const name = wanted === '' ? current : wanted;
-  if (name === undefined) return;
-  const context = all.get(name);
+/** @throws CommandError if there is no such context */
+export function requireContext(contexts: CliContextsConfig, name: string): CliContext {
+  const context = contexts.all.get(name);
   if (context === undefined)
     throw badArgsError(`there is no context ${JSON.stringify(name)}: see \`tsetcd context list\``, 'unknownContext');
-  const settings: ParsedFlags<AnyFlags> = parseContextFlags(context, globals);
-  const replaced = [...context.flags.keys()].filter(
-    (flag) => flags.given(flag) && flags.typed(flag) !== settings.typed(flag),
-  );
-  if (replaced.length > 0)
-    say(
-      `context ${name}: flags or environment variables override its saved ${replaced.map((flag) => `--${flag}`).join(', ')}\n`,
-    );
-  const ownLogin = loginFlags.some((flag) => flags.given(flag));
-  for (const flag of context.flags.keys()) {
-    const beside =
-      (selectsCluster && clusterSelectionFlags.some((f) => f === flag)) ||
-      (ownLogin && loginFlags.some((f) => f === flag));
-    if (!beside && !flags.given(flag)) flags.take(flag, settings);
-  }
-  flags.context = { name, protected: context.protected, keepsLogin: !selectsCluster && !ownLogin, env };
+  return context;
 }
 
 /** Normalizes an endpoint for comparison: lowercase, without an HTTP scheme or trailing slashes. */

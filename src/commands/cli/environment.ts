@@ -43,7 +43,7 @@ export function applyEnvironmentToFlags(
     // An empty variable counts as unset, except in the flag-and-variable conflict check above.
     if (value === '') continue;
     try {
-      flags.set(spec, value);
+      flags.set(spec, value, 'variable');
     } catch (error) {
       if (!(error instanceof FlagError)) throw error;
       // Ignore invalid values, as etcdctl does.

@@ -27,6 +27,9 @@ const hintsByReason: Readonly<Record<string, string>> = {
   emptyKey: 'a key needs at least one byte; for all keys use --prefix or --from-key with ""',
 };
 
+/** The groups of commands that need the root role rather than a permission for keys. */
+const administrativeGroups = ['Cluster maintenance commands', 'Authentication commands'];
+
 /** The messages of an error and its causes, outermost first. */
 function formatCauseChain(error: unknown): string {
   const texts: string[] = [];
@@ -42,6 +45,11 @@ export function explainError(error: OperationError, inv: CommandInvocation): str
   if (exitCodeFor(error) === ExitCode.BadArgs)
     return usageHint(error.message, { command: inv.path.spec.name, args: inv.args });
   if (!(cause instanceof RpcError)) return undefined;
+  if (
+    etcdErrorName(cause.status) === 'permissionDenied' &&
+    administrativeGroups.includes((inv.path.parents[1] ?? inv.path.spec).group ?? '')
+  )
+    return 'this command needs a user with the root role: see `user get NAME`';
   const reason = hintsByReason[etcdErrorName(cause.status)];
   if (reason !== undefined) return reason;
   const endpoints = inv.flags.has('endpoints') ? inv.flags.strings('endpoints') : [];

@@ -13,6 +13,7 @@ import type { FlagSpec, FlagType, FlagName } from './command-tree.ts';
 import { FlagError, HelpRequested } from './flag-errors.ts';
 import { FlagParser } from './flag-parser.ts';
 import type { GlobalFlags } from './globals.ts';
+import type { Setting, Settings, SettingSource } from './connection-settings.ts';
 
 type Value = boolean | string | readonly string[] | bigint | number;
 
@@ -79,12 +80,13 @@ export class ParsedFlags<out Flags = GlobalFlags> {
   declare readonly declared: Flags;
   readonly specs: ReadonlyMap<string, FlagSpec>;
   readonly #values = new Map<string, Value>();
-  readonly #changed = new Set<string>();
-  readonly #typed = new Map<string, string>();
+  readonly #given = new Map<string, Setting>();
   /** Positional arguments. */
   readonly args: string[] = [];
   /** The number of arguments before `--`; -1 without it. */
   argsBeforeDash = -1;
+  /** For each flag on the command line, the number of arguments before it. */
+  readonly argsBeforeFlag = new Map<FlagSpec, number>();
   /** After a `FlagError`, the position of the invalid flag in `argv`. */
   lastWordIndex = -1;
   /** The context (a saved set of connection flags) that supplied some of the values, if any. */
@@ -101,7 +103,10 @@ export class ParsedFlags<out Flags = GlobalFlags> {
 
   /** @throws FlagError, HelpRequested */
   parse(argv: readonly string[]): void {
-    const parser = new FlagParser(argv, this.specs, (spec, text) => this.set(spec, text));
+    const parser = new FlagParser(argv, this.specs, (spec, text) => {
+      this.set(spec, text);
+      this.argsBeforeFlag.set(spec, this.args.length);
+    });
     try {
       const afterDash = parser.parse((arg) => this.args.push(arg));
       if (afterDash !== undefined) {
@@ -115,7 +120,7 @@ export class ParsedFlags<out Flags = GlobalFlags> {
   }
 
   /** Parses and sets a flag's value. @throws FlagError */
-  set(spec: FlagSpec, text: string): void {
+  set(spec: FlagSpec, text: string, source: SettingSource = 'flag'): void {
     let value: Value;
     try {
       value = parseValue(spec.type, text);
@@ -125,19 +130,28 @@ export class ParsedFlags<out Flags = GlobalFlags> {
       throw new FlagError(`invalid argument ${quote(text)} for ${quote(name)} flag: ${error.message}`);
     }
     // Repeating a list flag appends to the list.
-    if (spec.type === 'strings' && this.#changed.has(spec.name))
+    if (spec.type === 'strings' && this.#given.has(spec.name))
       value = [...(this.#get(spec.name) as string[]), ...(value as string[])];
     this.#values.set(spec.name, value);
-    this.#changed.add(spec.name);
-    this.#typed.set(spec.name, spec.type === 'strings' ? (value as string[]).join(',') : text);
+    this.#given.set(spec.name, { value: spec.type === 'strings' ? (value as string[]).join(',') : text, source });
   }
 
-  /** Copies a flag's value from another set, if it was given there. */
-  take(name: string, from: ParsedFlags<object>): void {
-    const value = from.#values.get(name);
-    if (!from.#changed.has(name) || value === undefined) return;
-    this.#values.set(name, value);
-    this.#changed.add(name);
+  /** The values and sources of the given flags among `specs`. */
+  settings(specs: readonly FlagSpec[]): Settings {
+    return new Map([...this.#given].filter(([name]) => specs.some((spec) => spec.name === name)));
+  }
+
+  /** Sets the flags that are not given yet. @throws FlagError */
+  fillIn(settings: Settings): void {
+    for (const [name, { value, source }] of settings) {
+      const spec = this.specs.get(name);
+      if (spec !== undefined && !this.#given.has(name)) this.set(spec, value, source);
+    }
+  }
+
+  /** Where a flag's value came from; undefined for a default. */
+  source<F>(this: ParsedFlags<F>, name: FlagName<F>): SettingSource | undefined {
+    return this.#given.get(name)?.source;
   }
 
   has(name: string): boolean {
@@ -146,12 +160,12 @@ export class ParsedFlags<out Flags = GlobalFlags> {
 
   /** Whether the flag was given on the command line or by its variable. */
   given<F>(this: ParsedFlags<F>, name: FlagName<F>): boolean {
-    return this.#changed.has(name);
+    return this.#given.has(name);
   }
 
   /** The value as it was typed. */
   typed<F>(this: ParsedFlags<F>, name: FlagName<F>): string {
-    return this.#typed.get(name) ?? '';
+    return this.#given.get(name)?.value ?? '';
   }
 
   #get(name: string): Value {

@@ -111,13 +111,15 @@ export function formatFlagsHelp(flags: readonly FlagSpec[]): string {
 export function formatExitCodesHelp(): string {
   const rows: readonly (readonly [string, string])[] = [
     ['0', 'success'],
-    ['1', 'a server error, a timeout, an unhealthy endpoint, or an unknown flag'],
+    ['1', 'a server error, a timeout, an unhealthy endpoint, an unknown command or flag, or a refused change'],
     ['2', 'connection failure: no endpoints, a failed login, or an error in lease timetolive or keep-alive'],
-    ['3', 'invalid input: a txn or watch line, or a check on a prefix that is in use'],
+    ['3', 'invalid input: a file, a value, a txn or watch line, or a check on a prefix that is in use'],
     ['4', 'a value or output format that is not supported'],
     ['5', 'interrupted: the server canceled a watch, or a snapshot could not be saved'],
+    ['6', 'a file could not be read or written'],
     ['128', 'invalid arguments, or unusable certificate files'],
     ['130, 143', 'terminated by SIGINT or SIGTERM'],
+    ['141', 'the program that was reading the output has exited'],
     ['N', 'the exit status of the command that `lock` ran'],
   ];
   return `Exit codes:\n${rows.map(([code, text]) => `  ${code.padEnd(9)} ${text}\n`).join('')}`;

@@ -8,19 +8,22 @@ import type { MessageInit } from '../../api/proto-io.ts';
 import { Client } from '../../client/client.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { ResponseKind, ResponsesByKind } from '../printers/response-kinds.ts';
-import type { Printer } from '../printers/printer.ts';
+import { type Printer, makePrinter } from '../printers/printer.ts';
 import { applyEnvironmentToFlags, envVariableForFlag } from './environment.ts';
 import { clientOptionsFromFlags } from './client-options.ts';
-import { applyContextToFlags } from './contexts.ts';
+import { applyContextToFlags } from './apply-context.ts';
+import { contextFlags } from './contexts.ts';
 import { choosePrinter } from './output-flags.ts';
 import { rpcErrorToCommandError } from './rpc-failure.ts';
 import type { ParsedFlags } from './flags.ts';
 import { badArgsError } from '../process/exit.ts';
-import { writeStderr } from '../process/output.ts';
+import { writeStderr, writeStdout } from '../process/output.ts';
 import { printWithPager, resolvePagerCommand } from '../process/pager.ts';
 import type { FlagSpec, CommandNode, CommandNodePath, AnyFlags } from './command-tree.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import type { GlobalFlags } from './globals.ts';
+import type { PrintOptions } from '../printers/print-options.ts';
+import { loginSettings, mergeConnectionSettings } from './connection-settings.ts';
 
 export interface CliProgram {
   /** The name by which the program was called: `tsetcd` or `etcdctl`. */
@@ -34,25 +37,11 @@ export interface CliProgram {
   readonly shell?: { readonly client: Client; readonly flags: ParsedFlags };
 }
 
-/**
- * Global flags that make a command in `tsetcd shell` open its own connection. Flags in one row form a group: if a
- * command gives one of them, the others are not inherited from the shell.
- */
-const connectionFlags: readonly (readonly string[])[] = [
-  ['endpoints', 'discovery-srv', 'discovery-srv-name', 'insecure-discovery'],
-  ['user', 'password', 'password-file', 'password-command', 'auth-jwt-token'],
-  ['cert', 'key'],
-  ['cacert'],
-  ['insecure-skip-tls-verify'],
-  ['insecure-transport'],
-  ['dial-timeout'],
-  ['keepalive-time'],
-  ['keepalive-timeout'],
-  ['max-recv-bytes'],
-  ['max-request-bytes'],
-  ['namespace'],
-  ['context'],
-];
+/** Whether the program was called by the name of one of etcd's programs, which it must then imitate. */
+export const isEtcdToolName = (name: string): boolean => name === 'etcdctl' || name === 'etcdutl' || name === 'etcd';
+
+/** Global flags that make a command in `tsetcd shell` open its own connection. */
+const connectionFlags = [...contextFlags, ...loginSettings].filter((name) => name !== 'command-timeout');
 
 /** `Flags` are the flags that may be read besides the global ones; see `FlagsOf`. */
 export class CommandInvocation<Flags = object> {
@@ -105,7 +94,7 @@ export class CommandInvocation<Flags = object> {
     const shell = this.#shell;
     if (shell === undefined) {
       applyEnvironmentToFlags(this.#flags, inherited, env, writeStderr);
-      this.#applyContext();
+      if (this.#flags.has('context')) applyContextToFlags(this.#flags, this.program.globals, env);
     } else {
       // Read only the variables for the parent commands' flags. The shell has already read those for the global flags,
       // and reported any problems.
@@ -133,22 +122,11 @@ export class CommandInvocation<Flags = object> {
     return this.#own.includes('context') ? undefined : this.program.shell;
   }
 
-  #applyContext(): void {
-    if (!this.#flags.has('context')) return;
-    // Warn when flags or variables override a context's settings. If the context was selected by name, always warn. If
-    // it is just the default context, warn only on a terminal, since many scripts are unaware of contexts.
-    const named = this.#flags.given('context') || (this.program.env['TSETCD_CONTEXT'] ?? '') !== '';
-    applyContextToFlags(this.#flags, this.program.globals, this.program.env, (line) => {
-      if (named || process.stderr.isTTY === true) writeStderr(line);
-    });
-  }
-
   /** Inherits the global flags of `tsetcd shell`, except those that this command sets itself. */
   #inherit(from: ParsedFlags): void {
-    for (const { name } of this.program.globals) {
-      const together = connectionFlags.find((row) => row.includes(name)) ?? [name];
-      if (!this.#own.some((given) => together.includes(given))) this.#flags.take(name, from);
-    }
+    const given = this.#flags.settings(this.program.globals);
+    const saved = from.settings(this.program.globals);
+    this.#flags.fillIn(mergeConnectionSettings({ given, saved, isDefault: false }).settings);
     if (!this.#own.includes('endpoints')) this.#flags.context = from.context;
   }
 
@@ -184,7 +162,7 @@ export class CommandInvocation<Flags = object> {
     if (this.#client === undefined) {
       this.readEnvironment();
       const shell = this.#shell;
-      if (shell !== undefined && !connectionFlags.flat().some((name) => this.#own.includes(name))) {
+      if (shell !== undefined && !connectionFlags.some((name) => this.#own.includes(name))) {
         await this.printer();
         return (this.#client = shell.client);
       }
@@ -213,16 +191,19 @@ export class CommandInvocation<Flags = object> {
   /** @throws CommandError for an unknown format */
   async printer(): Promise<Printer> {
     this.readEnvironment();
+    this.#printer ??= await choosePrinter(this.#flags, this.#printOptions());
+    return this.#printer;
+  }
+
+  #printOptions(): PrintOptions {
     const flags = this.#flags;
-    const options = {
+    return {
       hex: flags.bool('hex'),
       valueOnly: flags.bool('print-value-only'),
       utf8: flags.bool('utf8'),
       columns: this.isTsetcd ? process.stdout.columns : undefined,
       page: (text: string) => this.page(text),
     };
-    this.#printer ??= await choosePrinter(flags, options);
-    return this.#printer;
   }
 
   /** Prints a possibly long text; on a terminal, through the pager. */
@@ -245,6 +226,18 @@ export class CommandInvocation<Flags = object> {
   print<K extends ResponseKind>(kind: K, value: ResponsesByKind[K]): void {
     if (this.#printer === undefined) throw new TypeError('no printer yet');
     this.#printer.print(kind, value);
+  }
+
+  /** Whether `--write-out` asks for JSON, or for a format that is derived from it. */
+  get printsJson(): boolean {
+    return /^(jsonl?$|yaml$|(jsonpath|template|go-template)=)/.test(this.#flags.string('write-out'));
+  }
+
+  /** Prints the result of one of tsetcd's own commands: `result` if `printsJson`, otherwise `text`. */
+  async printResult(result: object, text: string): Promise<void> {
+    if (!this.printsJson) return writeStdout(text);
+    const printer = this.#printer ?? (await makePrinter(this.#flags.string('write-out'), this.#printOptions(), true));
+    printer.print('document', JSON.stringify(result));
   }
 
   /** Closes the command's own connection, but not one shared with `tsetcd shell`. */

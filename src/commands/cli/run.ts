@@ -2,39 +2,17 @@
  * Runs one command line: finds the command, parses its flags, and runs it. Reports errors like
  * etcd's tools.
  */
-import { isatty } from 'node:tty';
-import { ExitCode, exitCodeFor } from '../process/exit.ts';
-import { editDistance } from '../../base/text/edit-distance.ts';
-import { findCommand, flagsForCommand, suggestCommandNames, UnknownCommand } from './find-command.ts';
-import { FlagError, HelpRequested, UnknownFlagError } from './flag-errors.ts';
+import { ExitCode, exitCodeFor, CommandError } from '../process/exit.ts';
+import { findCommand, flagsForCommand, UnknownCommand } from './find-command.ts';
+import { FlagError, HelpRequested } from './flag-errors.ts';
 import { ParsedFlags } from './flags.ts';
-import { CommandInvocation, type CliProgram } from './invocation.ts';
+import { CommandInvocation, type CliProgram, isEtcdToolName } from './invocation.ts';
 import { drainStdout, setControlEscaping, writeStderr, writeStdout } from '../process/output.ts';
 import { rpcErrorToCommandError } from './rpc-failure.ts';
-import { formatCommandPath, type CommandPath, type FlagSpec, type CommandSpec } from './spec.ts';
+import { formatCommandPath, type CommandPath, type CommandSpec } from './spec.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import type { AnyFlags } from './command-tree.ts';
-
-/** Command names from similar programs, mapped to the tsetcd equivalent. */
-const foreignCommandAliases: Readonly<Partial<Record<string, string>>> = {
-  ls: 'get PREFIX --prefix --keys-only',
-  list: 'get PREFIX --prefix --keys-only',
-  keys: 'get PREFIX --prefix --keys-only',
-  rm: 'del',
-  delete: 'del',
-  remove: 'del',
-  set: 'put',
-  status: 'endpoint status',
-  health: 'endpoint health',
-  restore: 'util snapshot restore',
-  serve: 'server',
-  start: 'server',
-  compact: 'compaction',
-  create: 'put',
-  info: 'endpoint status',
-  ttl: 'lease timetolive',
-  mirror: 'make-mirror',
-};
+import { formatIoError } from '../../base/text/io-error.ts';
 
 /** Runs one command line with a given tree of commands. */
 export async function runCommandTree(program: CliProgram, argv: readonly string[]): Promise<number> {
@@ -45,40 +23,58 @@ export async function runCommandTree(program: CliProgram, argv: readonly string[
     found = findCommand(root, argv, { program: name, globals: program.globals });
   } catch (error) {
     if (!(error instanceof UnknownCommand)) throw error;
-    reportUnknownCommand(program, error);
+    (await import('./report-misuse.ts')).reportUnknownCommand(program, argv, error);
     return ExitCode.Error;
   }
   const { path } = found;
   const flags = new ParsedFlags(flagsForCommand(path, program.globals, name));
-  const help = async (to: 'help' | 'usage'): Promise<string> =>
-    (await import('./help.ts')).formatCommandHelp(program, path, to);
-  const misuse = async (text: string): Promise<number> => {
-    writeStderr(`Error: ${text}\n`);
-    writeStderr(`${await help('usage')}\n`);
+  const mistake = parseCommandLine(path, flags, found.argv, name);
+  const [word] = flags.args;
+  // etcd's tools answer an unknown subcommand with help and status 0.
+  if (
+    path.spec.run === undefined &&
+    word !== undefined &&
+    !isEtcdToolName(name) &&
+    !(mistake instanceof HelpRequested) &&
+    word !== 'help'
+  ) {
+    (await import('./report-misuse.ts')).reportUnknownSubcommand({ program, ...found, flags }, word);
     return ExitCode.Error;
-  };
-  try {
-    if (path.spec.rawArgs === true) flags.args.push(...found.argv);
-    else flags.parse(found.argv);
-  } catch (error) {
-    if (error instanceof FlagError) {
-      const code = await misuse(error.message);
-      await hintAtFlagError(program, error, { ...found, flags });
-      return code;
-    }
-    if (!(error instanceof HelpRequested)) throw error;
-    writeStdout(await help('help'));
+  }
+  if (mistake instanceof FlagError) {
+    (await import('./report-misuse.ts')).reportFlagError({ program, ...found, flags }, mistake);
+    return ExitCode.Error;
+  }
+  if (mistake !== undefined || path.spec.run === undefined) {
+    writeStdout((await import('./help.ts')).formatCommandHelp(program, path, 'help'));
     return ExitCode.Success;
   }
-  if (path.spec.run === undefined) {
-    writeStdout(await help('help'));
-    const [typed] = flags.args;
-    if (typed !== undefined && path.parents.length > 0) suggest(program, suggestCommandNames(path.spec, typed));
-    return ExitCode.Success;
-  }
-  const wrong = describeArgumentError(path, flags, name);
-  if (wrong !== undefined) return misuse(wrong);
+  warnOfFlagsInChildCommand(path, flags);
   return invoke(new CommandInvocation(program, path, flags), path.spec.run);
+}
+
+/** Parses the words into `flags`. Returns what keeps the command from running, if anything. */
+function parseCommandLine(
+  path: CommandPath,
+  flags: ParsedFlags,
+  argv: readonly string[],
+  program: string,
+): FlagError | HelpRequested | undefined {
+  try {
+    if (path.spec.rawArgs === true) flags.args.push(...argv);
+    else flags.parse(argv);
+  } catch (error) {
+    if (error instanceof FlagError || error instanceof HelpRequested) return error;
+    throw error;
+  }
+  const wrong = describeArgumentError(path, flags, program);
+  return wrong === undefined ? undefined : new FlagError(wrong);
+}
+
+/** Gives a failed call or file operation its documented exit status. Other errors are returned unchanged. */
+function toCommandError(thrown: unknown): Error {
+  const isFileError = thrown instanceof Error && 'syscall' in thrown && 'path' in thrown;
+  return isFileError ? new CommandError(ExitCode.IO, formatIoError(thrown)) : rpcErrorToCommandError(thrown);
 }
 
 /** Runs a command, and turns its error into a message and an exit status. */
@@ -88,7 +84,7 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
     await drainStdout();
     return code;
   } catch (thrown) {
-    const error = rpcErrorToCommandError(thrown);
+    const error = toCommandError(thrown);
     if (!(error instanceof OperationError)) throw error;
     // Flush pending output before printing the error. Ignore a failure to flush: it is either the error that is about
     // to be printed, or a less important one.
@@ -103,47 +99,14 @@ async function invoke(inv: CommandInvocation, run: NonNullable<CommandSpec['run'
   }
 }
 
-function reportUnknownCommand(program: CliProgram, error: UnknownCommand): void {
-  const { name } = program;
-  const own = name === 'etcdctl' || name === 'etcdutl' ? undefined : foreignCommandAliases[error.word];
-  const names = own === undefined ? error.suggestions : [own];
-  const near = names.length === 0 ? '' : `\n\nDid you mean this?\n${names.map((s) => `\t${s}\n`).join('')}`;
-  writeStderr(`Error: ${error.message}${near}\nRun '${name} --help' for usage.\n`);
-  if (/:\d+,?$/.test(error.word)) printHint(program, 'separate endpoints with commas and no spaces: --endpoints=A,B');
-}
-
-async function hintAtFlagError(
-  program: CliProgram,
-  error: FlagError,
-  { path, argv, flags }: { readonly path: CommandPath; readonly argv: readonly string[]; readonly flags: ParsedFlags },
-): Promise<void> {
-  if (path.spec.args?.includes('-- command') === true && flags.args.length > 1 && !argv.includes('--'))
-    suggest(program, [
-      `${formatCommandPath(program.name, path)} ${flags.args[0]} -- ${flags.args.slice(1).join(' ')} …`,
-    ]);
-  const { usageHint } = await import('./usage-hints.ts');
-  const hint = usageHint(error.message, { command: path.spec.name, args: flags.args });
-  if (hint !== undefined) printHint(program, hint);
-  if (error instanceof UnknownFlagError && error.flag !== '')
-    suggest(
-      program,
-      similarNames([...flags.specs.values()], error.flag).map((flag) => `--${flag}`),
-    );
-}
-
-function similarNames(specs: readonly FlagSpec[], typed: string): string[] {
-  return specs
-    .filter((f) => f.hidden !== true && (editDistance(typed, f.name) <= 2 || f.name.startsWith(typed)))
-    .map((f) => f.name);
-}
-
-/** Prints a hint for a person. Scripts get only etcdctl's message. */
-function printHint({ name }: CliProgram, hint: string): void {
-  if (name !== 'etcdctl' && name !== 'etcdutl' && isatty(2)) writeStderr(`hint: ${hint}\n`);
-}
-
-function suggest(program: CliProgram, names: readonly string[]): void {
-  if (names.length > 0) printHint(program, `did you mean ${names.join(' or ')}?`);
+/** In `lock NAME migrate --timeout 30s up`, the flag was probably meant for `migrate`. etcdctl would reject it. */
+function warnOfFlagsInChildCommand({ spec }: CommandPath, flags: ParsedFlags): void {
+  if (spec.name !== 'lock' || flags.argsBeforeDash >= 0) return;
+  for (const [{ name, tsetcdOnly }, argsBefore] of flags.argsBeforeFlag)
+    if (tsetcdOnly === true && argsBefore > 1)
+      writeStderr(
+        `Warning: --${name} is read by lock, and not passed to ${flags.args[1]}; put -- between lock's flags and the command\n`,
+      );
 }
 
 function describeArgumentError(path: CommandPath, flags: ParsedFlags<AnyFlags>, program: string): string | undefined {

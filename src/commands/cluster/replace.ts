@@ -1,11 +1,12 @@
 import { confirmationFlags, confirmWithPreview } from '../cli/confirm.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { writeStdout } from '../process/output.ts';
+import { writeStdout, writeStderr } from '../process/output.ts';
 import { checkPeerUrls } from './peer-urls.ts';
 import { Replacement } from '../../ops/replace/replacement.ts';
 import { clusterAccess, createReporter } from './engine-access.ts';
 import { processClock } from '../../host/process-clock.ts';
+import { Cluster } from '../../api/gen/methods.ts';
 
 export const clusterReplaceCommand = defineCommand({
   name: 'replace',
@@ -49,10 +50,11 @@ export const clusterReplaceCommand = defineCommand({
     if (inv.args.length !== 1 || old === undefined || old === '')
       throw badArgsError('cluster replace needs one argument: the name or the ID of the old member');
     const { format } = await inv.printer();
-    if (format !== 'simple') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+    if (format !== 'simple' && !inv.printsJson)
+      throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const urls = checkPeerUrls(inv.flags.string('peer-urls').split(','));
     const { flags } = inv;
-    return new Replacement({
+    await new Replacement({
       cluster: clusterAccess(inv),
       clock: processClock,
       reporter: createReporter(inv),
@@ -65,7 +67,12 @@ export const clusterReplaceCommand = defineCommand({
       env: inv.program.env,
       confirm: (preview) => confirmWithPreview(inv, preview),
       login: () => ({ user: flags.string('user').replace(/:.*/s, ''), certificate: flags.string('cert') !== '' }),
-      print: writeStdout,
+      print: inv.printsJson ? writeStderr : writeStdout,
     }).run();
+    if (flags.bool('dry-run') || !inv.printsJson) return;
+    // With --for=0s, the new member may still be a learner.
+    const { members } = await inv.call(Cluster.memberList, { linearizable: true });
+    const done = members.some(({ name, isLearner }) => name === flags.string('name') && !isLearner);
+    await inv.printResult({ old, name: flags.string('name'), peerUrls: urls, done }, '');
   },
 });

@@ -9,11 +9,11 @@ import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/memb
 import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
 import { clientOptionsFromFlags, unresolvableEndpoint } from '../cli/client-options.ts';
-import { promptYesNo } from '../cli/confirm.ts';
+import { requireYes } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
-import { writeStdout } from '../process/output.ts';
+import { writeStdout, writeStderr } from '../process/output.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { reachableClientUrls, formatJoinCommand, otherSettingsHint, quoteShellWord } from '../../ops/start-commands.ts';
 import { listenForPeerConnection } from '../../ops/peer-listener.ts';
@@ -80,19 +80,22 @@ export const rescueCommand = defineCommand({
     if (walDir !== '' && args.length > 1)
       throw badArgsError('--wal-dir can only be used with a single data directory', 'walDirWithMultipleDataDirs');
     const { format } = await inv.printer();
-    if (format !== 'simple') throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
+    if (format !== 'simple' && !inv.printsJson)
+      throw new CommandError(ExitCode.BadFeature, `${format} not supported as output format`);
     const left = await readSurvivors(inv, walDir);
     const [newest] = left.found;
     if (newest === undefined) return 1;
     checkSameCluster(left.found);
     const doubts = await refuseLiveCluster(inv, newest, left.found);
-    writeStdout(formatRescueReport(left, newest, doubts));
+    const explain = inv.printsJson ? writeStderr : writeStdout;
+    const result = { dataDir: newest.dataDir, memberId: newest.memberId.toString(16) };
+    explain(formatRescueReport(left, newest, doubts));
     if (walDir !== '')
-      writeStdout(
+      explain(
         `  The log in ${walDir} is that of ${nameOf(newest, newest.memberId)}: check that ${newest.dataDir} is the same member's directory.\n`,
       );
     confirmAbandonedMembers(inv, doubts);
-    if (flags.bool('dry-run')) return 0;
+    if (flags.bool('dry-run')) return inv.printResult({ dryRun: true, ...result }, '');
     if (!flags.bool('yes')) {
       if (process.stdin.isTTY !== true || process.stderr.isTTY !== true)
         throw new CommandError(
@@ -100,8 +103,7 @@ export const rescueCommand = defineCommand({
           'nothing was done: there is no terminal to ask for confirmation; pass --yes to confirm',
           { reason: 'confirmationRequired' },
         );
-      if (!(await promptYesNo(`Force a new cluster with ${nameOf(newest, newest.memberId)} as its only member?`)))
-        return 0;
+      await requireYes(`Force a new cluster with ${nameOf(newest, newest.memberId)} as its only member?`);
       await checkAgain(inv, walDir, left.found, doubts);
     }
     const own = newest.members.find((m) => m.id === newest.memberId);
@@ -122,12 +124,12 @@ export const rescueCommand = defineCommand({
       join: clientUrls.length === 0 ? ['HOST'] : reachableClientUrls(clientUrls, peerUrls),
       how: { user: flags.string('user').replace(/:.*/s, ''), certificate: true },
     });
-    writeStdout(
+    explain(
       `\n${newest.dataDir} is ready; its previous state is saved in ${copy}${walDir === '' ? '' : ` and ${copy}.wal`}. Start its member with its usual flags.\n` +
         `Once it is serving, start each of the other members with an empty data directory; never start them with their old ones:\n\n` +
         `  ${join}\n\n${otherSettingsHint}\n`,
     );
-    return 0;
+    return inv.printResult({ ...result, copy, joinCommand: join }, '');
   },
 });
 

@@ -7,10 +7,14 @@ import { confirmWithPreview, type ConfirmationLevel, type ConfirmationFlags } fr
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { writeStderr, writeStdout } from '../process/output.ts';
+import { writeStderr } from '../process/output.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { RevisionGuardedWriter, listedKeysMax } from './guarded-writes.ts';
 import { KeyChangePlan } from './key-change-plan.ts';
+import { checkMaxDeletes, warnOfWholeKeySpace, type MaxDeletesFlags } from '../kv/change-bounds.ts';
+import { writeAtomically } from '../../bulk/atomic-writer.ts';
+import { KV } from '../../api/gen/methods.ts';
+import { isTimeoutOrUnavailable } from '../../bulk/txn-splitter.ts';
 
 /** Maximum number of keys that `--dry-run` lists. It is high because the list is the purpose of a dry run. */
 const dryRunKeysMax = 10_000;
@@ -29,6 +33,10 @@ const describeCounts = (counts: Readonly<Partial<Record<string, number>>>, verbs
   Object.entries(verbs)
     .flatMap(([sign, verb]) => (counts[sign] === undefined ? [] : [`${verb} ${counts[sign]}`]))
     .join(', ');
+
+/** Returns an object such as `{ created: 2, deleted: 1, changed: 0, moved: 0 }`. */
+const countsToJson = (counts: Readonly<Partial<Record<string, number>>>): object =>
+  Object.fromEntries(Object.entries(pastVerbs).map(([sign, verb]) => [verb, counts[sign] ?? 0]));
 
 /** Counts the keys that conflict with the plan, and keeps the names of the first few. */
 export class ConflictingKeys {
@@ -64,15 +72,23 @@ export class ConflictingKeys {
   }
 }
 
+interface PlanOptions {
+  readonly weight?: ConfirmationLevel;
+  /** Writes the plan as one revision. */
+  readonly atomic?: boolean;
+  /** Whether the plan was made for the empty prefix. */
+  readonly coversAllKeys?: boolean;
+}
+
 /**
  * Builds a plan from `changes`, shows it, asks for confirmation if necessary, and applies it.
  * @throws CommandError if keys conflict with the plan (nothing is written), or if keys were modified concurrently
  * (those are skipped)
  */
 export async function confirmAndApplyPlan(
-  inv: CommandInvocation<ConfirmationFlags>,
+  inv: CommandInvocation<ConfirmationFlags & MaxDeletesFlags>,
   changes: AsyncIterable<PlannedChange | KeyConflict>,
-  weight: ConfirmationLevel = 'usual',
+  { weight = 'usual', atomic = false, coversAllKeys = false }: PlanOptions = {},
 ): Promise<void> {
   const plan = new KeyChangePlan();
   const items: string[] = [];
@@ -91,29 +107,52 @@ export async function confirmAndApplyPlan(
       plan.add(change);
     }
     conflicts.refuse();
+    checkMaxDeletes(inv, (plan.counts['-'] ?? 0) + (plan.counts['>'] ?? 0));
   };
   try {
     const preview = async () => {
       await make();
       return {
         action: describeCounts(plan.counts, actionVerbs) || 'change nothing',
+        counts: countsToJson(plan.counts),
         items,
         more: total - items.length,
       };
     };
     if (!(await confirmWithPreview(inv, preview, { weight }))) return;
     if (!made) await make();
-    const writes = new RevisionGuardedWriter(inv);
-    try {
-      for (const batch of plan.batches()) await writes.write(batch);
-    } catch (error) {
-      if (Object.keys(writes.done).length > 0)
-        writeStdout(`${describeCounts(writes.done, pastVerbs)}, of ${pluralizeCount(total, 'key')}\n`);
-      throw error;
+    if (coversAllKeys && total > 0) {
+      const { header } = await inv.call(KV.range, { key: new Uint8Array(1), countOnly: true });
+      warnOfWholeKeySpace(inv, header?.revision ?? 0);
     }
-    writeStdout(`${describeCounts(writes.done, pastVerbs) || 'nothing to do'}\n`);
-    writes.reportSkippedKeys('meanwhile', 'command');
+    await (atomic && total > 0 ? writeAsOneRevision(inv, plan) : writeInBatches(inv, plan, total));
   } finally {
     plan.close();
   }
+}
+
+async function writeAsOneRevision(inv: CommandInvocation, plan: KeyChangePlan): Promise<void> {
+  const revision = await writeAtomically(inv, [...plan.batches()].flat()).catch((error: unknown) => {
+    if (isTimeoutOrUnavailable(error))
+      writeStderr('No response was received: either all keys were written, or none.\n');
+    throw error;
+  });
+  await inv.printResult({ ...countsToJson(plan.counts), revision }, `${describeCounts(plan.counts, pastVerbs)}\n`);
+}
+
+async function writeInBatches(inv: CommandInvocation, plan: KeyChangePlan, total: number): Promise<void> {
+  const writes = new RevisionGuardedWriter(inv);
+  const print = (suffix: string): Promise<void> =>
+    inv.printResult(
+      { ...countsToJson(writes.done), revision: writes.header?.revision },
+      `${describeCounts(writes.done, pastVerbs) || 'nothing to do'}${suffix}\n`,
+    );
+  try {
+    for (const batch of plan.batches()) await writes.write(batch);
+  } catch (error) {
+    if (Object.keys(writes.done).length > 0) await print(`, of ${pluralizeCount(total, 'key')}`);
+    throw error;
+  }
+  await print('');
+  writes.reportSkippedKeys('meanwhile', 'command');
 }

@@ -1,4 +1,4 @@
-import { readdirSync, statSync } from 'node:fs';
+import { readdirSync, statSync, createReadStream } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { asBuffer, compareBytes, equalBytes, hasPrefix } from '../../base/bytes.ts';
 import { type PlannedChange, planWrite } from '../../bulk/planned-change.ts';
@@ -14,6 +14,14 @@ import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { openKeyValueFile } from '../../bulk/formats/key-value-file.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { maxDeletesFlag } from '../kv/change-bounds.ts';
+import { inputFormatFlag, parseInputFormat } from './format-flag.ts';
+import { InputErrors } from '../../bulk/formats/input-errors.ts';
+import { invalidInputError, openInputAsUtf8 } from '../../bulk/formats/input-text.ts';
+import type { KeyValueFileFormat } from '../../bulk/formats/file-format.ts';
+import type { FileKeyValue } from '../../bulk/formats/records.ts';
+import { isCsvHeaderLine } from '../../bulk/formats/csv-file.ts';
+import { splitByteLines } from '../../base/text/lines.ts';
 
 /** The number of keys read at a time while planning the changes. Their values are held in memory. */
 const lookupBatchKeys = 100;
@@ -26,7 +34,7 @@ const fileExtensions = /\.(ya?ml|json|jsonl|ndjson|env)$/i;
  * Matches the files that are skipped when a directory is read, since such files often serve another purpose. They are
  * read only when named explicitly.
  */
-const explicitOnlyExtensions = /^\.env\.|\.(csv|tsv|properties)$/i;
+const explicitOnlyExtensions = /^\.env\.|\.(csv|tsv|properties|jsonc|json5)$/i;
 
 interface DesiredKeyValue {
   readonly key: Uint8Array;
@@ -59,46 +67,56 @@ function listInputFiles(name: string, wanted = fileExtensions, depth = 0): strin
   }
 }
 
+/** @throws OperationError */
+async function* readFile(name: string, format?: KeyValueFileFormat): AsyncGenerator<FileKeyValue & DesiredKeyValue> {
+  const file = await openKeyValueFile(name, undefined, format);
+  try {
+    for await (const { entry, line } of file.read()) yield { ...entry, location: `${file.name}:${line}` };
+  } finally {
+    file.close();
+  }
+}
+
 /**
  * All key-value pairs of the files, sorted by key.
- * @throws CommandError for a duplicate key or one with a lease
+ * @throws OperationError with the errors of all files, including keys with a lease or with two values
  */
-async function readDesiredKeyValues(names: readonly string[]): Promise<DesiredKeyValue[]> {
+async function readDesiredKeyValues(names: readonly string[], format?: KeyValueFileFormat): Promise<DesiredKeyValue[]> {
   const all: DesiredKeyValue[] = [];
+  const errors = new InputErrors();
   let bytes = 0;
-  for (const name of names) {
-    const file = await openKeyValueFile(name);
+  for (const name of names)
     try {
-      for await (const { entry, line } of file.read()) {
-        const location = `${file.name}:${line}`;
-        if (entry.lease !== 0n)
-          throw new CommandError(
-            ExitCode.InvalidInput,
-            `${location}: ${quoteIfUnprintable(entry.key)} has a lease: use \`import\` for such keys`,
+      for await (const { key, value, lease, location } of readFile(name, format)) {
+        if (lease !== 0n)
+          errors.add(
+            invalidInputError(`${location}: ${quoteIfUnprintable(key)} has a lease: use \`import\` for such keys`),
           );
-        bytes += entry.key.length + entry.value.length;
+        bytes += key.length + value.length;
         if (bytes > bytesMax)
           throw new CommandError(
             ExitCode.InvalidInput,
             `${location}: the keys and values exceed the total limit of ${bytesMax} bytes; use \`import\` for larger data`,
           );
-        all.push({ key: entry.key, value: entry.value, location });
+        all.push({ key, value, location });
       }
-    } finally {
-      file.close();
+    } catch (error) {
+      errors.add(error);
     }
-  }
-  all.sort((a, b) => compareBytes(a.key, b.key));
-  for (const [i, { key, location }] of all.entries()) {
-    const before = all[i - 1];
-    if (before !== undefined && equalBytes(before.key, key))
-      throw new CommandError(
-        ExitCode.InvalidInput,
-        `${location}: ${quoteIfUnprintable(key)} stands in ${before.location} already`,
-        { reason: 'duplicateKeyInInput' },
+  const distinct: DesiredKeyValue[] = [];
+  for (const pair of all.sort((a, b) => compareBytes(a.key, b.key))) {
+    const before = distinct.at(-1);
+    if (before === undefined || !equalBytes(before.key, pair.key)) distinct.push(pair);
+    else if (!equalBytes(before.value, pair.value))
+      errors.add(
+        invalidInputError(
+          `${pair.location}: ${quoteIfUnprintable(pair.key)} is already defined in ${before.location}`,
+          'duplicateKeyInInput',
+        ),
       );
   }
-  return all;
+  errors.throwIfAny();
+  return distinct;
 }
 
 /**
@@ -115,7 +133,7 @@ async function refusePruningSkippedFiles(
   const isRead = new Set(read.map((name) => resolve(name)));
   for (const name of names.flatMap((n) => listInputFiles(n, explicitOnlyExtensions))) {
     if (isRead.has(resolve(name))) continue;
-    const lost = await findKey(name, (key) => hasPrefix(key, prefix) && !known.has(asBuffer(key).toString('latin1')));
+    const lost = await findPrunedKey(name, prefix, known);
     if (lost !== undefined)
       throw badArgsError(
         `${lost.location}: --prune would delete ${quoteIfUnprintable(lost.key)}, because files of this type are skipped when a directory is read; name this file explicitly with -f`,
@@ -125,22 +143,37 @@ async function refusePruningSkippedFiles(
 }
 
 /**
- * The first key in a file that passes `test`. If the file has an error, only the keys before the error are considered.
+ * The first key in a skipped file that has the prefix and is not `known`.
+ * @throws OperationError if the file may have such a key, but cannot be read to its end
  */
-async function findKey(
+async function findPrunedKey(
   name: string,
-  test: (key: Uint8Array) => boolean,
-): Promise<Omit<DesiredKeyValue, 'value'> | undefined> {
-  const file = await openKeyValueFile(name).catch(() => undefined);
+  prefix: Uint8Array,
+  known: ReadonlySet<string>,
+): Promise<DesiredKeyValue | undefined> {
   try {
-    for await (const { entry, line } of file?.read() ?? [])
-      if (test(entry.key)) return { key: entry.key, location: `${name}:${line}` };
+    for await (const pair of readFile(name))
+      if (hasPrefix(pair.key, prefix) && !known.has(asBuffer(pair.key).toString('latin1'))) return pair;
   } catch (error) {
     if (!(error instanceof OperationError)) throw error;
-  } finally {
-    file?.close();
+    if (error.reason !== 'emptyFile' && !(await isUnrelatedTable(name, prefix)))
+      throw new OperationError(
+        error.kind,
+        `nothing was written: --prune might delete keys of ${name}, which cannot be read to its end; correct the file, or move it out of the directory\n${error.message}`,
+        { reason: 'pruneOfUnreadableFile' },
+      );
   }
   return undefined;
+}
+
+/** Whether a file is a table with other data: it has no key and value columns, and the prefix occurs nowhere in it. */
+async function isUnrelatedTable(name: string, prefix: Uint8Array): Promise<boolean> {
+  if (!/\.[ct]sv$/i.test(name)) return false;
+  for await (const line of splitByteLines(createReadStream(name, { fd: openInputAsUtf8(name), start: 0 }))) {
+    const bytes = asBuffer(line);
+    if (bytes.includes(asBuffer(prefix)) || isCsvHeaderLine({ text: bytes.toString(), number: 0, at: 0 })) return false;
+  }
+  return true;
 }
 
 async function* planWrites(
@@ -191,7 +224,8 @@ export const applyCommand = defineCommand({
   summary: 'Make keys match the contents of files',
   about: [
     'Reads key-value pairs from files, or from all .yaml, .json, .jsonl and .env files in a directory, and writes those that differ. Unchanged keys get no new revision, so the command is safe to repeat, also after an interruption.',
-    'It accepts the same formats as `import`; CSV files are read only if named explicitly. With --prune, keys under a prefix that appear in no file are deleted; on a terminal it shows the plan and asks first.',
+    'It accepts the same formats as `import`; CSV and .properties files are read only if named explicitly. With --prune, keys under a prefix that appear in no file are deleted; on a terminal it shows the plan and asks first. Nothing is written if a file has an error.',
+    'Changes are written in batches, so readers may see a part of them. With --atomic they are one revision: with default server limits, at most 4,096 keys and 1.5 MiB.',
   ],
   examples: [
     { command: 'apply -f config/ --dry-run', about: 'which keys would be created (+) or changed (~)' },
@@ -199,6 +233,7 @@ export const applyCommand = defineCommand({
   ],
   flags: [
     ...confirmationFlags,
+    { name: 'atomic', type: 'bool', usage: 'write all changes as one revision, or nothing' },
     {
       name: 'filename',
       short: 'f',
@@ -207,6 +242,8 @@ export const applyCommand = defineCommand({
       usage: 'files or directories to read; - for standard input',
       complete: 'files',
     },
+    inputFormatFlag,
+    maxDeletesFlag,
     {
       name: 'prune',
       type: 'string',
@@ -225,7 +262,7 @@ export const applyCommand = defineCommand({
       throw new CommandError(ExitCode.InvalidInput, 'there are no .yaml, .json, .jsonl or .env files', {
         reason: 'noInputFiles',
       });
-    const wanted = await readDesiredKeyValues(names);
+    const wanted = await readDesiredKeyValues(names, parseInputFormat(flags));
     const prefix = flags.given('prune') ? argumentToBytes(flags.string('prune')) : undefined;
     // Given the wrong directory, --prune would delete everything under the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))
@@ -234,6 +271,10 @@ export const applyCommand = defineCommand({
         'pruneOfAllKeys',
       );
     if (prefix !== undefined) await refusePruningSkippedFiles(given, names, wanted, prefix);
-    await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix), prefix === undefined ? 'usual' : 'large');
+    await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix), {
+      weight: prefix === undefined ? 'usual' : 'large',
+      atomic: flags.bool('atomic'),
+      coversAllKeys: prefix?.length === 0,
+    });
   },
 });

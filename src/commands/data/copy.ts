@@ -6,6 +6,7 @@ import { badArgsError } from '../process/exit.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { readDiffSideKeyValues, type DiffSide } from './diff.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
+import { maxDeletesFlag } from '../kv/change-bounds.ts';
 
 async function run(inv: CommandInvocation<FlagsOf<typeof flags>>, name: string, move: boolean): Promise<void> {
   const [from = '', to = ''] = inv.args;
@@ -63,7 +64,7 @@ export const renameCommand = defineCommand({
     { command: 'rename services/old/ services/new/', about: 'all keys below it' },
     { command: 'rename greeting welcome --one', about: 'a single key' },
   ],
-  flags,
+  flags: [...flags, maxDeletesFlag],
   complete: ['keys', 'keys'],
   run: (inv) => run(inv, 'rename', true),
 });

@@ -119,8 +119,11 @@ export const editCommand = defineCommand({
       try {
         const changed = stripAddedBom(await runEditor(inv.program.env, file), before);
         const newValue = equalBytes(changed, before) ? value : parseEditedValue(changed, before, form);
-        if (equalBytes(newValue, value)) writeStderr('nothing was changed\n');
-        else await putIfUnmodified(inv, { key, value: newValue, ignoreLease: kv !== undefined }, kv?.modRevision ?? 0);
+        if (equalBytes(newValue, value)) {
+          writeStderr('nothing was changed\n');
+          await inv.printResult({ unchanged: true }, '');
+        } else
+          await putIfUnmodified(inv, { key, value: newValue, ignoreLease: kv !== undefined }, kv?.modRevision ?? 0);
         return;
       } catch (problem) {
         // If the editor was killed or lost its terminal, keep the file: it may contain hours of

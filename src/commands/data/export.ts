@@ -182,7 +182,7 @@ export const exportCommand = defineCommand({
         reason: 'unknownExportFormat',
       });
     await inv.client();
-    if (inv.flags.given('write-out') && inv.flags.string('write-out') !== 'simple' && !inv.flags.given('format'))
+    if (!/^(simple|jsonl?)$/.test(inv.flags.string('write-out')) && !inv.flags.given('format'))
       writeStderr('hint: export ignores -w; use --format to choose jsonl or yaml\n');
     const shape = format === 'yaml' ? await loadYamlFormat() : jsonLines;
     const file = inv.flags.string('output');
@@ -190,8 +190,9 @@ export const exportCommand = defineCommand({
     try {
       const { keys, revision } = await write(inv, argumentToBytes(inv.args[0] ?? ''), shape, target);
       target.finish();
-      if (target !== standardOutput)
-        writeStderr(`${pluralizeCount(keys, 'key')} as of revision ${revision} written to ${file}\n`);
+      if (target === standardOutput) return;
+      await inv.printResult({ file, keys, revision }, '');
+      writeStderr(`${pluralizeCount(keys, 'key')} as of revision ${revision} written to ${file}\n`);
     } catch (error) {
       target.abandon();
       throw error;

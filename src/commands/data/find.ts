@@ -6,6 +6,7 @@ import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError } from '../process/exit.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { bytesToArgument, argumentToBytes } from '../../base/text/quote.ts';
+import { encodeBytesField } from '../../bulk/export-records.ts';
 
 const units: Readonly<Record<string, number>> = { '': 1, k: 1e3, m: 1e6, ki: 1024, mi: 1024 ** 2 };
 
@@ -67,14 +68,18 @@ export const findKeysCommand = defineCommand({
     );
     const keysOnly = text === undefined && larger < 0;
     const client = await inv.client();
+    const { printsJson } = inv;
     const out = new BufferedStdout();
     for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...range, keysOnly }))
       for (const { key, value } of kvs) {
         if (!isCalledSo(bytesToArgument(key))) continue;
         if (value.length <= larger) continue;
         if (text !== undefined && Buffer.from(value.buffer, value.byteOffset, value.length).indexOf(text) < 0) continue;
-        out.bytes(key);
-        out.text('\n');
+        if (printsJson) await inv.printResult(encodeBytesField('key', key), '');
+        else {
+          out.bytes(key);
+          out.text('\n');
+        }
       }
     out.flush();
   },

@@ -1,20 +1,13 @@
 import { Lease } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { compareBytes } from '../../base/bytes.ts';
 import type { KeptLease } from '../../client/lease.ts';
 import { type PlannedChange, planWrite } from '../../bulk/planned-change.ts';
-import {
-  chooseImportAction,
-  type ImportAction,
-  readImportBatches,
-  refuseDuplicateKeys,
-  replaceKeyPrefix,
-} from '../../bulk/import-plan.ts';
+import { chooseImportAction, type ImportAction, readImportBatches, replaceKeyPrefix } from '../../bulk/import-plan.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
-import { promptYesNo, confirmationFlags, requiredConfirmationPrompt } from '../cli/confirm.ts';
+import { confirmationFlags, requiredConfirmationPrompt, requireYes } from '../cli/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { BufferedStdout, writeStdout } from '../process/output.ts';
+import { BufferedStdout, writeStdout, writeStderr } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/progress.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
@@ -24,6 +17,7 @@ import { RevisionGuardedWriter } from './guarded-writes.ts';
 import { ConflictingKeys } from './apply-plan.ts';
 import { KeyChangePlan } from './key-change-plan.ts';
 import type { FileKeyValue } from '../../bulk/formats/records.ts';
+import { inputFormatFlag, parseInputFormat } from './format-flag.ts';
 
 interface ImportSettings {
   readonly overwrite: boolean;
@@ -75,6 +69,12 @@ class ImportPlan {
       );
     if (lease !== 0n && !this.leases.has(lease)) this.leases.set(lease, ttlSeconds ?? 0);
     this.plan.add(planWrite(key, now, { value, lease }));
+  }
+
+  /** The planned counts, as `-w json` prints them. */
+  get json(): object {
+    const { create, change, unchanged, conflict } = this.#counts;
+    return { created: create, changed: change, unchanged, conflicts: conflict, skipped: this.#skipped };
   }
 
   get text(): string {
@@ -160,21 +160,13 @@ async function makePlan(
 ): Promise<ImportPlan> {
   const job = new ImportPlan(inv, settings);
   const meter = await startProgressIndicator(inv, 'plan');
-  const out = inv.flags.bool('dry-run') ? new BufferedStdout() : undefined;
-  // Track whether the keys are strictly ascending, as they are in an export. If so, the file has no duplicate keys.
-  let last: Uint8Array = new Uint8Array(0);
-  let ordered = true;
+  const out = inv.flags.bool('dry-run') && !inv.printsJson ? new BufferedStdout() : undefined;
   try {
     for await (const batch of readImportBatches(file, (at) => meter.update(at, file.bytes))) {
-      for (const { key } of batch) {
-        ordered &&= compareBytes(last, key) < 0;
-        last = key;
-      }
       await job.add(batch, (action, key) => {
         if (action !== 'unchanged') out?.text(`${signs[action]} ${quoteIfUnprintable(key)}\n`);
       });
     }
-    if (!ordered) await refuseDuplicateKeys(file);
   } finally {
     meter.end();
   }
@@ -182,7 +174,7 @@ async function makePlan(
   return job;
 }
 
-async function write(inv: CommandInvocation, { plan, leases }: ImportPlan): Promise<void> {
+async function write(inv: CommandInvocation, { plan, leases, json }: ImportPlan): Promise<void> {
   const meter = await startProgressIndicator(inv, 'import');
   const writes = new RevisionGuardedWriter(inv);
   const newLeases = new LeaseRemapper(inv, leases);
@@ -197,13 +189,18 @@ async function write(inv: CommandInvocation, { plan, leases }: ImportPlan): Prom
     newLeases.end();
     meter.end();
     const under = newLeases.size === 0 ? '' : `, under ${pluralizeCount(newLeases.size, 'new lease')}`;
-    writeStdout(`created ${writes.done['+'] ?? 0}, changed ${writes.done['~'] ?? 0}${under}\n`);
+    const { '+': created = 0, '~': changed = 0 } = writes.done;
+    await inv.printResult(
+      { ...json, created, changed, leases: newLeases.size, revision: writes.header?.revision },
+      `created ${created}, changed ${changed}${under}\n`,
+    );
   }
   writes.reportSkippedKeys('since the plan', 'import');
 }
 
 const importFlags = [
   ...confirmationFlags,
+  inputFormatFlag,
   {
     name: 'leases',
     type: 'string',
@@ -227,11 +224,11 @@ export const importCommand = defineCommand({
   args: '[file]',
   group: 'Key-value commands',
   tsetcdOnly: true,
-  summary: 'Import keys from JSON, YAML, CSV or .env files',
+  summary: 'Import keys from JSON, YAML, CSV, .env or .properties files',
   about: [
     'Imports key-value pairs in the format of `export` (JSON Lines or YAML), from a file or from standard input.',
-    'It also reads plain JSON or YAML maps, `NAME=value` lines, CSV with the columns key and value, the output of `etcdctl get -w json` and `consul kv export`, and Kubernetes ConfigMaps and Secrets.',
-    'Values are taken literally: `1.10` and `0012` need no quotes. A misspelled field, a missing value, a YAML tag such as `!secret` or a duplicate key is an error, reported with its line number.',
+    'It also reads plain JSON or YAML maps, `NAME=value` lines, Java .properties files, CSV with the columns key and value, the output of `etcdctl get -w json` and `consul kv export`, and Kubernetes ConfigMaps and Secrets.',
+    'Values are taken literally: `1.10` and `0012` need no quotes. A misspelled field, a missing value, a YAML tag such as `!secret` or a key with two values is an error. All errors are reported with their line numbers.',
     'It first prints a plan: which keys would be created, changed or left unchanged. An existing key with a different value is a conflict, and nothing is written unless you pass --overwrite or --skip-existing. A key that another client changes after the plan is made is skipped and reported.',
     'To resume an interrupted import, run it again. Each lease in the file is replaced by a new lease with the same TTL, which is not renewed automatically.',
   ],
@@ -246,14 +243,14 @@ export const importCommand = defineCommand({
   complete: ['files'],
   async run(inv) {
     if (inv.args.length > 1) throw badArgsError('import command accepts at most one file');
-    const file = await openKeyValueFile(inv.args[0] ?? '-');
+    const file = await openKeyValueFile(inv.args[0] ?? '-', undefined, parseInputFormat(inv.flags));
     try {
       const settings = parseImportSettings(inv, file.prefix);
       await inv.client();
       const job = await makePlan(inv, settings, file);
       try {
-        writeStdout(`${job.text}\n`);
-        if (inv.flags.bool('dry-run')) return;
+        if (inv.flags.bool('dry-run')) return await inv.printResult({ dryRun: true, ...job.json }, `${job.text}\n`);
+        (inv.printsJson ? writeStderr : writeStdout)(`${job.text}\n`);
         const blocked = job.conflicts.count;
         if (blocked > 0 && !settings.skipExisting) {
           job.conflicts.list();
@@ -264,7 +261,8 @@ export const importCommand = defineCommand({
           );
         }
         const question = await requiredConfirmationPrompt(inv);
-        if (question === undefined || (await promptYesNo(question))) await write(inv, job);
+        if (question !== undefined) await requireYes(question);
+        await write(inv, job);
         return;
       } finally {
         job.plan.close();

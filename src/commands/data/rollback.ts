@@ -13,6 +13,7 @@ import { argumentToBytes } from '../../base/text/quote.ts';
 import { readDiffSideKeyValues } from './diff.ts';
 import { putIfUnmodified } from './guarded-writes.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
+import { maxDeletesFlag } from '../kv/change-bounds.ts';
 
 /** Messages about keys that a rollback treats specially. Each is printed after the number of keys it applies to. */
 const notes: Readonly<Record<RestoreNote, string>> = {
@@ -53,6 +54,7 @@ export const rollbackCommand = defineCommand({
   ],
   flags: [
     ...confirmationFlags,
+    maxDeletesFlag,
     {
       name: 'to',
       type: 'string',
@@ -66,7 +68,10 @@ export const rollbackCommand = defineCommand({
     const prefix = inv.onlyArg('rollback command needs one prefix; "" stands for all keys');
     const revision = await resolveRevisionOrTime(inv, inv.flags.string('to'));
     await inv.client();
-    await confirmAndApplyPlan(inv, planWithNotes(inv, argumentToBytes(prefix), revision), 'large');
+    await confirmAndApplyPlan(inv, planWithNotes(inv, argumentToBytes(prefix), revision), {
+      weight: 'large',
+      coversAllKeys: prefix === '',
+    });
   },
 });
 

@@ -44,7 +44,8 @@ export const devCommand = defineCommand({
     { name: 'proxy', type: 'bool', usage: 'also run a gRPC proxy' },
     { name: 'ui', type: 'bool', usage: 'also serve the console, and print its address' },
   ],
-  async run({ args, flags, program }) {
+  async run(inv) {
+    const { args, flags, program } = inv;
     if (args.length > 0) throw badArgsError('dev command accepts no arguments');
     const [members, port] = [flags.int('members'), flags.int('port')];
     if (members < 1 || members > membersMax) throw badArgsError(`--members must be a number from 1 to ${membersMax}`);
@@ -62,6 +63,8 @@ export const devCommand = defineCommand({
       proxy: flags.bool('proxy'),
       ui: flags.bool('ui'),
       env: program.env,
+      printsJson: inv.printsJson,
+      printResult: (result, text) => inv.printResult(result, text),
     });
   },
 });

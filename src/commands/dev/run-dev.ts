@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
-import { writeStderr, writeStdout } from '../process/output.ts';
+import { writeStderr } from '../process/output.ts';
 import { programNameForHints } from '../process/program-name.ts';
 import { type DevProcess, DevProcessGroup } from './dev-processes.ts';
 import { chooseFreePorts } from './ports.ts';
@@ -28,6 +28,8 @@ export interface DevClusterOptions {
   readonly proxy: boolean;
   readonly ui: boolean;
   readonly env: NodeJS.ProcessEnv;
+  readonly printsJson: boolean;
+  printResult(result: object, text: string): Promise<void>;
 }
 
 interface Service {
@@ -78,7 +80,11 @@ class DevCluster {
     if (importFile !== undefined) await this.#import(importFile);
     if (proxy) await this.#startProxy(addresses.at(-1) ?? '');
     if (ui) await this.#startConsole();
-    writeStdout(this.#instructions());
+    const members = this.#members.map(({ child, address }) => ({ name: child.name, address, pid: child.process.pid }));
+    await this.#options.printResult(
+      { endpoints: this.#endpoints, members, dir: this.#dir, proxy: this.#proxy?.address, console: this.#consoleUrl },
+      this.#instructions(),
+    );
     await Promise.all(this.#members.map(({ child }) => this.#reportExit(child)));
     throw new CommandError(ExitCode.Error, 'all members have exited');
   }
@@ -118,7 +124,11 @@ class DevCluster {
 
   async #import(file: string): Promise<void> {
     const args = ['import', `--endpoints=${this.#endpoints}`, '--overwrite', '--yes', '--', file];
-    const status = await this.#start('import', args, () => 'inherit').exited;
+    const status = await this.#start('import', args, () => [
+      'inherit',
+      this.#options.printsJson ? 2 : 'inherit',
+      'inherit',
+    ]).exited;
     // The child process has already printed the reason, so the error has no message.
     if (status !== 0) throw new CommandError(typeof status === 'number' ? status : ExitCode.Error, '');
   }

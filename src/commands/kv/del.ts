@@ -16,6 +16,8 @@ import { ifRevisionFlag, writeIfUnchanged } from './put.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { sleep } from '../../base/sleep.ts';
 import { processClock } from '../../host/process-clock.ts';
+import { checkMaxDeletes, maxDeletesFlag, warnOfWholeKeySpace } from './change-bounds.ts';
+import { cancelOnInterrupt, waitForAbort } from '../process/signals.ts';
 
 /** How long to pause before deleting a range without `--range`, in ms, so that the user can still abort. */
 const warningMs = 2000;
@@ -36,16 +38,22 @@ export function parseDelRequest(
 interface DeletePreview extends ActionPreview {
   /** The revision at which the keys were read. */
   readonly revision: number;
+  readonly counts: { readonly deleted: number };
 }
 
-async function previewDelete(inv: CommandInvocation, request: MessageInit<DeleteRangeRequest>): Promise<DeletePreview> {
+async function previewDelete(
+  inv: CommandInvocation<DelFlags>,
+  request: MessageInit<DeleteRangeRequest>,
+): Promise<DeletePreview> {
   const found = await inv.call(KV.range, {
     key: request.key,
     rangeEnd: request.rangeEnd,
     keysOnly: true,
     limit: shownMax,
   });
+  checkMaxDeletes(inv, found.count);
   return {
+    counts: { deleted: found.count },
     revision: found.header?.revision ?? 0,
     action: `delete ${pluralizeCount(found.count, 'key')}`,
     items: found.kvs.map((kv) => quoteIfUnprintable(kv.key)),
@@ -53,14 +61,18 @@ async function previewDelete(inv: CommandInvocation, request: MessageInit<Delete
   };
 }
 
-/** Deletes the previewed range, unless it has been written to since. @throws CommandError */
+/**
+ * Deletes the previewed range, unless a key in it has been written (`modRevision`) or created (`createRevision`) since.
+ * @throws CommandError
+ */
 async function deleteIfUnmodified(
   inv: CommandInvocation,
   request: MessageInit<DeleteRangeRequest>,
   { revision }: DeletePreview,
+  guard: 'modRevision' | 'createRevision',
 ): Promise<DeleteRangeResponse> {
   const unchanged = {
-    ...compare.modRevision(request.key ?? new Uint8Array(0), '<', revision + 1),
+    ...compare[guard](request.key ?? new Uint8Array(0), '<', revision + 1),
     rangeEnd: request.rangeEnd,
   };
   const { responses } = await inv.call(KV.txn, { compare: [unchanged], success: [{ requestDeleteRange: request }] });
@@ -68,13 +80,18 @@ async function deleteIfUnmodified(
   if (answer !== undefined) return answer;
   throw new CommandError(
     ExitCode.Error,
-    'nothing was deleted: the keys changed while the prompt was open. Run the command again',
+    `nothing was deleted: the keys changed ${guard === 'modRevision' ? 'while the prompt was open' : 'after they were counted'}. Run the command again`,
+    { reason: 'keyChanged' },
   );
 }
+
+/** As the key and as the end of a range, a single zero byte means that there is no bound. */
+const isUnbounded = (bound: Uint8Array | undefined): boolean => bound?.length === 1 && bound[0] === 0;
 
 const delFlags = [
   { name: 'from-key', type: 'bool', usage: 'all keys greater than or equal to the given key, in byte order' },
   ifRevisionFlag,
+  maxDeletesFlag,
   { name: 'prefix', type: 'bool', usage: 'all keys with the given prefix' },
   { name: 'prev-kv', type: 'bool', usage: 'print the deleted key-value pairs' },
   { name: 'range', type: 'bool', usage: 'delete a range without the two-second delay' },
@@ -101,20 +118,27 @@ export const delCommand = defineCommand({
   async run(inv) {
     const request = parseDelRequest(inv.flags, inv.args);
     if (inv.args.length === 2 && !inv.flags.bool('range') && !inv.flags.bool('dry-run')) {
-      writeStderr(
-        `Warning: Keys between ${quote(inv.args[0] ?? '')} and ${quote(inv.args[1] ?? '')} will be deleted. ` +
-          'Please interrupt the command within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.\n',
-      );
-      await sleep(processClock, warningMs);
+      const pause = (stop: AbortSignal): Promise<void> => {
+        writeStderr(
+          `Warning: Keys between ${quote(inv.args[0] ?? '')} and ${quote(inv.args[1] ?? '')} will be deleted. ` +
+            'Please interrupt the command within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.\n',
+        );
+        return Promise.race([sleep(processClock, warningMs), waitForAbort(stop)]);
+      };
+      await (inv.program.shell === undefined ? pause(new AbortController().signal) : cancelOnInterrupt(pause));
     }
     const one = (request.rangeEnd?.length ?? 0) === 0;
     let seen: DeletePreview | undefined;
     const preview = async (): Promise<DeletePreview> => (seen = await previewDelete(inv, request));
     if (!(await confirmWithPreview(inv, preview, { weight: one ? 'small' : 'usual' }))) return;
-    if (seen !== undefined && !inv.flags.given('if-rev'))
-      inv.print('del', await deleteIfUnmodified(inv, request, seen));
-    else if (!inv.flags.has('if-rev') || !inv.flags.given('if-rev')) {
-      const answer = await inv.call(KV.deleteRange, request);
+    const guard = seen === undefined ? 'createRevision' : 'modRevision';
+    if (inv.flags.given('max-deletes')) seen ??= await previewDelete(inv, request);
+    if (!inv.flags.given('if-rev')) {
+      const answer = await (seen === undefined
+        ? inv.call(KV.deleteRange, request)
+        : deleteIfUnmodified(inv, request, seen, guard));
+      if (inv.isTsetcd && answer.deleted > 0 && isUnbounded(request.key) && isUnbounded(request.rangeEnd))
+        warnOfWholeKeySpace(inv, (answer.header?.revision ?? 0) - 1);
       inv.print('del', answer);
       if (answer.deleted === 0) await explainNoMatch(inv);
     } else {

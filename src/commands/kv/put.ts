@@ -11,12 +11,13 @@ import { mayWriteHaveApplied } from '../../client/retry.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { writeStderr, stdin } from '../process/output.ts';
+import { writeStderr, stdin, readTerminalToEnd } from '../process/output.ts';
 import { outputFlags } from '../cli/output-flags.ts';
 import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { reportExtraArgs } from './key-range.ts';
+import { cancelOnInterrupt } from '../process/signals.ts';
 
 /** The content of `--file`; undefined if the flag is not given. @throws CommandError */
 function readFileFlag(flags: ParsedFlags<PutFlags>, args: readonly string[]): Uint8Array | undefined {
@@ -129,6 +130,38 @@ async function putWithConditionOrTtl(
   }
 }
 
+/** Implements `--validate`. @throws CommandError */
+async function validateValue(value: Uint8Array | undefined, format: string): Promise<void> {
+  if (format !== 'json' && format !== 'yaml')
+    throw new CommandError(ExitCode.BadFeature, `unknown --validate format ${format}: use json or yaml`);
+  if (value === undefined) throw badArgsError('--validate and --ignore-value cannot be given together');
+  const { createValueDecoder } = await import('../../decode/values.ts');
+  try {
+    createValueDecoder(format)(value);
+  } catch (error) {
+    throw new CommandError(ExitCode.InvalidInput, `nothing was written: ${(error as Error).message}`, {
+      reason: 'invalidValue',
+    });
+  }
+}
+
+/** Reads the value from standard input, unless the command line has it. */
+async function readMissingValue(inv: CommandInvocation<PutFlags>): Promise<Uint8Array> {
+  if (inv.args.length !== 1 || inv.flags.given('file') || inv.flags.bool('ignore-value')) return new Uint8Array(0);
+  if (!inv.showsHints || process.stdin.isTTY !== true) return stdin.all();
+  const hint = (): void =>
+    writeStderr(
+      `hint: no value was given (\`put KEY VALUE\`), so it is read from the terminal: ${endOfInputKeys} ends it, Ctrl-C cancels\n`,
+    );
+  if (inv.program.shell !== undefined)
+    return cancelOnInterrupt((stop) => {
+      hint();
+      return readTerminalToEnd(stop);
+    });
+  hint();
+  return stdin.all();
+}
+
 const putFlags = [
   {
     name: 'file',
@@ -163,6 +196,14 @@ const putFlags = [
     usage: 'remove the key after this time, such as 30s or 5m',
     tsetcdOnly: true,
   },
+  {
+    name: 'validate',
+    type: 'string',
+    value: 'FORMAT',
+    usage: 'refuse a value that is not valid in this format: json or yaml',
+    tsetcdOnly: true,
+    complete: ['json', 'yaml'],
+  },
   ...outputFlags,
 ] as const satisfies readonly FlagSpec[];
 export type PutFlags = FlagsOf<typeof putFlags>;
@@ -192,13 +233,9 @@ export const putCommand = defineCommand({
   complete: ['keys'],
   async run(inv) {
     reportExtraArgs(inv, inv.args.slice(2));
-    const request = parsePutRequest(inv.flags, inv.args, () => {
-      if (inv.showsHints && process.stdin.isTTY === true)
-        writeStderr(
-          `hint: no value was given (\`put KEY VALUE\`), so it is read from the terminal: ${endOfInputKeys} ends it, Ctrl-C cancels\n`,
-        );
-      return stdin.all();
-    });
+    const input = await readMissingValue(inv);
+    const request = parsePutRequest(inv.flags, inv.args, () => input);
+    if (inv.flags.given('validate')) await validateValue(request.value, inv.flags.string('validate'));
     const special =
       inv.flags.has('ttl') && (['if-absent', 'if-rev', 'ttl'] as const).some((name) => inv.flags.given(name));
     const answer = special ? await putWithConditionOrTtl(inv, request) : await inv.call(KV.put, request);

@@ -19,14 +19,16 @@ export interface JsonStyle {
   readonly utf8: boolean;
   /** Ids of members and clusters in hexadecimal, as strings. */
   readonly hexIds: boolean;
+  /** Includes fields with a zero value, and empty lists. */
+  readonly zeroValues?: boolean | undefined;
   /** Returns JSON to print instead of a key's value; undefined to print the bytes. */
   readonly value?: ((value: Uint8Array) => string | undefined) | undefined;
 }
 
 const defaultJsonStyle: JsonStyle = { utf8: false, hexIds: false };
 
-export function jsonStyleFromOptions({ utf8, decode }: PrintOptions): JsonStyle {
-  return { utf8, hexIds: false, value: decode && ((value) => decode(value)?.json()) };
+export function jsonStyleFromOptions({ utf8, decode, zeroValues }: PrintOptions): JsonStyle {
+  return { utf8, zeroValues, hexIds: false, value: decode && ((value) => decode(value)?.json()) };
 }
 
 /** A JSON string with the same escapes as in Go. */
@@ -72,12 +74,13 @@ export function formatMessageJson(typeName: string, message: object, style: Json
     if (value === undefined) continue;
     if (repeated === 1) {
       const list = value as readonly unknown[];
-      if (list.length > 0) parts.push(`"${wireName}":[${list.map((v) => scalar(row, v, style)).join(',')}]`);
+      if (list.length > 0 || style.zeroValues === true)
+        parts.push(`"${wireName}":[${list.map((v) => scalar(row, v, style)).join(',')}]`);
     } else if (oneof !== '')
       parts.push(
         `${quoteJsonString(oneof.charAt(0).toUpperCase() + oneof.slice(1))}:{"${wireName}":${scalar(row, value, style)}}`,
       );
-    else if (!isZero(row, value)) {
+    else if (!isZero(row, value) || style.zeroValues === true) {
       const decoded =
         typeName === 'mvccpb.KeyValue' && name === 'value' ? style.value?.(value as Uint8Array) : undefined;
       if (decoded !== undefined) {
@@ -116,7 +119,7 @@ export function createJsonLineFormat(style: JsonStyle, write: (json: string) => 
     watch: (r) =>
       write(
         `{"Header":${r.header === undefined ? '{}' : message('ResponseHeader', r.header)},"Events":${
-          r.events.length === 0
+          r.events.length === 0 && style.zeroValues !== true
             ? 'null'
             : `[${r.events.map((e) => formatMessageJson('mvccpb.Event', e, style)).join(',')}]`
         },"CompactRevision":${r.compactRevision},"Canceled":${r.canceled},"Created":${r.created},"CancelReason":${quoteJsonString(r.cancelReason)}}`,
@@ -128,7 +131,9 @@ export function createJsonLineFormat(style: JsonStyle, write: (json: string) => 
     timeToLive: ({ response: r }) =>
       write(
         `{${formatEmbeddedHeader(r.header)}"id":${r.ID},"ttl":${r.TTL},"granted-ttl":${r.grantedTTL},"keys":${
-          r.keys.length === 0 ? 'null' : `[${r.keys.map((k) => formatJsonBytes(k, style)).join(',')}]`
+          r.keys.length === 0 && style.zeroValues !== true
+            ? 'null'
+            : `[${r.keys.map((k) => formatJsonBytes(k, style)).join(',')}]`
         }}`,
       ),
     leases: (r) =>

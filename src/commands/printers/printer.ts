@@ -86,7 +86,8 @@ async function loadFormat(format: string, { pairColumns }: PrintOptions, own: bo
 }
 
 /** @throws CommandError for an unknown format */
-export async function makePrinter(format: string, options: PrintOptions, own: boolean): Promise<Printer> {
+export async function makePrinter(format: string, given: PrintOptions, own: boolean): Promise<Printer> {
+  const options = { ...given, zeroValues: /^(go-)?template=/.test(format) };
   const table = await addValueDecoding(format, (await loadFormat(format, options, own))(options), options);
   // Scripts may depend on etcdctl's exact message, so add the hint only on a terminal.
   const hint =

@@ -315,11 +315,23 @@ class StandardInput {
   }
 }
 
-function readSomeAsync(chunk: Buffer): Promise<number> {
+/** Reads from the terminal until Ctrl-D or `stop`. Unlike after `stdin.all`, the next command can read more. */
+export async function readTerminalToEnd(stop: AbortSignal): Promise<Uint8Array> {
+  const chunk = Buffer.allocUnsafe(chunkBytes);
+  const parts: Uint8Array[] = [];
+  for (let n = await readSomeAsync(chunk, stop); n > 0; n = await readSomeAsync(chunk, stop))
+    parts.push(Buffer.from(chunk.subarray(0, n)));
+  return Buffer.concat(parts);
+}
+
+function readSomeAsync(chunk: Buffer, stop?: AbortSignal): Promise<number> {
+  // A signal cannot kill PID 1, and `process.exit` waits for a blocked read. Opening the stream makes reads non-blocking.
+  if (process.pid === 1) void process.stdin;
   return new Promise((resolve, reject) => {
     const attempt = (): void =>
       read(0, chunk, 0, chunk.length, null, (error, n) => {
-        if (error === null) resolve(n);
+        if (stop?.aborted === true) resolve(0);
+        else if (error === null) resolve(n);
         else if (error.code === 'EAGAIN') setTimeout(attempt, fullPipeMs * 10);
         else if (error.code === 'EOF') resolve(0);
         else reject(error);

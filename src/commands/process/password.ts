@@ -8,9 +8,15 @@ import { openTerminalInput } from '../../host/platform/terminal.ts';
 import { CommandError, ExitCode } from './exit.ts';
 import { writeStderr, stdin, writeStdout } from './output.ts';
 
-const interrupt = 3;
-const endOfInput = 4;
-const backspaces = new Set([8, 127]);
+const interrupt = '\x03';
+const endOfInput = '\x04';
+
+/** Applies one key to the typed text. As in a terminal, Backspace, Ctrl-W and Ctrl-U erase a character, a word and all. */
+export function editHiddenText(typed: string, key: string): string {
+  if (key === '\b' || key === '\x7f') return typed.replace(/.$/su, '');
+  if (key === '\x17') return typed.replace(/[\p{L}\p{N}_]*[^\p{L}\p{N}_]*$/u, '');
+  return key === '\x15' ? '' : typed + key;
+}
 
 /** @throws CommandError when there is no input */
 export async function askPassword(prompt: string): Promise<string> {
@@ -35,20 +41,20 @@ export async function askPassword(prompt: string): Promise<string> {
 
 function readHidden(tty: NodeJS.ReadStream): Promise<string> {
   return new Promise((resolve, reject) => {
-    let typed: number[] = [];
+    let typed = '';
     tty.on('error', (error) => reject(new CommandError(ExitCode.Error, error.message)));
+    const decoder = new TextDecoder();
     tty.on('data', (chunk: Buffer) => {
-      for (const byte of chunk) {
-        if (byte === interrupt) {
+      for (const key of decoder.decode(chunk, { stream: true })) {
+        if (key === interrupt) {
           writeStderr('\n');
           tty.setRawMode(false);
           raiseSignal('SIGINT');
           return;
         }
-        if (byte === 10 || byte === 13) return resolve(Buffer.from(typed).toString('utf8'));
-        if (byte === endOfInput) return reject(new CommandError(ExitCode.Error, 'EOF'));
-        if (backspaces.has(byte)) typed = typed.slice(0, -1);
-        else typed.push(byte);
+        if (key === '\n' || key === '\r') return resolve(typed);
+        if (key === endOfInput) return reject(new CommandError(ExitCode.Error, 'EOF'));
+        typed = editHiddenText(typed, key);
       }
     });
   });

@@ -4,6 +4,12 @@ import { basename } from 'node:path';
 import { isatty } from 'node:tty';
 import { parentIgnoresHangup, raiseSignal } from '../../host/platform/signals.ts';
 import { signalDebounceMs } from '../../host/process.ts';
+import { CommandError, ExitCode } from './exit.ts';
+
+let isTerminating = false;
+
+/** Whether a command has handled SIGTERM. That signal must also end the enclosing `shell`. */
+export const wasTerminated = (): boolean => isTerminating;
 
 /**
  * Returns an AbortSignal that fires at the first SIGINT or SIGTERM. A second SIGINT or SIGTERM terminates the process
@@ -15,6 +21,7 @@ export function createStopSignal(busy: () => boolean = () => false): AbortSignal
   let firstAt = 0;
   for (const name of ['SIGINT', 'SIGTERM'] as const)
     process.on(name, () => {
+      isTerminating ||= name === 'SIGTERM';
       if (!abort.signal.aborted) {
         firstAt = performance.now();
         abort.abort();
@@ -28,7 +35,19 @@ export function createStopSignal(busy: () => boolean = () => false): AbortSignal
 
 /** Removes a command's signal handlers, so that they do not affect the next command in `tsetcd shell`. */
 export function removeSignalHandlers(): void {
-  for (const name of ['SIGINT', 'SIGTERM'] as const) process.removeAllListeners(name);
+  // As PID 1, the first handler stands in for the default action: see `endOnSignalsAsInit` in bin/load.cjs.
+  for (const name of ['SIGINT', 'SIGTERM'] as const)
+    for (const handler of process.listeners(name).slice(process.pid === 1 ? 1 : 0)) process.off(name, handler);
+}
+
+/** Lets Ctrl-C cancel a wait without ending the process, for commands in `shell`. @throws CommandError after Ctrl-C */
+export async function cancelOnInterrupt<T>(wait: (stop: AbortSignal) => Promise<T>): Promise<T> {
+  const abort = new AbortController();
+  const cancel = (): void => abort.abort();
+  process.on('SIGINT', cancel);
+  const result = await wait(abort.signal).finally(() => process.off('SIGINT', cancel));
+  if (abort.signal.aborted) throw new CommandError(ExitCode.Interrupted, 'canceled: nothing was written');
+  return result;
 }
 
 /**

@@ -72,6 +72,7 @@ import type { LogSink } from '../../host/log/log-sink.ts';
 import { sleep } from '../../base/sleep.ts';
 import { processClock } from '../../host/process-clock.ts';
 import type { RunningServer, ServerOptions } from '../../server/server-types.ts';
+import { adviseOnFlagError } from './flag-mistake.ts';
 
 /**
  * Size of libuv's thread pool, which looks up names and writes the store and the log. With a
@@ -161,6 +162,8 @@ export async function runServer(
     });
     const started = await starting;
     running = started;
+    // A learner that is shutting down must not ask to become a voter.
+    if (stopping) return;
     if (env.TSETCD_HEALTH_SOCKET === '1') serveHealthSocket(started.member, log);
     const { join } = server;
     if (join !== undefined) {
@@ -494,7 +497,9 @@ function formatFileOpenError(error: unknown): string {
 function configFailure(log: HostLog, error: ConfigError, program: string, args: readonly string[]): never {
   switch (error.kind) {
     case 'usage':
-      process.stderr.write(`${error.message}\n${serverUsageText(program)}\n`);
+      process.stderr.write(
+        `${error.message}\n${program === 'etcd' ? serverUsageText(program) : adviseOnFlagError(program, error.message)}\n`,
+      );
       flushLogAndExit(log, ExitCode.Usage);
     case 'panic':
       process.stderr.write(`${error.message}\n`);

@@ -1,6 +1,7 @@
 import { findSubcommand } from '../cli/find-command.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import type { CommandPath, CommandSpec } from '../cli/spec.ts';
+import { ExitCode } from '../process/exit.ts';
 
 export const helpCommandSpec: CommandSpec = {
   name: 'help',
@@ -27,7 +28,7 @@ export const helpCommandSpec: CommandSpec = {
         if ((path.spec.commands ?? []).length === 0) break;
         writeStderr(`Unknown help topic [${inv.args.map((a) => `\`${a}\``).join(' ')}]\n`);
         writeStderr(formatCommandHelp(inv.program, { spec: inv.program.root, parents: [] }, 'usage'));
-        return;
+        return own ? ExitCode.Error : ExitCode.Success;
       }
       path = { spec: next, parents: [...path.parents, path.spec] };
     }

@@ -3,11 +3,12 @@ import type { CommandInvocation, CliProgram } from '../cli/invocation.ts';
 import type { LineCompleter } from '../cli/line-editor.ts';
 import { writeStderr, stdin, writeStdout } from '../process/output.ts';
 import { runCommandTree } from '../cli/run.ts';
-import { removeSignalHandlers } from '../process/signals.ts';
+import { removeSignalHandlers, wasTerminated } from '../process/signals.ts';
 import type { CommandSpec } from '../cli/spec.ts';
 import { splitLineIntoWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/words.ts';
 import { findCompletions } from './completion-candidates.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { raiseSignal } from '../../host/platform/signals.ts';
 
 /** Removes the program's name from a command that was pasted from a manual or a script. */
 const withoutProgram = (words: readonly string[]): readonly string[] =>
@@ -35,7 +36,10 @@ async function runLine(program: CliProgram, line: string): Promise<number | unde
     writeStderr('Error: already in a shell\n');
     return ExitCode.Error;
   }
-  return runCommandTree(program, words);
+  const code = await runCommandTree(program, words);
+  removeSignalHandlers();
+  if (wasTerminated()) raiseSignal('SIGTERM');
+  return code;
 }
 
 /**
@@ -63,7 +67,6 @@ async function runInteractiveShell(inv: CommandInvocation, program: CliProgram):
       if (input.kind === 'line') {
         lineEditor.release();
         const code = await runLine(program, input.text);
-        removeSignalHandlers();
         if (code === undefined) return ExitCode.Success;
       } else {
         // Ctrl-C discards the current line, as in other shells.

@@ -3,6 +3,7 @@ import { defineCommand } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { bytesToArgument, quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
+import { encodeBytesField } from '../../bulk/export-records.ts';
 
 interface Node {
   readonly children: Map<string, Node>;
@@ -38,6 +39,8 @@ export const treeCommand = defineCommand({
       { ...prefixRange(prefix), keysOnly: true },
     ))
       for (const kv of kvs) insert(top, bytesToArgument(kv.key.subarray(prefix.length)));
+    if (inv.printsJson)
+      return inv.printResult(toJson(inv.args[0] ?? '', top, Math.max(0, inv.flags.int('depth')) || Infinity), '');
     const lines = [`${inv.args[0] ?? '/'} (${top.keys})\n`];
     draw(top, '', 1, inv.flags.int('depth'), lines);
     inv.page(lines.join(''));
@@ -54,6 +57,11 @@ function insert(top: Node, key: string): void {
     at = next;
   }
   at.isKey = true;
+}
+
+function toJson(name: string, { keys, isKey, children }: Node, levels: number): object {
+  const shown = levels === 0 ? [] : [...children].map(([part, child]) => toJson(part, child, levels - 1));
+  return { ...encodeBytesField('name', argumentToBytes(name)), keys, isKey, children: shown };
 }
 
 function draw(node: Node, indent: string, level: number, depth: number, lines: string[]): void {

@@ -2,7 +2,7 @@ import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import { protectedContextForFlags } from '../cli/contexts.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { parseTcpAddress } from '../process/daemon.ts';
-import { writeStderr, writeStdout } from '../process/output.ts';
+import { writeStderr } from '../process/output.ts';
 import { waitForAbort, createStopSignal } from '../process/signals.ts';
 import type { ConsoleContext } from '../../console/protocol.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
@@ -86,7 +86,7 @@ export const uiCommand = defineCommand({
       warn: (text) => writeStderr(`${text}\n`),
     });
     if ('refused' in served) throw new CommandError(ExitCode.BadArgs, served.refused, { reason: served.reason });
-    writeStdout(`${served.url}\n`);
+    await inv.printResult({ url: served.url }, `${served.url}\n`);
     if (process.stderr.isTTY === true) writeStderr('Open this address in a browser. Ctrl-C stops it.\n');
     const stop = createStopSignal();
     await waitForAbort(stop);

@@ -2,9 +2,12 @@
 import { readFileSync } from 'node:fs';
 import { isWindows } from './os.ts';
 
-/** Sends a signal to this process. Windows has none: there it exits with the status that a Unix shell would show. */
+/**
+ * Sends a signal to this process. Windows has none, and PID 1 has no default actions for them: there it exits with the
+ * status that a Unix shell would show.
+ */
 export function raiseSignal(signal: 'SIGHUP' | 'SIGINT' | 'SIGTERM'): void {
-  if (isWindows) process.exit(128 + { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 }[signal]);
+  if (isWindows || process.pid === 1) process.exit(128 + { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 }[signal]);
   process.kill(process.pid, signal);
 }
 

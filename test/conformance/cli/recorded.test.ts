@@ -6,11 +6,12 @@ import { areas, type Scenario } from './corpus.ts';
 import { ScenarioRun, type Programs } from './scenario.ts';
 import { commandLine } from '../../support/command-line.ts';
 
-const programs: Programs = {
+/** @param merged  runs the command lines as `tsetcd`; otherwise as `etcdctl` and `etcdutl` */
+const programs = (merged: boolean): Programs => ({
   control: [],
   util: [],
   server: [],
-  merged: true,
+  merged,
   inside: {
     async start(flags) {
       const values: Record<string, string> = {};
@@ -24,14 +25,15 @@ const programs: Programs = {
       return () => member.close();
     },
     async run(tool, args, { stdin, ...options }) {
-      const { code, out, err } = await commandLine(tool === 'util' ? ['util', ...args] : args, {
+      const { code, out, err } = await commandLine(merged && tool === 'util' ? ['util', ...args] : args, {
+        program: merged ? 'tsetcd' : tool === 'util' ? 'etcdutl' : 'etcdctl',
         ...options,
         ...(stdin === undefined ? {} : { stdin }),
       });
       return { exit: code ?? -1, stdout: out, stderr: err };
     },
   },
-};
+});
 
 /** Those that mostly wait: for a member that is not there, a warning of two seconds, a cluster that settles. */
 const patient = new Set(['unreachable', 'one-of-two', 'range-warning', 'strict-reconfiguration', 'interactive-errors']);
@@ -68,7 +70,9 @@ for (const { area, scenarios } of areas()) {
   const some = scenarios.filter(oneAtATime).map((s) => [s.name, s] as const);
   if (some.length > 0)
     it.each(some)(`${area}: %s`, async (_name, scenario) => {
-      const run = new ScenarioRun(programs, scenario, { settleMs: 0, certificates: () => ({}) });
-      expect(await run.run()).toEqual([]);
+      for (const merged of [true, false]) {
+        const run = new ScenarioRun(programs(merged), scenario, { settleMs: 0, certificates: () => ({}) });
+        expect(await run.run(), merged ? 'as tsetcd' : 'as etcdctl').toEqual([]);
+      }
     });
 }

@@ -141,6 +141,16 @@ class Command {
   }
 }
 
+/** Under its own name, tsetcd warns of a deletion of all keys. */
+const wholeKeySpaceWarning = /^Warning: the prefix is empty.*\n.* rollback .*\n/m;
+
+/** Under its own name, tsetcd fails where etcdctl answers an unknown subcommand with its help and status 0. */
+const isRefusedSubcommand = (step: Step, got: { exit?: unknown; stderr?: Buffer }): boolean =>
+  (step.exit ?? 0) === 0 &&
+  step.cmp?.stdout !== undefined &&
+  got.exit === 1 &&
+  /^(Error: unknown command|Unknown help topic) /.test(String(got.stderr));
+
 interface Server {
   readonly name: string;
   readonly clientPort: number;
@@ -413,12 +423,14 @@ export class ScenarioRun {
       });
       return;
     }
+    if (this.#programs.merged && isRefusedSubcommand(step, got)) return;
     if (got.exit !== undefined && step.cmp?.exit !== 'ignore' && got.exit !== (step.exit ?? 0))
       this.#report(step, 'exit', step.exit ?? 0, got.exit);
     for (const stream of ['stdout', 'stderr'] as const) {
       const bytes = got[stream];
       if (bytes === undefined || step.cmp?.[stream] === 'ignore') continue;
-      const text = this.#normal(bytes, stream, step);
+      const whole = this.#normal(bytes, stream, step);
+      const text = this.#programs.merged ? whole.replace(wholeKeySpaceWarning, '') : whole;
       if (text !== (step[stream] ?? '')) this.#report(step, stream, step[stream] ?? '', text);
     }
   }

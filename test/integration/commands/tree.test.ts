@@ -224,12 +224,12 @@ describe('help', () => {
     expect(await help('etcdutl', 'hashkv')).toContain('\n  etcdutl hashkv backup.db\n');
   });
 
-  it('after a mistake has no prose', async () => {
-    const { code, stderr } = await commandLine(['lease', 'list', '--no']);
+  it('of etcdctl after a mistake has no prose', async () => {
+    const { code, stderr } = await commandLine(['lease', 'list', '--no'], { program: 'etcdctl' });
     expect(code).toBe(1);
     expect(stderr.split('\n').slice(0, 5)).toEqual([
       'Error: unknown flag: --no',
-      'Usage: tsetcd lease list [flags]',
+      'Usage: etcdctl lease list [flags]',
       '',
       'Flags:',
       expect.stringContaining('-h, --help'),
@@ -249,12 +249,12 @@ describe('help', () => {
     expect(await commandLine(['help', 'lease', 'grant', 'further'])).toMatchObject({ code: 0, stderr: '' });
     const unknown = await commandLine(['help', 'lease', 'nope']);
     expect([unknown.code, unknown.stdout, unknown.stderr.split('\n').slice(0, 2)]).toEqual([
-      0,
+      1,
       '',
       ['Unknown help topic [`lease` `nope`]', 'Usage: tsetcd [command]'],
     ]);
     const codes = (await commandLine(['help', 'exit-codes'])).stdout.split('\n');
-    expect([codes.length, codes[8]]).toEqual([11, '  130, 143  terminated by SIGINT or SIGTERM']);
+    expect([codes.length, codes[9]]).toEqual([13, '  130, 143  terminated by SIGINT or SIGTERM']);
     expect((await commandLine(['help', 'exit-codes'], { program: 'etcdctl' })).stderr).toContain('Unknown help topic');
   });
 });

@@ -1,6 +1,7 @@
 // A shell's lines talk to the cluster that the shell was told, whatever command they are, with the flags that it was given.
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { oneMember, program, run, scratch, type Ran } from '../../support/member.ts';
+import { Terminal } from '../../support/terminal.ts';
 
 type Member = Awaited<ReturnType<typeof oneMember>>;
 
@@ -29,6 +30,24 @@ describe('the shell', { timeout: 120_000 }, () => {
       expect(stdout).not.toContain('127.0.0.1:2379');
     },
   );
+
+  it('survives Ctrl-C in put and del, and reads several values from the terminal', async () => {
+    const terminal = new Terminal([process.execPath, program, '--endpoints', told.endpoint, 'shell']);
+    onTestFinished(() => terminal.end());
+    for (const [line, prompt, keys, result] of [
+      ['put typed', 'Ctrl-C cancels', '\x03', 'canceled'],
+      ['put typed', 'Ctrl-C cancels', 'one\n\x04', 'OK'],
+      ['put typed', 'Ctrl-C cancels', 'two\n\x04', 'OK'],
+      ['del t u', 'avoid the delay', '\x03', 'canceled'],
+    ] as const) {
+      await terminal.see('tsetcd> ');
+      terminal.type(`${line}\r`);
+      await terminal.see(prompt);
+      terminal.type(keys);
+      await terminal.see(result);
+    }
+    expect((await shell(['--endpoints', told.endpoint], ['get typed --raw'])).stdout).toBe('two\n');
+  });
 
   it('its lines take its other flags too, and may give their own', async () => {
     const lines = [

@@ -59,11 +59,12 @@ it.each([
   ['get a b --prefix', '*'],
   ['put n -1', '-- -1'],
   ['get a 127.0.0.1:2379 --prefix', '--endpoints=A,B'],
-])('%s gets a hint at a terminal only', async (line, hint) => {
+])('%s gets a hint at a terminal, and in a script only for an invalid flag', async (line, hint) => {
   const hints = async (options: object): Promise<string> =>
     (await desk.run(line.split(' '), options)).stderr.match(/^hint: .*/gm)?.join('\n') ?? '';
   expect(await hints({ terminal: true })).toContain(hint);
-  expect(await hints({})).toBe('');
+  const hasInvalidFlag = / (--prefix=|-r|-1)/.test(line);
+  expect(await hints({})).toEqual(hasInvalidFlag ? expect.stringContaining(hint) : '');
   expect(await hints({ terminal: true, program: 'etcdctl' })).toBe('');
 });
 

@@ -39,8 +39,8 @@ describe('a hint', () => {
     expect(await hintOf(words)).toBe(hint);
   });
 
-  it('is for people: neither in a pipe nor from etcdctl', async () => {
-    expect((await line(['get', 'a', '--limi=3'])).stderr).not.toContain('hint');
+  it('is printed in a pipe too, but not by etcdctl', async () => {
+    expect((await line(['get', 'a', '--limi=3'])).stderr).toContain('--limit');
     expect(await hintOf(['get', 'a', '--limi=3'], 'etcdctl')).toBeUndefined();
   });
 });
@@ -51,10 +51,10 @@ it.each([
   [['util', 'migrate'], 'required flag(s) "data-dir", "target-version" not set'],
   [['completion', 'tcsh'], 'invalid argument "tcsh" for "tsetcd completion"'],
   [['get', 'a', '--limit'], 'flag needs an argument: --limit'],
-])('%j is refused with the usage', async (words, why) => {
+])('%j is refused with a pointer to --help', async (words, why) => {
   const { code, stderr } = await line(words);
   expect(code).toBe(1);
-  expect(stderr.startsWith(`Error: ${why}\nUsage:`)).toBe(true);
+  expect(stderr.startsWith(`Error: ${why}\nRun 'tsetcd `)).toBe(true);
 });
 
 it('a group says what there is in it, as does --help', async () => {

@@ -193,7 +193,11 @@ ${otherSettingsHint}
   it('nothing happens without a yes', async () => {
     expect(failureOf(await rescue(['/m1', '/m2', jsonErrors]))).toEqual(exitsWith(1, 'confirmationRequired', '--yes'));
     const no = await rescue(['/m1', '/m2'], { terminal: true, stdin: 'n\n' });
-    expect([no.code, no.stderr, made]).toEqual([0, 'Force a new cluster with m1 as its only member? [y/N] ', []]);
+    expect([no.code, no.stderr, made]).toEqual([
+      1,
+      expect.stringContaining('Force a new cluster with m1 as its only member? [y/N] '),
+      [],
+    ]);
     expect((await rescue(['/m1', '/m2'], { terminal: true, stdin: 'y\n' })).code).toBe(0);
     expect(made).toEqual([sole]);
   });
@@ -428,9 +432,9 @@ describe('it is refused', () => {
 
   it('for a format that it does not have', async () => {
     logs = [log(1n, [1])];
-    expect(await rescue(['/m1', '--yes', '-w=json'])).toMatchObject({
+    expect(await rescue(['/m1', '--yes', '-w=table'])).toMatchObject({
       code: 4,
-      stderr: 'Error: json not supported as output format\n',
+      stderr: 'Error: table not supported as output format\n',
     });
     expect(made).toEqual([]);
   });

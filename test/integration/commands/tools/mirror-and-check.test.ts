@@ -94,7 +94,7 @@ describe('make-mirror', () => {
         /^would write the keys with the prefix "a\/" of this cluster to /,
       );
       expect((await from.run(words, { env, terminal: true, stdin: 'n\n' })).stderr).toMatch(
-        /Continue on prod\? \[y\/N\] $/,
+        /Continue on prod\? \[y\/N\] Error/,
       );
       expect(await to.pairs('')).toEqual({});
       const meant = from.start([...words, '--yes'], { env });

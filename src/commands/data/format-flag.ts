@@ -1,0 +1,28 @@
+/** `--format`, for the commands that read key-value files. */
+import { keyValueFileFormats, type KeyValueFileFormat } from '../../bulk/formats/file-format.ts';
+import type { ParsedFlags } from '../cli/flags.ts';
+import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
+import { CommandError, ExitCode } from '../process/exit.ts';
+
+export const inputFormatFlag = {
+  name: 'format',
+  type: 'string',
+  value: 'FORMAT',
+  usage:
+    'format of the input, instead of detecting it: json, yaml, csv, properties, env, dotenv (allows trailing comments and $) or docker-env (literal values)',
+  complete: keyValueFileFormats,
+} as const satisfies FlagSpec;
+
+/** Returns undefined if the flag is not given. @throws CommandError */
+export function parseInputFormat(
+  flags: ParsedFlags<FlagsOf<[typeof inputFormatFlag]>>,
+): KeyValueFileFormat | undefined {
+  if (!flags.given('format')) return undefined;
+  const name = flags.string('format');
+  const format = keyValueFileFormats.find((known) => known === (name === 'jsonl' ? 'json' : name));
+  if (format === undefined)
+    throw new CommandError(ExitCode.BadFeature, `unknown --format ${name}: use ${keyValueFileFormats.join(', ')}`, {
+      reason: 'unknownInputFormat',
+    });
+  return format;
+}

@@ -1,0 +1,51 @@
+/** Safeguards of commands that change many keys: `--max-deletes`, and the warning about the whole key space. */
+import { pluralizeCount } from '../../base/text/plural.ts';
+import { quoteShellWord } from '../../ops/start-commands.ts';
+import { contextFlags } from '../cli/contexts.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
+import { CommandError, ExitCode } from '../process/exit.ts';
+import { writeStderr } from '../process/output.ts';
+
+export const maxDeletesFlag = {
+  name: 'max-deletes',
+  type: 'uint',
+  value: 'N',
+  usage: 'change nothing and exit with status 1 if more than N keys would be deleted',
+  tsetcdOnly: true,
+} as const satisfies FlagSpec;
+export type MaxDeletesFlags = Partial<FlagsOf<[typeof maxDeletesFlag]>>;
+
+/** @throws CommandError if the number of deletions exceeds `--max-deletes` */
+export function checkMaxDeletes({ flags }: CommandInvocation<MaxDeletesFlags>, deletions: number): void {
+  if (flags.given('max-deletes') && deletions > flags.int('max-deletes'))
+    throw new CommandError(
+      ExitCode.Error,
+      `nothing was written: ${pluralizeCount(deletions, 'key')} would be deleted, but --max-deletes is ${flags.int('max-deletes')}; to list them, replace that flag with --dry-run`,
+      { reason: 'tooManyDeletes' },
+    );
+}
+
+/**
+ * Warns about an empty prefix, which often comes from an unset variable.
+ * @param revision  the store's revision before the change
+ */
+export function warnOfWholeKeySpace(inv: CommandInvocation, revision: number): void {
+  const undo = [inv.programName, 'rollback', "''", `--to=${revision}`, ...connectionArguments(inv)].join(' ');
+  writeStderr(
+    `Warning: the prefix is empty, so this change applies to all keys. To undo it and all later changes, run this before the next compaction:\n  ${undo}\n`,
+  );
+}
+
+/** The flags that lead to the same keys, without a password. Variables are left out, since a flag conflicts with them. */
+function connectionArguments({ flags, program }: CommandInvocation): string[] {
+  const settings = contextFlags
+    .filter((name) => flags.source(name) === 'flag')
+    .map((name) => {
+      const value = name === 'user' ? flags.typed(name).replace(/:.*/s, '') : flags.typed(name);
+      return `--${name}=${quoteShellWord(value)}`;
+    });
+  if (flags.context !== undefined && program.env['ETCDCTL_CONTEXT'] === undefined)
+    settings.push(`--context=${quoteShellWord(flags.context.name)}`);
+  return settings;
+}

@@ -1,0 +1,201 @@
+// The safeguards of unattended commands: limits, atomic changes, validation, and where settings come from.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { KV } from '../../../src/api/gen/methods.ts';
+import { writeAtomically } from '../../../src/bulk/atomic-writer.ts';
+import { planWrite } from '../../../src/bulk/planned-change.ts';
+import type { RpcCaller } from '../../../src/bulk/txn-splitter.ts';
+import { commandLine, Desk } from '../../support/command-line.ts';
+import { exitsWith, withReason } from '../../support/error-reason.ts';
+import { freePorts, scratch } from '../../support/member.ts';
+
+let desk: Desk;
+let revision: number;
+const initial = { 'app/a': '1', 'app/b': '2', 'app/c': '', other: '4' };
+const words = (line: string): string[] => line.split(' ').map((word) => (word === "''" ? '' : word));
+
+function inDirectory(files: Record<string, string>): { cwd: string } {
+  const { dir } = scratch();
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(dir, name)), { recursive: true });
+    writeFileSync(join(dir, name), text);
+  }
+  return { cwd: dir };
+}
+
+beforeAll(async () => {
+  desk = await Desk.open();
+});
+beforeEach(async () => {
+  await desk.run(['del', '', '--prefix']);
+  revision = await desk.put(initial);
+});
+
+describe('bulk changes', () => {
+  const input = { stdin: 'app/new: 1' };
+
+  it.each(['apply -f - --prune app/', 'del app/ --prefix', 'rollback app/ --to 1', 'rename app/ moved/'])(
+    '`%s` writes nothing beyond --max-deletes',
+    async (line) => {
+      expect(await desk.failure(words(`${line} --max-deletes 2`), input)).toEqual(exitsWith(1, 'tooManyDeletes', 3, 2));
+      expect(await desk.pairs('')).toEqual(initial);
+      await desk.ok(words(`${line} --max-deletes 3`), input);
+      expect(await desk.pairs('app/a')).toEqual({});
+    },
+  );
+
+  it.each(["apply -f - --prune ''", "del '' --prefix", "del '' --from-key --namespace app/", "rollback '' --to 1"])(
+    '`%s` prints a command that undoes it',
+    async (line) => {
+      const { code, stderr } = await commandLine(words(`${line} --endpoints ${desk.member.endpoints[0]}`), input);
+      expect({ code, left: await desk.pairs('app/a') }).toEqual({ code: 0, left: {} });
+      const undo = /^ {2}tsetcd (rollback .* --endpoints=.*)/m.exec(stderr)![1]!;
+      await commandLine(words(undo));
+      expect(await desk.pairs('')).toEqual(initial);
+    },
+  );
+
+  const manyKeys = (length: number): { stdin: string } => ({
+    stdin: Array.from({ length }, (_, i) => `app/${i}=v\n`).join(''),
+  });
+
+  it.each([110, 4093])('apply --atomic writes %i keys and prunes in one revision', async (count) => {
+    const output = await desk.ok(words('apply -f - --prune app/ --atomic -w json'), manyKeys(count));
+    expect(JSON.parse(output)).toMatchObject({ created: count, deleted: 3, revision: revision + 1 });
+    expect(Object.keys(await desk.pairs('app/'))).toHaveLength(count);
+  });
+
+  it('apply --atomic stays in its namespace when it nests transactions', async () => {
+    await desk.ok(words('apply -f - --atomic --namespace team/'), manyKeys(200));
+    expect(Object.keys(await desk.pairs('team/app/'))).toHaveLength(200);
+  });
+
+  it('apply --atomic writes nothing if the changes do not fit into a transaction', async () => {
+    expect(await desk.failure(words('apply -f - --atomic'), manyKeys(4097))).toEqual(exitsWith(1, 'tooLargeForAtomic'));
+    expect(await desk.pairs('')).toEqual(initial);
+  });
+
+  it.each([
+    { count: 10, beforeTxn: 1 },
+    { count: 200, beforeTxn: 1 },
+    { count: 200, beforeTxn: 4 },
+  ])('an atomic write of $count keys fails if one is put before request $beforeTxn', async ({ count, beforeTxn }) => {
+    let sent = 0;
+    const caller: RpcCaller = {
+      commandTimeoutMs: 5000,
+      async call(method, request) {
+        if (method === KV.txn && ++sent === beforeTxn) await desk.put({ k9: 'theirs' });
+        return desk.member.client.call(method, request);
+      },
+    };
+    const changes = Array.from({ length: count }, (_, i) => planWrite(Buffer.from(`k${i}`), undefined, {}));
+    await expect(writeAtomically(caller, changes)).rejects.toThrow(withReason('keyChanged'));
+    expect(await desk.pairs('k')).toEqual({ k9: 'theirs' });
+  });
+
+  it.each([
+    ['.env.local', 'LOGS=${HOME}'],
+    ['db.properties', 'app/b=C:\\users'],
+    ['db.csv', 'key,vaule,note\napp/b,2,x'],
+  ])('--prune deletes nothing if the skipped file %s has an error', async (name, text) => {
+    const files = inDirectory({ 'a.yaml': 'app/a: 1', [name]: text });
+    expect(await desk.failure(words('apply -f . --prune app/'), files)).toEqual(
+      exitsWith(3, 'pruneOfUnreadableFile', `${name}:1`),
+    );
+    expect(await desk.pairs('')).toEqual(initial);
+  });
+
+  it('--prune ignores skipped files that are empty or are unrelated tables', async () => {
+    const files = inDirectory({
+      'a.yaml': 'app/a: 1',
+      'empty.properties': '# none\n',
+      'sales.csv': 'day,shop,sum\n1,2,3',
+    });
+    expect(await desk.ok(words('apply -f . --prune app/'), files)).toBe('deleted 2\n');
+  });
+
+  it.each(['import', 'apply -f -'])('`%s` accepts a repeated key only with the same value', async (line) => {
+    expect(await desk.failure(words(line), { stdin: 'x=1\ny=1\nx=2' })).toEqual(exitsWith(3, 'duplicateKeyInInput'));
+    expect(await desk.ok(words(`${line} --format properties`), { stdin: 'x 1\ny 1\nx 1' })).toContain('created 2');
+  });
+});
+
+it.each([
+  ['json', '{"a":1}', '{"a":1,}'],
+  ['json', '0', ''],
+  ['yaml', 'a: 1', 'a: [1'],
+  ['yaml', 'a: 1\n---\na: 2', 'a: 1\na: 2'],
+])('put --validate %s writes %j, and refuses %j', async (format, valid, broken) => {
+  await desk.ok(['put', 'k', valid, '--validate', format]);
+  expect(await desk.failure(['put', 'k', broken, '--validate', format])).toEqual(exitsWith(3, 'invalidValue'));
+  expect(await desk.pairs('k')).toEqual({ k: valid });
+});
+
+it.each([
+  ['app/c', '{{range .kvs}}[{{.value}}] {{.lease}}{{end}}', '[] 0'],
+  ['none', '{{eq .count 0}} {{len .kvs}}', 'true 0'],
+])('a template sees the zero values of `get %s`', async (key, template, expected) => {
+  expect(await desk.ok(['get', key, '--template', template])).toBe(expected);
+});
+
+it('lowers a permission whose key also has another range', async () => {
+  await desk.ok(words('role add r'));
+  for (const grant of ['readwrite app/', 'readwrite app/ --prefix', 'read app/ --prefix'])
+    await desk.ok(words(`role grant-permission r ${grant}`));
+  const { perm } = JSON.parse(await desk.ok(words('role get r -w json --utf8')));
+  expect(perm).toEqual([
+    { permType: 2, key: 'app/' },
+    { key: 'app/', range_end: 'app0' },
+  ]);
+});
+
+it('decodes a type that the schema imports from --proto-path', async () => {
+  const files = inDirectory({
+    'a.proto': 'import "net/addr.proto"; message A { net.Addr addr = 1; }',
+    'lib/net/addr.proto': 'package net; import "a.proto"; message Addr { string host = 1; }',
+    'broken/net/addr.proto': '\nmessage {',
+  });
+  await desk.put({ k: '\n\x04\n\x02db' });
+  const line = 'get k --print-value-only --proto-file a.proto';
+  expect(await desk.ok(words(`${line} --proto-path lib`), files)).toBe('addr:\n  host: db\n');
+  expect(await desk.run(words(line), files)).toMatchObject({
+    stdout: 'addr: CgJkYg==\n',
+    stderr: expect.stringContaining('--proto-path'),
+  });
+  expect(await desk.failure(words(`${line} --proto-path broken`), files)).toEqual(
+    exitsWith(128, 'unusableProtoSchema', 'net/addr.proto', 'line 2'),
+  );
+});
+
+it.each(['snapshot status', 'snapshot restore --data-dir'])('completes file names after `%s`', async (line) => {
+  expect(await desk.ok(words(`__complete ${line} ''`))).toContain(':files');
+});
+
+describe('a variable that bypasses the current context', () => {
+  const env = { HOME: scratch().dir };
+  beforeAll(async () => {
+    await desk.run(words(`context add staging --namespace s/ --endpoints 127.0.0.1:${(await freePorts(1))[0]}`), {
+      env,
+    });
+  });
+
+  it.each(['del app/a', 'context use staging', 'context list', 'context show'])(
+    'is named by `%s` without a terminal',
+    async (line) => {
+      expect(await desk.run(words(line), { env })).toMatchObject({
+        code: 0,
+        stderr: expect.stringContaining('ETCDCTL_ENDPOINTS'),
+      });
+    },
+  );
+
+  it('is listed among the sources of the settings, without passwords', async () => {
+    const { settings } = JSON.parse(await desk.ok(words('context show staging --user a:secret -w json'), { env }));
+    expect(settings).toMatchObject({
+      endpoints: { source: 'variable' },
+      namespace: { source: 'context' },
+      user: { value: 'a:***', source: 'flag' },
+    });
+  });
+});
