@@ -96,7 +96,8 @@ function createDownloadWriter(access: ClusterAccess, download: DownloadRequest, 
       return (response, signal) => sendSnapshot(access, download.member, clock, response, signal);
     case 'export': {
       const ranges = parseRanges(download.ranges);
-      return (response, signal) => sendExport(access, ranges, clock, response, signal);
+      const prefix = download.prefix === undefined ? prefixOf(ranges) : parseJsonBytes(download.prefix, 'the prefix');
+      return (response, signal) => sendExport(access, { ranges, prefix }, clock, response, signal);
     }
     case 'value': {
       const key = parseJsonBytes(download.key, 'the key');
@@ -172,7 +173,7 @@ function prefixOf([first, ...others]: readonly WireRange[]): Uint8Array {
 
 async function sendExport(
   access: ClusterAccess,
-  ranges: readonly WireRange[],
+  { ranges, prefix }: { readonly ranges: readonly WireRange[]; readonly prefix: Uint8Array },
   clock: Clock,
   response: HttpResponse,
   signal: AbortSignal,
@@ -199,7 +200,7 @@ async function sendExport(
   };
   const line = (o: object): string => `${JSON.stringify(o)}\n`;
   writeDownloadHeaders(response, datedName('keys', clock, 'jsonl'));
-  response.write(line(exportHeaderRecord(prefixOf(ranges), revision)));
+  response.write(line(exportHeaderRecord(prefix, revision)));
   for (const range of ranges) {
     for await (const { kvs } of readRangePages(access, range, { keysOnly: false, signal, revision })) {
       let text = '';

@@ -280,7 +280,7 @@ export type PlotMetricName =
 
 export type DownloadRequest =
   | { readonly what: 'snapshot'; readonly member: string }
-  | { readonly what: 'export'; readonly ranges: readonly AccessRange[] }
+  | { readonly what: 'export'; readonly ranges: readonly AccessRange[]; readonly prefix?: JsonBytes | undefined }
   | { readonly what: 'value'; readonly key: JsonBytes; readonly revision?: number | undefined };
 
 export type AdminOperation =

@@ -27,6 +27,11 @@ const secretField = new RegExp(`(${word}"\\s*:\\s*)(?:"(?:[^"\\\\]|\\\\.)+(?:"|$
 /** Matches a secret parameter in a URL or connection string, or the password before a URL's host. */
 const secretParameter = new RegExp(`(${word}=)[^\\s&;"\\\\]+|(://[^\\s:/@"]*:)[^\\s/@"\\\\]+(?=@|…$)`, 'gi');
 
+/** Matches the credentials of an HTTP Authorization header. "Basic" alone is too common a word. */
+const secretAuthorization = /(\bbearer +|\bauthorization["' :=]+(?:basic|token) +)[\w.~+/=-]+/gi;
+/** Matches the password in a MySQL data source name for Go, as in `user:password@tcp(db:3306)/app`. */
+const secretDataSource = /((?<![\w.-])[\w.-]+:)[^\s"\\]{1,256}(?=@(?:tcp[46]?|unix)\(|@\/)/g;
+
 /** Whether the name of a key suggests that its whole value is a secret. */
 export const isSecretKey = (key: JsonBytes): boolean => typeof key === 'string' && secretKey.test(key);
 
@@ -42,6 +47,8 @@ export function maskSecrets(key: JsonBytes, value: JsonBytes, mask = (_secret: s
   return value
     .replace(secretLine, (secret, name: string) => name + mask(secret))
     .replace(secretField, (secret, name: string) => `${name}"${mask(secret)}"`)
+    .replace(secretAuthorization, (secret, scheme: string) => scheme + mask(secret))
+    .replace(secretDataSource, (secret, user: string) => user + mask(secret))
     .replace(secretParameter, (secret, name?: string, user?: string) => (name ?? user ?? '') + mask(secret));
 }
 

@@ -86,7 +86,7 @@ export const englishTexts = {
     move: 'Rename…',
     newHere: 'New key here',
     actions: (name: string) => `Actions for ${name}`,
-    clear: 'Clear',
+    deselect: 'Deselect',
     create: 'New key',
     earlier: 'Show earlier keys',
     jump: 'Go to…',
@@ -156,6 +156,8 @@ export const englishTexts = {
   },
 
   key: {
+    readOnlyConsole: 'This console was started with --read-only.',
+    noWritePermission: 'Your roles do not allow changing this key.',
     copyValue: 'Copy value',
     reveal: 'Reveal secrets',
     revealHint: 'Masked: click to reveal',
@@ -284,6 +286,9 @@ export const englishTexts = {
   },
 
   leases: {
+    marker: 'backup marker',
+    markerAbout:
+      'Each backup leaves a 40-day lease without keys, by which a later backup proves that it has the same data.',
     title: 'Leases',
     locks: 'Locks and elections',
     id: 'Lease',
@@ -336,7 +341,7 @@ export const englishTexts = {
     noFigures: 'No member’s metrics can be read from here.',
     add: 'Add a member',
     peerUrl: 'Peer URL',
-    compact: 'Compact',
+    compact: 'Compact history…',
   },
 
   plots: {
@@ -479,6 +484,7 @@ export const englishTexts = {
   },
 
   restore: {
+    short: 'Restore…',
     menu: 'Restore this prefix to…',
     title: 'Restore a prefix',
     prefix: 'Prefix (empty for all keys)',
@@ -492,6 +498,7 @@ export const englishTexts = {
   },
 
   import: {
+    short: 'Import…',
     menu: 'Import a file…',
     title: 'Import a file',
     button: 'Import',
@@ -503,6 +510,7 @@ export const englishTexts = {
   },
 
   compare: {
+    short: 'Compare…',
     menu: 'Compare with…',
     button: 'Compare',
     other: 'Other prefix',

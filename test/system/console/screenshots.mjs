@@ -169,8 +169,8 @@ const views = {
   async search(page) {
     for (const close of (await page.locator('.undo').getByLabel('Close').all()).reverse()) await close.click();
     await go(page, 'keys');
-    await page.getByLabel('in values too').check();
     await page.getByLabel('Search', { exact: true }).fill('example');
+    await page.getByLabel('in values too').check();
     await page.keyboard.press('Enter');
   },
   live: (page) => go(page, 'live'),

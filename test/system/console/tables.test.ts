@@ -1,6 +1,6 @@
 // The table of a prefix, values with their secrets masked, the header, and the tables of leases and users.
 // TSETCD_FULL=1 fills the large table with 100,000 keys.
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
@@ -8,6 +8,7 @@ import { op, rpc } from '../../../src/client/index.ts';
 import { scratch } from '../../support/member.ts';
 import { accessibilityViolations, browserPath, row, startUi, type Watched } from './browser.ts';
 import { kinds, stage } from './stage.ts';
+import { markerLeaseTtlSeconds } from '../../../src/backup/lineage/containment-proof.ts';
 
 const manyKeys = process.env['TSETCD_FULL'] === '1' ? 100_000 : 2_000;
 const patient = { timeout: 30_000 };
@@ -65,8 +66,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
   });
 
   it('marks search matches', async () => {
-    await page.getByLabel('in values too').check();
     await page.getByLabel('Search', { exact: true }).fill('db');
+    await page.getByLabel('in values too').check();
     await page.keyboard.press('Enter');
     await press('app/db.json');
     await page.getByTestId('value').locator('mark', { hasText: 'db' }).waitFor();
@@ -96,7 +97,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await expect.poll(async () => (await column(2)).slice(0, 3), patient).toEqual([largest, 0, 1].map(name));
     await page.getByLabel('Select all rows').check();
     await page.getByText(`${manyKeys.toLocaleString('en')} selected`).waitFor();
-    await press('Clear');
+    await press('Deselect');
     await page.getByLabel(`Select row many/${name(largest)}`).click();
     await page.getByLabel(`Select row many/${name(1)}`).click({ modifiers: ['Shift'] });
     // A value that the table has not shown is not deleted.
@@ -110,6 +111,65 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     expect((await at.client.get('many/', { prefix: true, countOnly: true })).count).toBe(manyKeys - 2);
     await page.getByLabel('Filter keys').fill('NEWER');
     await expect.poll(() => column(2), patient).toEqual([name(0)]);
+  });
+
+  const exportSelection = async (): Promise<{ path: string; keys: number }> => {
+    const [download] = await Promise.all([page.waitForEvent('download'), press('Export')]);
+    const path = await download.path();
+    return { path, keys: readFileSync(path, 'utf8').split('{"key"').length - 1 };
+  };
+  const openPrefix = async (prefix: string): Promise<void> => {
+    await go(`prefix/${prefix}`);
+    await page.getByRole('heading', { name: prefix || 'All keys', exact: true }).waitFor();
+    await page
+      .getByLabel(/^Select row/)
+      .first()
+      .waitFor();
+  };
+
+  it('exports selected rows that the table had not loaded', async () => {
+    const count = async (prefix: string): Promise<number> =>
+      (await at.client.get(prefix, { prefix: true, countOnly: true })).count;
+    await openPrefix('');
+    await page.getByLabel('Select all rows').check();
+    expect((await exportSelection()).keys).toBe(Math.min(10_000, await count('')));
+    await openPrefix('many/');
+    await page.getByLabel('Select all rows').check();
+    await page
+      .getByLabel(/^Select row/)
+      .first()
+      .click();
+    expect((await exportSelection()).keys).toBe(Math.min(10_000, (await count('many/')) - 1));
+  });
+
+  it.each(['a/deep/', ''])(
+    'imports rows that were exported from the table of %j under their old names',
+    async (prefix) => {
+      for (const name of ['x', 'y']) await at.client.put(`a/deep/${name}`, 'v');
+      await openPrefix(prefix);
+      await page.getByLabel('Select row a/deep/x').click();
+      const { path } = await exportSelection();
+      await at.client.delete('a/deep/x');
+      await openPrefix('a/deep/');
+      await press('Import…');
+      await page.locator('[type=file]').setInputFiles(path);
+      await press('Preview');
+      await press('Import');
+      await expect.poll(() => column(2), patient).toEqual(['x', 'y']);
+    },
+  );
+
+  it('expands the tree to a linked prefix, and shows undo bars below the table', async () => {
+    await row(page, 'deep/').waitFor();
+    const [table, bars] = [await page.locator('main').boundingBox(), await page.locator('.undos').boundingBox()];
+    expect(bars!.y).toBeGreaterThanOrEqual(table!.y + table!.height);
+  });
+
+  it("labels a backup's marker lease", async () => {
+    const { ID } = await at.client.grantLease(markerLeaseTtlSeconds);
+    await go('leases');
+    await page.getByText('backup marker').waitFor();
+    await at.client.revokeLease(ID);
   });
 
   it('warns of a new prefix without its separator', async () => {

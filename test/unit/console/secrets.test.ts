@@ -53,3 +53,13 @@ it.each([
   const found = maskChangedSecrets(key, { before, after });
   expect([found.before, found.after]).toEqual(masked.map((text) => text.replaceAll('*', secretMask)));
 });
+
+it.each([
+  ['Bearer eyJh.b-c_d', 'Bearer ••••••••'],
+  ['{"Authorization":"Basic dTpw"}', '{"Authorization":"Basic ••••••••"}'],
+  ['app:p@ss:1@tcp(db:3306)/shop', 'app:••••••••@tcp(db:3306)/shop'],
+  ['the basic plan', 'the basic plan'],
+  ['app@tcp(db:3306)/shop', 'app@tcp(db:3306)/shop'],
+])('masks only the credentials in %s', (value, masked) => {
+  expect(maskSecrets('setting', value)).toBe(masked);
+});

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { AccessRange, ConsoleResponse, JsonBytes, KeyRow } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
-import { formatByteSize, formatSecondsAsDuration, jsonBytesMapKey, stripKeyPrefix, toDisplayString } from '../bytes.ts';
+import { formatByteSize, formatSecondsAsDuration, stripKeyPrefix, toDisplayString } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { formatRevisionTime } from '../revision-times.ts';
 import { Notice, usePolling } from '../components.tsx';
@@ -13,17 +13,15 @@ import { useVisibleRows } from '../tree/visible-rows.ts';
 import { compileMatchPattern, MarkedBytes, MatchPattern, ValuePreview } from '../value/highlight.tsx';
 import { tableRowsMax, useKeyRows } from './key-rows.ts';
 import { FilterInput, SortHeader, type SortOrder, sortRows } from './sorting.tsx';
+import { idOf, noRows, rowsNeededFor, selectedMax, useRowSelection } from './row-selection.ts';
 
 /** Height of a row, in pixels. Must match the style sheet. */
 const rowHeightPx = 34;
-/** Maximum number of individually selected keys in one deletion or export. A whole prefix is not limited. */
-const selectedMax = 10_000;
 /** Details are fetched once scrolling has paused for `scrollPauseMs`; TTLs are refreshed every `ttlRefreshMs`. */
 const scrollPauseMs = 100;
 const ttlRefreshMs = 3_000;
 
 type Details = ConsoleResponse<'details'>;
-const idOf = (row: KeyRow): string => jsonBytesMapKey(row.key);
 
 export interface KeyTableProps {
   readonly prefix: JsonBytes;
@@ -41,7 +39,9 @@ export function KeyTable({ prefix, ranges, feed, onChoose }: KeyTableProps): JSX
   const [first, last] = useVisibleRows(box, tableRowsMax, rowHeightPx);
   // Only unfiltered key order can be loaded page by page. Filtering or any other order needs all rows.
   const inKeyOrder = order.column === columns.key && !order.descending && filter === '';
-  const { loaded, error, isStale, reload } = useKeyRows(ranges, feed, inKeyOrder ? last : Infinity);
+  const [choice, choose] = useState(noRows);
+  const needed = inKeyOrder ? Math.max(last, rowsNeededFor(choice)) : Infinity;
+  const { loaded, error, isStale, reload } = useKeyRows(ranges, feed, needed);
   const pattern = useMemo(() => compileMatchPattern({ text: filter, kind: 'contains', ignoreCase: true }), [filter]);
   const rows = useMemo(() => arrangeRows(loaded, { prefix, order, pattern }), [loaded, order, pattern]);
   const [total, count] = [loaded?.total ?? 0, loaded?.rows.length ?? 0];
@@ -49,14 +49,18 @@ export function KeyTable({ prefix, ranges, feed, onChoose }: KeyTableProps): JSX
   const visible = rows.slice(first, last);
   const details = useDetails(visible);
   const hasUsers = Object.values(details?.written ?? {}).some(({ user }) => user !== '');
-  const selection = useRowSelection(rows, prefix !== '' && filter === '');
+  const hasLeases = useMemo(() => loaded?.rows.some(({ lease }) => lease !== '') === true, [loaded]);
+  const isLoading = loaded?.next !== undefined && count < Math.min(needed, tableRowsMax);
+  const selection = useRowSelection({ rows, isPrefix: prefix !== '' && filter === '', isLoading }, choice, choose);
   useEffect(() => box.current?.scrollTo(0, 0), [order, filter]);
   return (
     <MatchPattern.Provider value={pattern}>
       <div class="bar tools">
         <FilterInput of={t.views.keys} value={filter} onInput={setFilter} />
-        {selection.rows.length > 0 && (
+        {selection.isPending && <span role="status">{t.table.loaded(count)}</span>}
+        {selection.rows.length > 0 && !selection.isPending && (
           <SelectionBar
+            prefix={prefix}
             ranges={selection.isWholePrefix ? ranges : selection.rows.map(({ key }) => ({ start: key, single: true }))}
             count={selection.isWholePrefix ? total : selection.rows.length}
             seen={selection.rows.map(({ key, modRevision }) => ({ key, revision: modRevision }))}
@@ -82,7 +86,13 @@ export function KeyTable({ prefix, ranges, feed, onChoose }: KeyTableProps): JSX
         <Notice>{t.table.selectedMax(selectedMax)}</Notice>
       )}
       {error !== undefined && <p class="quiet">{t.table.failed(error.message)}</p>}
-      <div ref={box} class="panel key-table" tabIndex={0} role="group" aria-label={t.table.label}>
+      <div
+        ref={box}
+        class={`panel key-table ${hasLeases ? '' : 'no-leases'}`}
+        tabIndex={0}
+        role="group"
+        aria-label={t.table.label}
+      >
         <table aria-rowcount={length + 1}>
           <thead>
             <tr aria-rowindex={1}>
@@ -122,12 +132,14 @@ export function KeyTable({ prefix, ranges, feed, onChoose }: KeyTableProps): JSX
                     />
                   </td>
                   <td
-                    class="mono"
+                    class="mono key-name"
                     tabIndex={0}
                     title={toDisplayString(row.key)}
                     onKeyDown={(event) => event.key === 'Enter' && onChoose(row.key)}
                   >
-                    <MarkedBytes value={stripKeyPrefix(row.key, prefix) || row.key} />
+                    <span dir="ltr">
+                      <MarkedBytes value={stripKeyPrefix(row.key, prefix) || row.key} />
+                    </span>
                   </td>
                   <td class="mono">
                     {row.kind === 'text' ? (
@@ -188,53 +200,4 @@ function useDetails(visible: readonly KeyRow[]): Details | undefined {
     return rows.length === 0 ? undefined : callConsoleApi('details', { rows }, signal);
   };
   return usePolling(load, rows.some(({ lease }) => lease !== '') ? ttlRefreshMs : 0, JSON.stringify(rows)).value;
-}
-
-interface RowSelection {
-  /** The selected rows, except those hidden by the filter. */
-  readonly rows: readonly KeyRow[];
-  readonly isAll: boolean;
-  /** The selection includes the keys that are not loaded. */
-  readonly isWholePrefix: boolean;
-  has(row: KeyRow): boolean;
-  /** With `extend`, selects all rows from the last toggled one. */
-  toggle(row: KeyRow, extend: boolean): void;
-  setAll(on: boolean): void;
-}
-
-/** @param isPrefix  the rows are all the keys of a prefix, so that "select all" selects the prefix */
-function useRowSelection(rows: readonly KeyRow[], isPrefix: boolean): RowSelection {
-  const [chosen, setChosen] = useState<ReadonlySet<string> | 'prefix'>(new Set());
-  const anchor = useRef('');
-  const isWholePrefix = chosen === 'prefix' && isPrefix;
-  const selected = useMemo(
-    () =>
-      (chosen === 'prefix' ? rows : chosen.size === 0 ? [] : rows.filter((row) => chosen.has(idOf(row)))).slice(
-        0,
-        selectedMax,
-      ),
-    [rows, chosen],
-  );
-  const ids = useMemo(() => new Set(selected.map(idOf)), [selected]);
-  // Clear a whole-prefix selection once the prefix is empty, so that keys created later are not selected.
-  useEffect(() => {
-    if (rows.length === 0 && chosen === 'prefix') setChosen(new Set());
-  }, [rows]);
-  const has = (row: KeyRow): boolean => isWholePrefix || ids.has(idOf(row));
-  return {
-    rows: selected,
-    isAll: selected.length > 0 && selected.length === Math.min(rows.length, selectedMax),
-    isWholePrefix,
-    has,
-    toggle(row, extend) {
-      const [from, to] = [extend ? rows.findIndex((one) => idOf(one) === anchor.current) : -1, rows.indexOf(row)];
-      const next = new Set(ids);
-      if (from >= 0) for (const one of rows.slice(Math.min(from, to), Math.max(from, to) + 1)) next.add(idOf(one));
-      else if (has(row)) next.delete(idOf(row));
-      else next.add(idOf(row));
-      anchor.current = idOf(row);
-      setChosen(next);
-    },
-    setAll: (on) => setChosen(on && isPrefix ? 'prefix' : new Set(on ? rows.map(idOf) : [])),
-  };
 }

@@ -144,14 +144,15 @@ export class KeyTreeModel {
     this.changed();
   }
 
-  /** Opens the folders that contain a key, and scrolls to its row. */
-  async reveal(key: JsonBytes): Promise<void> {
+  /** Opens the folders that contain a key or a prefix, and scrolls to its row. */
+  async reveal(key: JsonBytes, kind: 'key' | 'prefix' = 'key'): Promise<void> {
     let at = this.roots.find((root) =>
       root.folder ? isKeyInJsonRange(key, root.within) : jsonBytesEqual(root.key, key),
     );
     while (at?.folder === true) {
       const folder: KeyTreeNode = at;
       if (!folder.open) void this.open(folder);
+      if (kind === 'prefix' && jsonBytesEqual(folder.key, key)) break;
       if (folder.children === undefined) await this.more(folder);
       const entry = this.#entryOf(folder, key).key;
       const find = (): KeyTreeNode | undefined => folder.children?.find((n) => jsonBytesEqual(n.key, entry));

@@ -42,6 +42,9 @@ export function TreeView({ model, chosen, prefix, onPrefix, selection, onChoose,
   useEffect(() => {
     if (chosen !== undefined) void model.reveal(chosen);
   }, [model, chosenId]);
+  useEffect(() => {
+    if (prefix !== undefined && prefix !== '') void model.reveal(prefix, 'prefix');
+  }, [model, jsonBytesMapKey(prefix ?? '')]);
   useLayoutEffect(() => {
     const wanted = model.takeScrollTarget();
     if (wanted < 0) return;

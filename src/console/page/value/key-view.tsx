@@ -51,13 +51,15 @@ function isShownKeyStale(
 export interface KeyViewProps {
   /** The etcd key to show. To show another one, remount the component with a different Preact `key`. */
   readonly name: JsonBytes;
-  readonly readOnly: boolean;
+  /** Why the user may not change the key; undefined if they may. */
+  readonly readOnlyReason: string | undefined;
   readonly feed: ChangeFeedClient;
   /** Called with the value that is shown; undefined when none is shown any more. */
   readonly onShown: (seen: DisplayedKeyRevision | undefined) => void;
 }
 
-export function KeyView({ name, readOnly, feed, onShown }: KeyViewProps): JSX.Element {
+export function KeyView({ name, readOnlyReason, feed, onShown }: KeyViewProps): JSX.Element {
+  const readOnly = readOnlyReason !== undefined;
   const { found, error, isReading, reload, newest } = useKey(name);
   const { start } = useContext(KeyActionContext);
   const change = useLatestKeyChange(name, feed);
@@ -104,6 +106,7 @@ export function KeyView({ name, readOnly, feed, onShown }: KeyViewProps): JSX.El
       <div class="bar">
         <Tabs open={tab} onOpen={setTab} />
         <span class="space" />
+        {readOnly && <span class="quiet">{readOnlyReason}</span>}
         {!readOnly && pair !== undefined && (
           <>
             <button type="button" disabled={!editable} title={whyNotEditable(pair)} onClick={() => void edit()}>

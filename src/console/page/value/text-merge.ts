@@ -13,6 +13,8 @@ interface Hunk {
   readonly lines: readonly string[];
 }
 
+type Texts = Readonly<Record<'base' | Hunk['side'], string>>;
+
 export interface MergedText {
   /**
    * The merged text. Where both sides changed the same lines differently, it has both versions between conflict
@@ -29,7 +31,29 @@ export const hasConflictMarkers = (text: string): boolean =>
  * Three-way merge. Unlike in git, changes to adjacent lines do not conflict, since in a value they are usually separate
  * fields.
  */
-export function mergeTexts(texts: Readonly<Record<'base' | Hunk['side'], string>>): MergedText {
+export function mergeTexts(texts: Texts): MergedText {
+  const merged = mergeHunks(texts, false);
+  // If both sides added the same JSON field in different lines, a parser would silently drop one of the values.
+  const addsFieldTwice =
+    merged.conflicts === 0 && repeatsJsonField(merged.text) && ![texts.mine, texts.theirs].some(repeatsJsonField);
+  return addsFieldTwice ? mergeHunks(texts, true) : merged;
+}
+
+function repeatsJsonField(text: string): boolean {
+  const objects: Set<string>[] = [];
+  for (const [token, name = '', colon] of text.matchAll(/[{}]|("[^"\\\n]*(?:\\.[^"\\\n]*)*")(\s*:)?/g)) {
+    if (token === '{') objects.push(new Set());
+    else if (token === '}') objects.pop();
+    else if (colon !== undefined) {
+      if (objects.at(-1)?.has(name) === true) return true;
+      objects.at(-1)?.add(name);
+    }
+  }
+  return false;
+}
+
+/** @param asOneConflict  treats all changes as overlapping */
+function mergeHunks(texts: Texts, asOneConflict: boolean): MergedText {
   const base = texts.base.split('\n');
   const hunks = [...findHunks(base, texts.mine, 'mine'), ...findHunks(base, texts.theirs, 'theirs')];
   hunks.sort((a, b) => a.from - b.from || a.to - b.to);
@@ -41,7 +65,11 @@ export function mergeTexts(texts: Readonly<Record<'base' | Hunk['side'], string>
     let { to } = first;
     const group = [first];
     // Two insertions at one position overlap, too: their order is unknown.
-    for (let next = hunks[0]; next !== undefined && (next.from < to || next.to === from); next = hunks[0]) {
+    for (
+      let next = hunks[0];
+      next !== undefined && (asOneConflict || next.from < to || next.to === from);
+      next = hunks[0]
+    ) {
       group.push(...hunks.splice(0, 1));
       to = Math.max(to, next.to);
     }

@@ -121,7 +121,7 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
             <KeyView
               key={jsonBytesMapKey(chosen)}
               name={chosen}
-              readOnly={!isKeyInAccessRanges(chosen, me.writable)}
+              readOnlyReason={explainReadOnly(me, chosen)}
               feed={feed}
               onShown={(seen) => (shown.current = seen)}
             />
@@ -142,6 +142,11 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
     </div>
   );
   return <KeyActionContext.Provider value={{ start, mayWrite: writes }}>{view}</KeyActionContext.Provider>;
+}
+
+function explainReadOnly(me: CurrentUserInfo, key: JsonBytes): string | undefined {
+  if (isKeyInAccessRanges(key, me.writable)) return undefined;
+  return me.readOnly ? t.key.readOnlyConsole : t.key.noWritePermission;
 }
 
 interface Tree {
@@ -205,13 +210,24 @@ function ChosenPrefix({ me, ...props }: Omit<KeyTableProps, 'ranges'> & { me: Cu
   const within = jsonPrefixRange(prefix);
   const ranges = clipRanges(me.roots, within);
   const node = createTreeNode({ key: prefix, folder: true, parent: undefined, within, depth: 0 });
+  const items = buildMenuItems(node, actions);
   return (
     <>
       <div class="bar">
         <h1 class={prefix === '' ? 'space' : 'space mono'}>
           {prefix === '' ? t.tree.root : <EscapedBytes value={prefix} />}
         </h1>
-        <MenuButton label={t.table.menu} items={buildMenuItems(node, actions)} />
+        {[t.import, t.restore, t.compare].map(({ menu, short }) => {
+          const item = items.find(({ label }) => label === menu);
+          return (
+            item && (
+              <button key={short} type="button" onClick={item.run}>
+                {short}
+              </button>
+            )
+          );
+        })}
+        <MenuButton label={t.table.menu} items={items} />
       </div>
       <KeyTable key={JSON.stringify([prefix, ranges])} ranges={ranges} {...props} />
     </>

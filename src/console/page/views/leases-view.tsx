@@ -11,6 +11,8 @@ import { ConfirmDialog, ErrorNotice, EscapedBytes, KeyLink, useClockSeconds, use
 import { t } from '../texts.ts';
 
 const pollMs = 3_000;
+/** The TTL by which backups recognise their marker leases. It is part of the backup format. */
+const markerLeaseTtlSeconds = 40 * 24 * 3600;
 /** Rate limit for polling, since each listed lease costs one call. This rate does not burden a cluster. */
 const callsPerSecond = 20;
 /** Number of leases that the table sorts and filters at once, and the maximum for which it shows a countdown. */
@@ -157,7 +159,19 @@ function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose 
   );
 }
 
-function LeaseKeys({ lease: { keys, keyCount }, onChoose }: { lease: Lease; onChoose: OnChoose }): JSX.Element {
+function LeaseKeys({
+  lease: { keys, keyCount, granted },
+  onChoose,
+}: {
+  lease: Lease;
+  onChoose: OnChoose;
+}): JSX.Element {
+  if (keyCount === 0 && granted === markerLeaseTtlSeconds)
+    return (
+      <span class="badge" title={t.leases.markerAbout}>
+        {t.leases.marker}
+      </span>
+    );
   return (
     <>
       {keys.map((key) => (

@@ -42,6 +42,8 @@ export function SearchForm({
           aria-label={t.search.label}
           onInput={(text) => fill({ text })}
         />
+      </div>
+      <div class="bar small" hidden={query.text === ''}>
         <Select
           label={t.search.kind}
           labelAt="hidden"
@@ -51,7 +53,7 @@ export function SearchForm({
         />
         <button type="submit">{t.search.go}</button>
       </div>
-      <div class="bar small">
+      <div class="bar small" hidden={query.text === ''}>
         <Checkbox label={t.search.values} checked={query.values} onChange={(values) => fill({ values })} />
         <Checkbox
           label={t.search.ignoreCase}

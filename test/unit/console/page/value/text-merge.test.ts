@@ -29,3 +29,10 @@ it.each([
   expect(merge(base, mine, theirs)).toEqual({ text, conflicts: 1 });
   expect([hasConflictMarkers(text), hasConflictMarkers(lines(base))]).toEqual([true, false]);
 });
+
+it('reports a conflict if both sides add the same JSON field in different lines', () => {
+  const json = (value: object): string => JSON.stringify(value, undefined, 2);
+  const texts = { base: json({ a: 1, b: { c: 2 } }), mine: json({ x: 1, a: 1, b: { c: 2 } }) };
+  expect(mergeTexts({ ...texts, theirs: json({ a: 1, x: 2, b: { c: 2 } }) }).conflicts).toBe(1);
+  expect(mergeTexts({ ...texts, theirs: json({ a: 1, b: { x: 2, c: 2 } }) }).conflicts).toBe(0);
+});
