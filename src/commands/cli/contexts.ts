@@ -9,7 +9,7 @@ import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
-import { ParsedFlags } from './flags.ts';
+import type { ParsedFlags } from './flags.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { isDeletePendingError, permissionBits } from '../../host/platform/file-system.ts';
 import { userDirectory } from '../../host/platform/paths.ts';

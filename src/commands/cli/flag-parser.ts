@@ -66,6 +66,7 @@ export class FlagParser {
       this.#command.parseOptions(this.#argv.slice(this.wordIndex));
     } catch (error) {
       if (!(error instanceof CommanderError)) throw error;
+      this.#refuseDashAsShortFlag();
       throw new FlagError(`flag needs an argument: ${this.#word.startsWith('--') ? this.#word : this.#shortFlagName}`);
     }
     if (!isFlag(this.#word)) return;
@@ -89,8 +90,7 @@ export class FlagParser {
 
   #accept(spec: FlagSpec, value: string): void {
     const isLong = this.#word.startsWith('--');
-    // Commander reads `-i-hex` as `-i --hex`.
-    if (!isLong && this.#letters.startsWith('-')) throw new FlagError(`unknown shorthand flag: ${this.#shortFlagName}`);
+    this.#refuseDashAsShortFlag();
     const attached = isLong ? this.#word.slice(2 + spec.name.length) : this.#letters.slice(1);
     if (spec.type === 'bool') {
       this.#onFlag(spec, value);
@@ -100,6 +100,12 @@ export class FlagParser {
       this.#onFlag(spec, /^=./s.test(attached) ? attached.slice(1) : value);
       this.#advance(attached === '' ? 2 : 1);
     }
+  }
+
+  /** Commander reads `-i-hex` as `-i --hex`. */
+  #refuseDashAsShortFlag(): void {
+    if (this.#combined.length > 0 && this.#letters.startsWith('-'))
+      throw new FlagError(`unknown shorthand flag: ${this.#shortFlagName}`);
   }
 
   /** Accepts `--prefix=false`; anything else is an error. */

@@ -196,7 +196,7 @@ describe('a password', () => {
   };
 
   it('is typed unseen, and can be mended', async () => {
-    expect(await asked('abü', 127, 127, 'X', 8, 'c', 13, 'more')).toBe('abc');
+    expect(await asked('abü', 127, 'X', 8, 'c', 13, 'more')).toBe('abc');
     expect([shown, Keyboard.last.raw, Keyboard.last.destroyed]).toEqual(['Password: \n', [true, false], true]);
     expect(await asked('x', 10)).toBe('x');
     expect(await asked('x', 4)).toEqual([1, 'EOF']);
