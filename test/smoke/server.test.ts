@@ -50,10 +50,10 @@ it('reports the reason of an error from another bundle of the program', async ()
 describe('a start that cannot be', () => {
   const s = scratch();
 
-  it('ends with 2 and the usage for a bad command line, with 1 for bad values', async () => {
+  it('ends with 2 and a pointer to --help for a bad command line, with 1 for bad values', async () => {
     const bad = await refused(['--bogus']);
     expect(bad.code).toBe(2);
-    expect(bad.stderr).toContain('flag provided but not defined: -bogus\nUsage:');
+    expect(bad.stderr).toContain("flag provided but not defined: -bogus\nRun 'tsetcd server --help'");
     const values = await refused(['--election-timeout=200']);
     expect(values.code).toBe(1);
     expect(lastMessage(values.stderr)).toMatchObject({ msg: 'failed to verify flags' });

@@ -172,7 +172,7 @@ describe('help', () => {
         "The command receives the lock's key in ETCD_LOCK_KEY and a fencing token, which increases with each holder, in ETCD_LOCK_REV. If the lock is lost, a warning is printed but the command keeps running, so guard its writes with the token.",
         'With --try or --timeout, if the lock is not acquired in time, the command is not run and the exit status is 1.',
         'Flags:',
-        '--timeout <TIME> wait for the lock at most this long, such as 30s',
+        '--timeout <TIME> wait for the lock at most this long, including the time to connect, such as 30s',
         '--try fail immediately if the lock is held',
         '--ttl <seconds> session TTL, in seconds or as a duration such as 5m: the lock is released this long after its holder dies (default: 10)',
         '-h, --help help for lock',

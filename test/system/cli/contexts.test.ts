@@ -64,7 +64,7 @@ describe('contexts', { timeout: 120_000 }, () => {
   it('give no password to another cluster, and say what replaces them', async () => {
     await tsetcd(['context', 'use', 'one']);
     const elsewhere = await tsetcd(['get', 'where', '--raw'], { ETCDCTL_ENDPOINTS: other.endpoint });
-    expect(elsewhere).toMatchObject({ code: 0, stdout: 'other', stderr: '' });
+    expect(elsewhere).toMatchObject({ code: 0, stdout: 'other', stderr: expect.stringContaining('ETCDCTL_ENDPOINTS') });
     const named = await tsetcd(['get', 'where', '--raw', '--context=one', `--endpoints=http://${one.endpoint}`]);
     expect(named).toMatchObject({
       code: 0,
