@@ -16,6 +16,8 @@ import { hedgeAttempts } from './hedge.ts';
  */
 const cooldownMs = 1000;
 const cooldownMsMax = 15_000;
+/** The cooldown after a failed probe, ms: longer than the next probe takes to decide. */
+const suspectMs = 4000;
 
 export interface BalancerEndpoint {
   readonly endpoint: ChannelTarget;
@@ -126,7 +128,13 @@ export class EndpointBalancer {
    * are slow or have no leader, moving calls would only add load.
    */
   async detectHang(slot: BalancerEndpoint, token: string | undefined): Promise<boolean> {
-    if (this.#slots.length < 2 || (await slot.probe.serves(token))) return false;
+    if (this.#slots.length < 2) return false;
+    if (await slot.probe.serves(token)) {
+      if (slot.failures === 0) slot.restsUntil = 0;
+      return false;
+    }
+    // During an election no member serves. Until one does, the others are only preferred.
+    slot.restsUntil = Math.max(slot.restsUntil, performance.now() + suspectMs);
     const others = this.#slots.filter((s) => s !== slot);
     const serving = await hedgeAttempts(others.length, 0, async (i) =>
       (await others[i]?.probe.serves(token)) ? others[i] : undefined,
@@ -135,6 +143,12 @@ export class EndpointBalancer {
     this.succeeded(serving);
     this.hangs(slot);
     return true;
+  }
+
+  /** Checks the other connected members in the background, so that the next call does not have to find out. */
+  detectOtherHangs(slot: BalancerEndpoint, token: string | undefined): void {
+    for (const other of this.#slots)
+      if (other !== slot && other.channel.ready && !other.isHung) void this.detectHang(other, token);
   }
 
   /** Probes the hung members in the background, and uses those again that have recovered. */

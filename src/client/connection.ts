@@ -23,6 +23,7 @@ import {
 import { allowManyAbortListeners, combineAbortSignals } from './signals.ts';
 import { clientClock } from './timers.ts';
 import { sleep } from '../base/sleep.ts';
+import { responseTerm } from './revision.ts';
 
 /**
  * How long a login waits for one member before it also tries the next, ms. A hung or partitioned member accepts the
@@ -51,6 +52,8 @@ const leaderWaitMs = 7000;
 const leaderPollMs = 100;
 /** A write up to this size takes well under a second to send, even at 2 Mbit/s. */
 const quickWriteBytesMax = 64 * 1024;
+/** How long a write waits before it counts as lost with the previous leader, ms. */
+const lostWriteMs = 3000;
 const authService = '/etcdserverpb.Auth/';
 
 /** The state of a call whose first attempt has failed. */
@@ -78,6 +81,8 @@ export class FailoverConnection implements CallLayer {
   #isStored: boolean;
   /** How many calls in a row have timed out. */
   #unanswered = 0;
+  /** The raft term of the latest response. */
+  #term: number | undefined;
   #renewedMs = -Infinity;
   #closed = false;
 
@@ -200,6 +205,7 @@ export class FailoverConnection implements CallLayer {
         }
         this.#isStored = false;
         this.#unanswered = 0;
+        this.#term = responseTerm(response) ?? this.#term;
         return response;
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
@@ -295,18 +301,14 @@ export class FailoverConnection implements CallLayer {
         if (elsewhere === undefined) reject(new RpcError(errors.timeout));
         else elsewhere(signal).then(resolve, reject);
       };
-      let end = this.#monitor(slot, callProbeMs, (cause) => {
-        if (elsewhere !== undefined || cause === 'token') leave();
-        // Leaving fails a write, so probe a second time. Large and administrative writes may be slow by themselves.
-        else if (
-          needsLeader(method as MethodDef, request) &&
-          method.request.encode(request).length <= quickWriteBytesMax
-        )
-          end = this.#monitor(slot, leaderPollMs, leave);
-      });
+      // Large and administrative writes may be slow by themselves.
+      const isQuick = (): boolean =>
+        needsLeader(method as MethodDef, request) && method.request.encode(request).length <= quickWriteBytesMax;
+      const end =
+        elsewhere === undefined ? this.#monitorWrite(slot, isQuick, leave) : this.#monitor(slot, callProbeMs, leave);
       slot.channel
         .unary(method, request, { ...options, signal })
-        .finally(() => end())
+        .finally(end)
         .then(
           (answer) => {
             this.#balancer.succeeded(slot);
@@ -327,8 +329,35 @@ export class FailoverConnection implements CallLayer {
   /** @internal */
   readonly monitor: CallLayer['monitor'] = (slot, onStuck) => this.#monitor(slot, streamProbeMs, onStuck);
 
-  /** Probes a member at intervals, until it turns out not to serve this client or the returned function is called. */
-  #monitor(slot: BalancerEndpoint, everyMs: number, onStuck: (cause: 'member' | 'token') => void): () => void {
+  /** Like `#monitor`, but with more evidence, since a write that is given up fails instead of moving. */
+  #monitorWrite(slot: BalancerEndpoint, isQuick: () => boolean, giveUp: () => void): () => void {
+    const [sentMs, sentTerm = Infinity] = [performance.now(), this.#term];
+    const onStuck = (cause: 'member' | 'token'): void => {
+      if (cause === 'token') giveUp();
+      else if (isQuick()) stop = this.#monitor(slot, leaderPollMs, giveUp, onCheck);
+    };
+    const onCheck = (): void => {
+      if (!isQuick()) return;
+      this.#balancer.detectOtherHangs(slot, this.#token);
+      // A follower does not report a write that it has forwarded to a failed leader until its own timeout of 7 s.
+      if (slot.probe.term <= sentTerm || performance.now() - sentMs < lostWriteMs) return;
+      this.#term = slot.probe.term;
+      giveUp();
+    };
+    let stop = this.#monitor(slot, callProbeMs, onStuck, onCheck);
+    return () => stop();
+  }
+
+  /**
+   * Probes a member at intervals, until it turns out not to serve this client or the returned function is called.
+   * @param onCheck  called as each probe begins
+   */
+  #monitor(
+    slot: BalancerEndpoint,
+    everyMs: number,
+    onStuck: (cause: 'member' | 'token') => void,
+    onCheck?: () => void,
+  ): () => void {
     let unverifiedToken = this.#canLogin ? this.#token : undefined;
     let isStopped = false;
     const findCause = async (): Promise<'member' | 'token' | undefined> => {
@@ -341,7 +370,9 @@ export class FailoverConnection implements CallLayer {
       return 'token';
     };
     const check = async (): Promise<void> => {
-      const cause = await findCause();
+      const finding = findCause();
+      onCheck?.();
+      const cause = await finding;
       if (isStopped || this.#closed) return;
       if (cause === undefined) timer = clientClock.after(everyMs, () => void check());
       else onStuck(cause);
@@ -423,6 +454,8 @@ export class FailoverConnection implements CallLayer {
   streamFailed(slot: BalancerEndpoint, hangs = false): void {
     if (hangs) this.#balancer.hangs(slot);
     else this.#balancer.failed(slot);
+    // A member that is still connected may only be waiting for a hung leader.
+    if (slot.channel.ready) this.#balancer.detectOtherHangs(slot, this.#token);
   }
 
   /** Fetches the etcd version of the member at this endpoint. @throws RpcError @internal */

@@ -7,6 +7,7 @@ import { Code, RpcError } from '../api/status.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import type { Channel } from '../wire/channel.ts';
 import { decideRecovery } from './retry.ts';
+import { responseTerm } from './revision.ts';
 
 /** How long a member has to serve a probe before it is compared with the others, ms. */
 const serveTimeoutMs = 1500;
@@ -55,6 +56,8 @@ type ProbeResult = 'served' | 'unavailable' | 'silent';
 
 /** Probes one member. All calls and streams that wait for it share each probe. */
 export class MemberProbe {
+  /** The raft term of the latest probe that the member served. */
+  term = 0;
   readonly #channel: Channel;
   readonly #pending = new Map<string, Promise<ProbeResult>>();
   #servedMs = -Infinity;
@@ -102,7 +105,10 @@ export class MemberProbe {
       this.#pending.get(id) ??
       this.#channel
         .unary(method, request, { metadata, timeoutMs: serveTimeoutMs })
-        .then((): ProbeResult => 'served', classify)
+        .then((response): ProbeResult => {
+          this.term = responseTerm(response) ?? this.term;
+          return 'served';
+        }, classify)
         .finally(() => this.#pending.delete(id));
     this.#pending.set(id, result);
     return result;

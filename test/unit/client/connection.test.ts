@@ -500,11 +500,26 @@ describe('a member that does not serve', () => {
   });
 
   it('fails its write within 5 s, without repeating it', async () => {
-    answers = [never, silentProbe(), {}, silentProbe(4100)];
+    answers = [never, silentProbe(), {}, {}, silentProbe(4100)];
     const writing = failure(put());
     await vi.advanceTimersByTimeAsync(4500);
     expect(await writing).toMatchObject({ reason: 'timeout', unsent: false });
     expect(calls()).toEqual(['a Put']);
+  });
+
+  it.each([
+    [3, 'timeout'],
+    [2, 'applied'],
+  ])('ends a slow write from term 2 early only after an election (term %i)', async (raftTerm, outcome) => {
+    answers = [{ header: { raftTerm: 2 } }, at(6000, {}), { header: { raftTerm } }];
+    await read();
+    const writing = put().then(
+      () => 'applied',
+      (error: EtcdError) => error.reason,
+    );
+    await vi.advanceTimersByTimeAsync(6000);
+    expect(await writing).toBe(outcome);
+    expect(calls()).toEqual(['a Range', 'b Put']);
   });
 
   it('keeps a write if it serves the second probe', async () => {
