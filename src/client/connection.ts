@@ -363,11 +363,13 @@ export class FailoverConnection implements CallLayer {
     const findCause = async (): Promise<'member' | 'token' | undefined> => {
       if (await this.#balancer.detectHang(slot, this.#token)) return 'member';
       if (!unverifiedToken || isStopped) return undefined;
-      const isHeld = await slot.probe.holdsToken(unverifiedToken);
+      const isHeld = await slot.probe.holdsToken(unverifiedToken, async () => {
+        if ((this.#token ?? unverifiedToken) === unverifiedToken)
+          await this.#loginOnce(Infinity).catch(() => undefined);
+        return this.#token === unverifiedToken ? undefined : this.#token;
+      });
       if (isHeld === false) unverifiedToken = undefined;
-      if (isHeld !== true) return undefined;
-      if (this.#token === unverifiedToken) this.forgetToken();
-      return 'token';
+      return isHeld === true ? 'token' : undefined;
     };
     const check = async (): Promise<void> => {
       const finding = findCause();

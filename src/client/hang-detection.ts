@@ -78,13 +78,16 @@ export class MemberProbe {
   /**
    * Whether the member holds back calls with this token, but answers others; undefined if it answers none. An etcd
    * token contains the raft index at which it was issued, and a restored cluster waits until it reaches that index.
+   * @param renew  returns a newer token; undefined if the login fails
    */
-  async holdsToken(token: string): Promise<boolean | undefined> {
+  async holdsToken(token: string, renew: () => Promise<string | undefined>): Promise<boolean | undefined> {
     const result = await this.#send(KV.txn, {}, { token });
     if (result !== 'silent') return result === 'served' ? false : undefined;
-    // Compare at the same time: the member may have been paused during the first probe.
-    const [withToken, without] = await Promise.all([this.#send(KV.txn, {}, { token }), this.#send(KV.txn, {}, {})]);
-    return without === 'served' ? withToken === 'silent' : undefined;
+    if ((await this.#send(KV.txn, {}, {})) !== 'served') return undefined;
+    // A member whose store is blocked, as by a defragmentation, also answers only the calls that it refuses.
+    const fresh = await renew();
+    if (!fresh || (await this.#send(KV.txn, {}, { token: fresh })) !== 'served') return undefined;
+    return (await this.#send(KV.txn, {}, { token })) === 'silent';
   }
 
   #send<Req, Res>(

@@ -135,7 +135,8 @@ export async function runColumn(
         table.map(([label, row]) => prepare(`${label}, started after the backup`, row, [...losses, 'keys'])),
       );
       snapshot = await downloadSnapshot(admin);
-      await advanceRevision(admin, 1000);
+      // More revisions than all cells write after the restore.
+      for (let i = 0; i < 10; i++) await advanceRevision(admin, 50);
       cells.push(...(await Promise.all(late.map((start) => start()))));
     }
     // Let progress notifications move the watches to the newest revision.

@@ -569,15 +569,31 @@ describe('a member that does not serve', () => {
     expect((asked.at(-1)?.at ?? 0) - (asked[0]?.at ?? 0)).toBeGreaterThanOrEqual(7000);
   });
 
+  it('keeps a write if it holds back a new token too, as during a defragmentation', async () => {
+    make(login);
+    answers = [
+      { token: 'old' },
+      at(9000, { late: true }),
+      silentProbe(),
+      errors.userEmpty,
+      { token: 'new' },
+      silentProbe(4000),
+    ];
+    const writing = put();
+    await vi.advanceTimersByTimeAsync(9000);
+    expect(await writing).toEqual({ late: true });
+  });
+
   it('gets a new login if it holds back only the calls with a token, as etcd does after a restore', async () => {
     make(login);
     answers = [
       { token: 'old' },
       never,
       silentProbe(),
-      silentProbe(4000),
       errors.userEmpty,
       { token: 'new' },
+      {},
+      silentProbe(4000),
       { count: 1 },
     ];
     const reading = read();
