@@ -1,5 +1,5 @@
 // The recovery table (`test/support/recovery`) against members in memory.
-import { beforeAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import * as library from '../../../src/client/index.ts';
 import { startMemoryTarget } from '../../support/recovery/memory-target.ts';
 import { rows } from '../../support/recovery/rows.ts';
@@ -22,20 +22,13 @@ it('every long-lived export has a row', () => {
   expect([...exported, ...methods.map((name) => `Client.${name}`)].filter((name) => !known.includes(name))).toEqual([]);
 });
 
-// The columns mostly wait, so they all run at once.
-const results = new Map<string, Promise<unknown>>();
-beforeAll(() => {
-  for (const column of Object.keys(columns))
-    results.set(
-      column,
-      runColumn(column, startMemoryTarget).catch((error: unknown) => error),
-    );
-});
-
-it.each(Object.keys(columns))(
-  'every object recovers from %s, or fails as documented',
-  { timeout: 120_000 },
-  async (column) => {
-    expect(await results.get(column)).toEqual([]);
-  },
-);
+// The columns mostly wait, so they overlap. Several members run alone, since a busy event loop would cause elections.
+const bySize = Object.entries(columns).sort(([, a], [, b]) => (a.members ?? 1) - (b.members ?? 1));
+for (const [column, { members = 1 }] of bySize)
+  it(
+    `every object recovers from ${column}, or fails as documented`,
+    { timeout: 120_000, concurrent: members === 1 },
+    async () => {
+      expect(await runColumn(column, startMemoryTarget)).toEqual([]);
+    },
+  );

@@ -45,7 +45,12 @@ const restoreColumn = (bumpRevision: number): Column => ({
 export const columns: Readonly<Record<string, Column>> = {
   'a member restart': { inject: ({ target }) => restart(target) },
   'a long outage': { ttlSeconds: 8, losses: ['session'], inject: ({ target }) => restart(target, () => sleep(8500)) },
-  'a frozen member': { members: 3, losses: ['response'], inject: ({ target }) => target.freeze() },
+  'a frozen member': {
+    members: 3,
+    flags: { 'election-timeout': '2000' },
+    losses: ['response'],
+    inject: ({ target }) => target.freeze(),
+  },
   'a compaction during an outage': {
     losses: ['compaction'],
     inject: ({ target }) =>
