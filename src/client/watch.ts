@@ -555,7 +555,8 @@ export class WatchClient {
   }
 
   async #check(signal: AbortSignal): Promise<void> {
-    const watchers = [...this.#byId.values()];
+    // Include unconfirmed watches: etcd's proxy never confirms one that its member has refused.
+    const watchers = [...new Set([...this.#byId.values(), ...this.#watchers])];
     if (watchers[0] === undefined) return;
     const { key } = watchers[0].request;
     const positions = new Map(
