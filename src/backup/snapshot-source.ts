@@ -41,7 +41,7 @@ const revisionsBehindMax = 1000;
  * Returns the responding members, best first: up to date, and not the leader, which is the busiest. A member without a
  * leader ranks lower, since it may lack recent writes. A corrupt member ranks last.
  */
-async function rankSnapshotSources(cluster: ClusterAccess, open: Client[]): Promise<Member[]> {
+async function rankSnapshotSources(cluster: ClusterAccess, open: Client[], stop?: AbortSignal): Promise<Member[]> {
   let failed: unknown;
   const candidates = (await cluster.targetEndpoints()).map(
     async (endpoint): Promise<Omit<Member, 'isCorrupt'> | undefined> => {
@@ -51,7 +51,7 @@ async function rankSnapshotSources(cluster: ClusterAccess, open: Client[]): Prom
         return {
           endpoint,
           client,
-          status: await client.call(Maintenance.status, {}, { timeoutMs: cluster.timeoutMs }),
+          status: await client.call(Maintenance.status, {}, { timeoutMs: cluster.timeoutMs, signal: stop }),
         };
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
@@ -177,7 +177,7 @@ export async function fetchSnapshotFromBestMember(
 ): Promise<SnapshotInfo> {
   const open: Client[] = [];
   try {
-    const members = await rankSnapshotSources(cluster, open);
+    const members = await rankSnapshotSources(cluster, open, stop);
     let left = members.length;
     for await (const { endpoint, client, status, isSure, isCorrupt } of upToDateFirst(
       members,
