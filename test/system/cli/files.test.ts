@@ -104,7 +104,10 @@ describe('import', { timeout: 120_000 }, () => {
       [`${good}{"key":"r/a"}\n`, exitsWith(3, 'missingValue', 'given:2:')],
       [`${good}{"key":"r/a","value":null}\n`, exitsWith(3, 'nullValue', 'given:2:')],
       ['keys:\n- key: r/b\n  value: 1\n- key: r/a\n  value:\n', exitsWith(3, 'nullValue', 'given:4:')],
-      [`${good}{"key":"r/a","value":"2"}\n${good}`, exitsWith(3, 'duplicateKeyInInput', 'given:3:', 'r/b', 'line 1')],
+      [
+        `${good}{"key":"r/a","value":"2"}\n{"key":"r/b","value":"3"}\n`,
+        exitsWith(3, 'duplicateKeyInInput', 'given:3:', 'r/b', 'line 1'),
+      ],
       [Buffer.from('{"key":"r/a","value":"Zo\xeb"}\n', 'latin1'), exitsWith(3, 'invalidUtf8', 'given:1:')],
       [Buffer.from('keys:\n- key: r/a\n  value: Zo\xeb\n', 'latin1'), exitsWith(3, 'invalidUtf8', 'given:3:')],
       ['{"key":"r/a","value_base64":"abcde"}\n', exitsWith(3, 'invalidBase64')],

@@ -62,7 +62,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
       await t.see('~ rolled');
       await t.see('Continue? [y/N]');
       t.type(`${answer}\n`);
-      expect(await t.exit).toBe(0);
+      expect(await t.exit).toBe(answer.startsWith('y') ? 0 : 1);
       expect(await client.getText('rolled')).toBe(value);
     }
     client.close();
@@ -350,7 +350,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect(await flag.exit).toBe(1);
     const word = tsetcd(['lease', 'grnt', '60']);
     await word.see('hint: did you mean grant?');
-    expect(await word.exit).toBe(0);
+    expect(await word.exit).toBe(1);
   });
 
   it('a table longer than the screen goes through the pager, unless it is piped or unwanted', async () => {
