@@ -38,6 +38,8 @@ export class ChangeStream {
   #compacted = 0;
   /** The newest revision that arrived over the current connection. */
   #seen = 0;
+  /** The watch's `receivedBytes` at its last new revision. */
+  #takenBytes = 0;
   #loss: EtcdError | undefined;
   /** Whether the watch lets the member split large messages into fragments. */
   #isFragmented = true;
@@ -120,11 +122,11 @@ export class ChangeStream {
   }
 
   /**
-   * The number of changes that have arrived so far for a revision that is still incomplete. This shows progress on a
-   * slow connection, where a large revision takes minutes to arrive.
+   * The bytes that the current watch has received since the last new revision. This shows progress on a slow
+   * connection, where one message can take minutes to arrive.
    */
-  get incomplete(): number {
-    return this.#watch?.incomplete ?? 0;
+  get partialBytes(): number {
+    return Math.max(0, (this.#watch?.receivedBytes ?? 0) - this.#takenBytes);
   }
 
   /** Why the connection was last lost. Undefined if `follow` ended for another reason. */
@@ -139,6 +141,7 @@ export class ChangeStream {
 
   async #followFrom(from: number): Promise<void> {
     this.#seen = 0;
+    this.#takenBytes = 0;
     const watch = new AllKeysRowWatch({
       ...this.#options,
       from,
@@ -181,6 +184,7 @@ export class ChangeStream {
         );
     } else if (main === tail.last + 1) {
       if (!this.#isFragmented) this.#hasTried = false;
+      this.#takenBytes = this.#watch?.receivedBytes ?? 0;
       tail.add(rows);
       take(main, rows);
     } else

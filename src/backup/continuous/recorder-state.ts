@@ -1,4 +1,5 @@
 /** The state transitions of the continuous backup recorder, as pure functions. */
+import { progressBytes } from '../../wire/limits.ts';
 
 /**
  * - `resuming`: changes cannot be restored yet. The watch is not open, or the chain has no base backup.
@@ -38,10 +39,14 @@ const slowMs = 7500;
 /** The position of the watch at a given monotonic time. */
 export interface WatchProgress {
   readonly revision: number;
-  /** Rows of the next revision that have arrived. */
-  readonly partialRows: number;
+  /** Bytes that have arrived after that revision. */
+  readonly partialBytes: number;
   readonly atMs: number;
 }
+
+/** A few bytes are no progress, since pings and probes use the same connection. */
+export const hasWatchAdvanced = (before: WatchProgress, now: WatchProgress): boolean =>
+  now.revision !== before.revision || now.partialBytes >= before.partialBytes + progressBytes;
 
 /** @param isIdle  no changes are expected: the cluster has no later revision, or the watch is deliberately closed */
 export function classifyWatchProgress(
@@ -49,7 +54,7 @@ export function classifyWatchProgress(
   now: WatchProgress,
   isIdle: boolean,
 ): 'healthy' | 'waiting' | 'slow' | 'stuck' {
-  if (isIdle || now.revision !== before.revision || now.partialRows > before.partialRows) return 'healthy';
+  if (isIdle || hasWatchAdvanced(before, now)) return 'healthy';
   const silentMs = now.atMs - before.atMs;
   if (silentMs > stuckMs) return 'stuck';
   return silentMs > slowMs ? 'slow' : 'waiting';

@@ -32,7 +32,13 @@ import {
 import { LeaseTtlCollector } from './lease-ttl-collector.ts';
 import { SegmentWriter } from './segment-writer.ts';
 import { backupRevision } from '../restore/chain-path.ts';
-import { classifyWatchProgress, nextRecorderState, type RecorderState, type WatchProgress } from './recorder-state.ts';
+import {
+  classifyWatchProgress,
+  hasWatchAdvanced,
+  nextRecorderState,
+  type RecorderState,
+  type WatchProgress,
+} from './recorder-state.ts';
 import { SegmentRecordType } from './segment-records.ts';
 import { type RecorderProblemSource, ReplicationLag } from './replication-lag.ts';
 import { ChainTailChecksums } from './tail-checksums.ts';
@@ -249,7 +255,7 @@ class ChainRecorder {
     this.#base = start.base;
     // Until there is a first base, nothing can be restored. So try again soon.
     this.#baseRetryMs = start.base === undefined ? tickMs : retryMsMax;
-    this.#progress = { revision: tail.last, partialRows: 0, atMs: clock.mono() };
+    this.#progress = { revision: tail.last, partialBytes: 0, atMs: clock.mono() };
     this.#lastHeartbeat = { fault: '', atMs: clock.mono() };
     const compaction = joined?.state.compaction;
     this.#compactions = compaction === undefined ? [] : [compaction];
@@ -459,15 +465,15 @@ class ChainRecorder {
         ),
       );
     this.#lag.markResponsive();
-    const now = { revision: this.#tail.last, partialRows: follower.incomplete, atMs: this.#options.clock.mono() };
+    const now = this.#currentProgress();
     const verdict = classifyWatchProgress(before, now, revision === before.revision || this.#writer.isFull);
     if (verdict === 'healthy') this.#progress = now;
-    else if (verdict === 'slow' && follower.retryUnfragmented()) this.#progress = { ...before, partialRows: 0 };
+    else if (verdict === 'slow' && follower.retryUnfragmented()) this.#progress = { ...before, partialBytes: 0 };
     else if (verdict === 'stuck') {
       const why = follower.loss === undefined ? `${follower.endpoint} delivers nothing` : formatRpcError(follower.loss);
       this.#report('watch', new OperationError('failed', why, { cause: follower.loss }));
       follower.switchMember();
-      this.#progress = { ...now, partialRows: 0 };
+      this.#progress = { ...now, partialBytes: 0 };
     }
     if (this.#lag.tryClearProblem(follower.isOpen))
       this.#options.log(`receiving changes again: the backup is complete up to revision ${this.#tail.last}`);
@@ -585,11 +591,13 @@ class ChainRecorder {
       changeWaitMs,
       async () => (revision = (await this.#fetchHeader().catch(() => undefined))?.revision ?? Infinity) < Infinity,
     );
-    for (let last = 0; revision < Infinity && last < tail.last && tail.last < revision && clock.mono() < latestMs;) {
-      last = tail.last;
-      if (await this.#waitUntil(changeWaitMs / 2, () => tail.last > last)) continue;
-      this.#changeStream.retryUnfragmented();
-      await this.#waitUntil(changeWaitMs / 2, () => tail.last > last);
+    const advancesFrom = (before: WatchProgress): Promise<boolean> =>
+      this.#waitUntil(changeWaitMs / 2, () => hasWatchAdvanced(before, this.#currentProgress()));
+    while (revision < Infinity && tail.last < revision && clock.mono() < latestMs) {
+      const before = this.#currentProgress();
+      if (await advancesFrom(before)) continue;
+      const isReopened = this.#changeStream.retryUnfragmented();
+      if (!(await advancesFrom(isReopened ? { ...before, partialBytes: 0 } : before))) break;
     }
     if (tail.last >= revision) await this.#checkCompaction();
     this.#end();
@@ -610,6 +618,11 @@ class ChainRecorder {
     )
       if (await holds()) return true;
     return false;
+  }
+
+  #currentProgress(): WatchProgress {
+    const { partialBytes } = this.#changeStream;
+    return { revision: this.#tail.last, partialBytes, atMs: this.#options.clock.mono() };
   }
 
   #pause(ms: number): Promise<void> {

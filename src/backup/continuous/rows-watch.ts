@@ -58,6 +58,7 @@ export class AllKeysRowWatch {
   #settle: (error: Error | undefined) => void = () => undefined;
   #stream: ClientStream<WatchRequest, RowWatchResponse> | undefined;
   #slot: BalancerEndpoint | undefined;
+  #bytesBefore = 0;
   #hasEnded = false;
   #quiet: Timer | undefined;
   #hasNewToken = false;
@@ -81,9 +82,9 @@ export class AllKeysRowWatch {
     return this.#slot?.endpoint.text ?? this.#options.connection.endpoints.join(', ');
   }
 
-  /** Number of rows received so far of an incomplete revision. */
-  get incomplete(): number {
-    return this.#whole.incomplete;
+  /** Bytes received on the watch's connection since the watch was opened, including those of incomplete messages. */
+  get receivedBytes(): number {
+    return Math.max(0, (this.#slot?.channel.bytesRead ?? 0) - this.#bytesBefore);
   }
 
   /**
@@ -142,6 +143,7 @@ export class AllKeysRowWatch {
       const { stream, slot } = await connection.stream(storedRowsWatchMethod, { metadata });
       if (this.#hasEnded) return stream.cancel();
       [this.#stream, this.#slot] = [stream, slot];
+      this.#bytesBefore = slot.channel.bytesRead ?? 0;
       stream.onMessage = (message) => this.#receive(message);
       stream.onEnd = (status) => this.#onConnectionLost(status);
       this.#failOverIfSilent(slot);

@@ -12,6 +12,7 @@ import { ScriptLayer } from '../../client/script-layer.ts';
 
 const clock = new RealClock();
 let script: ScriptLayer<WatchRequest, RowWatchResponse>;
+let link: { bytesRead: number };
 let tail: ChainTailChecksums;
 let follower: ChangeStream;
 let taken: (readonly [number, number])[];
@@ -19,6 +20,8 @@ let taken: (readonly [number, number])[];
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance'] });
   script = new ScriptLayer();
+  link = { bytesRead: 500 };
+  script.slot = { ...script.slot, channel: link } as unknown as BalancerEndpoint;
   tail = new ChainTailChecksums(10);
   taken = [];
   follower = new ChangeStream({
@@ -57,9 +60,7 @@ it('takes whole revisions, however the member divides them', async () => {
   events([12, 13], { fragment: true });
   // A member that catches up sends a gigabyte as one message: what is complete does not wait for its end.
   expect(taken.slice(1)).toEqual([[12, 3]]);
-  expect(follower.incomplete).toBe(1);
   events([13], { fragment: true });
-  expect(follower.incomplete).toBe(2);
   events([14], { fragment: true });
   expect(taken.slice(2)).toEqual([[13, 2]]);
   events([14, 15]);
@@ -67,10 +68,19 @@ it('takes whole revisions, however the member divides them', async () => {
     [14, 2],
     [15, 1],
   ]);
-  expect(follower.incomplete).toBe(0);
   expect(follower.seen).toBe(15);
   follower.stop();
   expect([await end, script.last.cancelled, follower.isOpen]).toEqual(['over', true, false]);
+});
+
+it('counts the bytes of a message that is still arriving', async () => {
+  await follow();
+  answer({ created: true });
+  link.bytesRead += 100_000;
+  expect(follower.partialBytes).toBe(100_000);
+  events([11]);
+  expect(follower.partialBytes).toBe(0);
+  follower.stop();
 });
 
 it('ends with its connection, and the next watch goes to another member and compares the last revisions', async () => {

@@ -24,7 +24,7 @@ it.each([
 });
 
 it('gives up a watch only if it delivers nothing although there are changes', () => {
-  const before = { revision: 5, partialRows: 2, atMs: 0 };
+  const before = { revision: 5, partialBytes: 2, atMs: 0 };
   expect([5000, 10_000, 25_000].map((atMs) => classifyWatchProgress(before, { ...before, atMs }, false))).toEqual([
     'waiting',
     'slow',
@@ -32,6 +32,7 @@ it('gives up a watch only if it delivers nothing although there are changes', ()
   ]);
   const late = { ...before, atMs: 25_000 };
   expect(classifyWatchProgress(before, late, true)).toBe('healthy');
-  for (const progress of [{ revision: 6 }, { partialRows: 3 }])
+  expect(classifyWatchProgress(before, { ...late, partialBytes: 2000 }, false)).toBe('stuck');
+  for (const progress of [{ revision: 6 }, { partialBytes: 50_000 }])
     expect(classifyWatchProgress(before, { ...late, ...progress }, false)).toBe('healthy');
 });
