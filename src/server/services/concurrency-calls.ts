@@ -6,7 +6,7 @@
 import type { TxnResponse } from '../../api/gen/etcdserverpb.ts';
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { Code, errors, RpcError, type Status } from '../../api/status.ts';
+import { Code, diskStalledStatus, errors, RpcError, type Status } from '../../api/status.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { HandleList } from '../../base/handle-list.ts';
 import type { BalancerEndpoint } from '../../client/balancer.ts';
@@ -83,7 +83,7 @@ export class LockElectionContext {
 
   /**
    * Registers a long-running method. `disconnected` is aborted when the caller cancels or disconnects, or the member
-   * stops.
+   * stops or is stalled.
    */
   unary<Req, Res>(
     method: MethodDef<Req, Res>,
@@ -93,10 +93,15 @@ export class LockElectionContext {
       const disconnected = new AbortController();
       const stop = (): void => disconnected.abort(new RpcError(errors.stopped));
       const forget = this.context.member.onStop(stop);
+      // A stalled member would not see the caller's turn come, yet it renews the lease, which would block the queue.
+      const forgetStall = this.context.member.stall.onChange((state) => {
+        if (state === 'outdated') disconnected.abort(new RpcError(diskStalledStatus));
+      });
       call.onCancel = () => disconnected.abort(new RpcError(errors.contextCanceled));
       const answered = answer(this.client(call), call.request, disconnected)
         .finally(() => {
           forget();
+          forgetStall();
           this.#abortCallbacks.delete(number);
         })
         .then(
@@ -200,5 +205,7 @@ export const waitQueuePrefix = (name: Uint8Array): Uint8Array => Buffer.concat([
  */
 export function toUnknownStatus(error: unknown): Status {
   const message = error instanceof Error ? error.message : String(error);
-  return message === errors.stopped.message ? errors.stopped : { code: Code.Unknown, message };
+  return (
+    [errors.stopped, diskStalledStatus].find((status) => status.message === message) ?? { code: Code.Unknown, message }
+  );
 }

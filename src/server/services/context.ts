@@ -120,6 +120,7 @@ export class ServiceContext {
     this.clients = new ClientTable(member.clock);
     this.quotas = new PrefixQuotas(member);
     this.writes = new WriteScheduler(member.clock);
+    member.leadership.onChange(() => this.writes.leaderChanged());
     this.#authScope = { auth: member.auth };
     const ids = Buffer.alloc(22);
     let at = 0;
@@ -333,6 +334,7 @@ export class ServiceContext {
 class ProposalCall implements ProposalCallback, ScheduledWrite {
   readonly span: TraceSpan | undefined;
   readonly call: EncodedUnaryCall;
+  window: ScheduledWrite['window'] = undefined;
   readonly #context: ServiceContext;
   readonly #info: AuthInfo | undefined;
   readonly #request: RaftRequest | number;

@@ -17,22 +17,30 @@ const waitMsMax = 7000;
 const costPerWrite = 1024;
 const costPerScannedKey = 64;
 
+/** The writes in raft that were proposed under one leader. */
+interface ProposalWindow {
+  cost: number;
+}
+
 export interface ScheduledWrite {
   readonly call: Pick<UnaryCall, 'cancelled' | 'keysScanned' | 'peer' | 'requestBytes'>;
+  /** Set by the scheduler: the window in which the write was proposed. */
+  window?: ProposalWindow | undefined;
   /** Proposes the write. It must call `WriteScheduler.finish` when it has a result. */
   propose(): void;
   refuse(status: Status): void;
 }
 
 const writeBytes = ({ call }: ScheduledWrite): number => costPerWrite + call.requestBytes.length;
+/** At most a whole window, or the deletion of a large prefix would not get its turn while others keep writing. */
 const writeCost = (write: ScheduledWrite): number =>
-  writeBytes(write) + costPerScannedKey * (write.call.keysScanned ?? 0);
+  Math.min(proposedCostMax, writeBytes(write) + costPerScannedKey * (write.call.keysScanned ?? 0));
 
 export class WriteScheduler {
   readonly #clock: Pick<Clock, 'mono'>;
   readonly #waiting = new FairQueue<{ readonly write: ScheduledWrite; readonly sinceMs: number }>();
   #waitingBytes = 0;
-  #proposedCost = 0;
+  #window: ProposalWindow = { cost: 0 };
   #isProposing = false;
 
   constructor(clock: Pick<Clock, 'mono'>) {
@@ -40,7 +48,7 @@ export class WriteScheduler {
   }
 
   submit(write: ScheduledWrite): void {
-    if (this.#proposedCost < proposedCostMax && this.#waiting.length === 0) return this.#propose(write);
+    if (this.#window.cost < proposedCostMax && this.#waiting.length === 0) return this.#propose(write);
     this.#waiting.push(connectionKey(write.call.peer), { write, sinceMs: this.#clock.mono() }, writeCost(write));
     this.#waitingBytes += writeBytes(write);
     while (this.#waitingBytes > waitingBytesMax) {
@@ -51,11 +59,21 @@ export class WriteScheduler {
   }
 
   finish(write: ScheduledWrite): void {
-    this.#proposedCost -= writeCost(write);
+    if (write.window !== undefined) write.window.cost -= writeCost(write);
+    this.#proposeWaiting();
+  }
+
+  /** Writes that were lost with the former leader end only at their timeout, and must not block others until then. */
+  leaderChanged(): void {
+    this.#window = { cost: 0 };
+    this.#proposeWaiting();
+  }
+
+  #proposeWaiting(): void {
     // A proposal may fail synchronously, which must not re-enter the loop.
     if (this.#waiting.length === 0 || this.#isProposing) return;
     this.#isProposing = true;
-    while (this.#proposedCost < proposedCostMax) {
+    while (this.#window.cost < proposedCostMax) {
       const next = this.#waiting.take();
       if (next === undefined) break;
       this.#waitingBytes -= writeBytes(next.write);
@@ -67,7 +85,8 @@ export class WriteScheduler {
   }
 
   #propose(write: ScheduledWrite): void {
-    this.#proposedCost += writeCost(write);
+    this.#window.cost += writeCost(write);
+    write.window = this.#window;
     write.propose();
   }
 }

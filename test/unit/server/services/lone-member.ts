@@ -184,6 +184,7 @@ export class LoneMember implements MemberFacade {
     });
   }
 
+  readonly leadership = { onChange: () => () => undefined };
   readonly stall = new StallMonitor({ electionMs: 1000, requestTimeoutMs: 7000 }, silentLog);
 
   onLeaderLost(fn: () => void): () => void {

@@ -48,3 +48,23 @@ it('does not propose a write that was cancelled, or waited past the request time
   writes.finish(proposed[0]!);
   expect(refused).toEqual(['cancelled', 'overdue']);
 });
+
+it('proposes waiting writes after a leader change, although lost writes filled the window', () => {
+  submit('lost', 4, large);
+  submit('waiting', 5, large);
+  const lost = proposed.splice(0);
+  writes.leaderChanged();
+  expect(proposed).toHaveLength(4);
+  for (const write of lost) writes.finish(write);
+  expect(proposed).toHaveLength(4);
+});
+
+it('proposes the deletion of a million keys while another connection keeps the window full', () => {
+  submit('runaway', 100, large);
+  submit('operator', 1, { keysScanned: 1_000_000 });
+  for (const write of proposed) {
+    clock.now += 200;
+    writes.finish(write);
+  }
+  expect(proposed.map((write) => write.call.peer.address)).toContain('operator');
+});
