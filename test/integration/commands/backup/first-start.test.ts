@@ -1,4 +1,5 @@
 // A restore for one member must not silently start with the flags of a larger cluster.
+import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
@@ -35,6 +36,12 @@ it('refuses only the first start after backup restore when its flags name other 
     await expect(start('own', twoMembers)).rejects.toThrow(withReason('restoredWithoutMembers', 'names b,'));
   expect(await start('own', ['--name=a'])).not.toContain('initialClusterDiffers');
   expect(await start('own', twoMembers)).toContain('initialClusterDiffers');
+});
+
+it('refuses other members when the directory has the stored sample of the marker', async () => {
+  await start('sample', ['--name=a']);
+  copyFileSync(new URL('../../../data/stores/restored-1', import.meta.url), at('sample/member/restored'));
+  await expect(start('sample', twoMembers)).rejects.toThrow(withReason('restoredWithoutMembers'));
 });
 
 it('warns after snapshot restore when the flags name other members', async () => {
