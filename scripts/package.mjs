@@ -188,10 +188,10 @@ function archives(arch, program, licences) {
     })),
     ...completions(),
     { path: 'lib/systemd/system/tsetcd.service', content: unit.replace('/usr/local', prefix) },
-    {
-      path: 'share/doc/tsetcd/tsetcd-backup.service',
-      content: readFileSync(join(top, 'deploy/tsetcd-backup.service'), 'utf8').replace('/usr/local', prefix),
-    },
+    ...['tsetcd-backup.service', 'tsetcd-mirror.service'].map((name) => ({
+      path: `share/doc/tsetcd/${name}`,
+      content: readFileSync(join(top, 'deploy', name), 'utf8').replace('/usr/local', prefix),
+    })),
     { path: 'share/doc/tsetcd/etcd.conf.yml', content: configuration },
     { path: 'share/doc/tsetcd/LICENSES.txt', content: licences },
     { path: 'share/doc/tsetcd/README.md', content: readFileSync(join(top, 'scripts/package/README.md')) },

@@ -63,6 +63,8 @@ export interface RangeFollowerOptions<S> extends FollowOptions {
   readonly read: (cause: unknown) => Promise<S>;
   /** A state that the caller already has. It replaces the first read, and is not yielded. */
   readonly from?: RangeState | undefined;
+  /** Called with the revision of each progress notification. */
+  readonly onProgress?: ((revision: number) => void) | undefined;
   /** Whether the store at `revision` is what the caller has seen, so that missed events can be replayed. */
   readonly mayResume?: ((revision: number) => Promise<boolean>) | undefined;
 }
@@ -80,6 +82,10 @@ export class RangeFollower<S extends RangeState> {
   constructor(source: FollowSource, options: RangeFollowerOptions<S>) {
     this.#source = source;
     this.#options = options;
+  }
+
+  requestProgress(): void {
+    if (this.#ended === undefined) this.#watchers.at(-1)?.requestProgress();
   }
 
   /** Discards the current watch with its undelivered events, and reads again. */
@@ -139,7 +145,10 @@ export class RangeFollower<S extends RangeState> {
       for await (const batch of watch === undefined ? [] : open(watch)) {
         if (this.#ended === 'changed') break;
         const last = batch.events.at(-1);
-        if (last === undefined) continue;
+        if (last === undefined) {
+          this.#options.onProgress?.(batch.revision);
+          continue;
+        }
         yield { batch };
         this.revision = Math.max(this.revision, last.kv.modRevision);
       }

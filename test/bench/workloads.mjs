@@ -8,6 +8,7 @@ import { controlPlane } from './control-plane.mjs';
 import { bench, etcdctl, last, median, ours, put, tool } from './loads.mjs';
 import { bin, node, top } from './members.mjs';
 import { muchAtOnce } from './much-at-once.mjs';
+import { mirror } from './mirror.mjs';
 import { noisy } from './noisy.mjs';
 import { outages } from './outages/faults.mjs';
 import { scale } from './scale.mjs';
@@ -290,6 +291,7 @@ export function workloadsFor(count) {
         };
       },
     },
+    ...mirror,
     ...noisy,
     ...outages,
   };

@@ -250,18 +250,17 @@ async function backUpContinuously(
 
 /** Runs periodic or continuous backups until `options.stop` fires. @returns the exit code */
 async function runAsService(inv: CommandInvocation<RunFlags>, options: RunOptions): Promise<number> {
-  const [{ checkBackupServiceSettings }, { BackupJobStatus }, { serveBackupMetrics }, { RealClock }] =
-    await Promise.all([
-      import('./preflight.ts'),
-      import('../../backup/job-status.ts'),
-      import('../../backup/metrics-server.ts'),
-      import('../../host/real-clock.ts'),
-    ]);
+  const [{ checkBackupServiceSettings }, { BackupJobStatus }, { serveJobMetrics }, { RealClock }] = await Promise.all([
+    import('./preflight.ts'),
+    import('../../backup/job-status.ts'),
+    import('../../ops/job-metrics-server.ts'),
+    import('../../host/real-clock.ts'),
+  ]);
   await checkBackupServiceSettings(inv);
   const everyMs = inv.flags.duration('every') || baseEveryMs;
   const isContinuous = inv.flags.bool('continuous');
   const status = new BackupJobStatus(new RealClock(), { everyMs, isContinuous });
-  const closeMetrics = await serveBackupMetrics(inv.flags.strings('listen-metrics-urls'), status);
+  const closeMetrics = await serveJobMetrics(inv.flags.strings('listen-metrics-urls'), status);
   try {
     if (isContinuous) return (await backUpContinuously(inv, everyMs, options, status)) ? 0 : ExitCode.Error;
     await backUpPeriodically(inv, everyMs, options, status);

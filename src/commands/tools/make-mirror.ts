@@ -2,7 +2,7 @@ import { Cluster, KV } from '../../api/gen/methods.ts';
 import type { RequestOp } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { errors, RpcError } from '../../api/status.ts';
-import { hasPrefix } from '../../base/bytes.ts';
+import { bytesToLatin1, hasPrefix } from '../../base/bytes.ts';
 import { Client } from '../../client/client.ts';
 import { WatchCanceledError } from '../../client/errors.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -39,7 +39,8 @@ async function connectDestination(inv: CommandInvocation<MirrorFlags>, endpoint:
   const { username: _u, password: _p, token: _t, ...source } = await clientOptionsFromFlags(flags);
   const client = new Client({ ...source, endpoints: inv.isTsetcd ? endpoint.split(',') : [endpoint], tls, ...login });
   try {
-    if (user !== '') await client.connection.login(flags.duration('dial-timeout'));
+    // A synchronizing mirror logs in with its first call, so that it also waits for a destination that is down.
+    if (user !== '' && !flags.bool('sync')) await client.connection.login(flags.duration('dial-timeout'));
   } catch (error) {
     throw rpcErrorToCommandError(error, ExitCode.BadConnection);
   }
@@ -116,18 +117,22 @@ class Mirror {
     });
     if (typeof from !== 'number') watcher.observe(from);
     for await (const batch of watcher) {
-      let ops: MessageInit<RequestOp>[] = [];
+      // A transaction may name a key only once, so only the key's last event in a revision counts.
+      const ops = new Map<string, MessageInit<RequestOp>>();
       let revision = 0;
       const commit = async (): Promise<void> => {
-        if (ops.length > 0) await this.#send(() => this.#target.call(KV.txn, { success: ops }));
-        ops = [];
+        if (ops.size > 0) await this.#send(() => this.#target.call(KV.txn, { success: [...ops.values()] }));
+        ops.clear();
       };
       for (const { kv, type } of batch.events) {
         if (kv === undefined) continue;
-        if (kv.modRevision !== revision || ops.length >= opsMax) await commit();
+        if (kv.modRevision !== revision || ops.size >= opsMax) await commit();
         revision = kv.modRevision;
         const key = this.#keyAt(kv.key);
-        ops.push(type === 1 ? { requestDeleteRange: { key } } : { requestPut: { key, value: kv.value } });
+        ops.set(
+          bytesToLatin1(key),
+          type === 1 ? { requestDeleteRange: { key } } : { requestPut: { key, value: kv.value } },
+        );
         this.onCopied(++this.copied);
       }
       await commit();
@@ -135,9 +140,25 @@ class Mirror {
   }
 }
 
-const preview = (endpoint: string, prefix: Uint8Array): ActionPreview => ({
-  action: `write ${prefix.length === 0 ? 'all keys' : `the keys with the prefix ${quote(prefix)}`} of this cluster to ${endpoint}, overwriting existing keys, and then mirror each change`,
-});
+function preview({ flags }: CommandInvocation<MirrorFlags>, endpoint: string, prefix: Uint8Array): ActionPreview {
+  if (flags.bool('promote')) return { action: `promote ${endpoint}, which stops its mirrors` };
+  if (flags.bool('demote')) return { action: `allow mirrors to overwrite ${endpoint}` };
+  const keys = prefix.length === 0 ? 'all keys' : `the keys with the prefix ${quote(prefix)}`;
+  const deleting = flags.bool('sync') ? ' and deleting those that this cluster lacks' : '';
+  return {
+    action: `write ${keys} of this cluster to ${endpoint}, overwriting existing keys${deleting}, and then mirror each change`,
+  };
+}
+
+function checkModeFlags({ flags }: CommandInvocation<MirrorFlags>): void {
+  const modes = (['sync', 'promote', 'demote'] as const).filter((name) => flags.bool(name));
+  if (modes.length + Number(flags.given('rev')) > 1)
+    throw badArgsError('give only one of --sync, --promote, --demote and --rev');
+  for (const name of ['force', 'max-deletes', 'listen-metrics-urls'] as const)
+    if (flags.given(name) && !flags.bool('sync')) throw badArgsError(`--${name} needs --sync`);
+  if (flags.bool('sync') && flags.int('max-txn-ops') < 2)
+    throw badArgsError('--sync needs a --max-txn-ops of at least 2');
+}
 
 const mirrorFlags = [
   {
@@ -179,6 +200,29 @@ const mirrorFlags = [
   { name: 'no-dest-prefix', type: 'bool', usage: 'strip the prefix from the copies' },
   { name: 'prefix', type: 'string', value: 'PREFIX', usage: 'copy the keys with this prefix' },
   { name: 'rev', type: 'int', usage: 'mirror changes from this revision on, without an initial copy' },
+  { name: 'sync', type: 'bool', usage: 'make the destination equal to the source, and keep it so', tsetcdOnly: true },
+  { name: 'force', type: 'bool', usage: 'with --sync, accept an empty or different source once', tsetcdOnly: true },
+  {
+    name: 'max-deletes',
+    type: 'uint',
+    value: 'N',
+    usage: 'with --sync, exit with status 1 instead of deleting more than N keys at once',
+    tsetcdOnly: true,
+  },
+  {
+    name: 'listen-metrics-urls',
+    type: 'strings',
+    value: 'URL',
+    usage: 'with --sync, serve /metrics, /readyz and /livez',
+    tsetcdOnly: true,
+  },
+  {
+    name: 'promote',
+    type: 'bool',
+    usage: 'stop all --sync mirrors from writing to the destination, whatever their prefix',
+    tsetcdOnly: true,
+  },
+  { name: 'demote', type: 'bool', usage: 'undo --promote', tsetcdOnly: true },
   ...confirmationFlags,
 ] as const satisfies readonly FlagSpec[];
 type MirrorFlags = FlagsOf<typeof mirrorFlags>;
@@ -191,24 +235,40 @@ export const makeMirrorCommand = defineCommand({
   about: [
     'Copies the keys of this cluster, or those with a prefix, to another one, then follows their changes until interrupted.',
     'With --rev there is no initial copy: only changes from that revision on are mirrored. The number of copied keys is printed every 30 seconds.',
-    'The destination may be a comma-separated list of endpoints. The mirror waits while either cluster is down, and exits with status 1 if the source is restored from a backup or compacts changes that were not mirrored yet.',
+    'The destination may be a comma-separated list of endpoints. The mirror waits while either cluster is down.',
+    'Without --sync, the copy is not a standby: it keeps keys that were deleted while the mirror was stopped, and its copies of leased keys never expire. The mirror exits with status 1 if the source is restored, or compacts changes that were not mirrored yet.',
+    'With --sync, it also deletes keys that only the destination has, skips leased keys, and recovers from restores and compactions. It refuses an empty or different source. To fail over, run it with --promote, which needs only the destination.',
   ],
   examples: [
+    { command: 'make-mirror --sync --max-deletes=1000 10.0.0.9:2379', about: 'keep a standby' },
+    { command: 'make-mirror --promote 10.0.0.9:2379', about: 'fail over to it' },
     { command: 'make-mirror --prefix=config/ 10.0.0.9:2379', about: 'one prefix, under the same name' },
     { command: 'make-mirror --prefix=config/ --dest-prefix=copy/ 10.0.0.9:2379', about: 'under another name' },
   ],
   flags: mirrorFlags,
   async run(inv) {
     const endpoint = inv.onlyArg('make-mirror takes one destination argument');
+    checkModeFlags(inv);
     const { flags } = inv;
     const destPrefix = flags.string('dest-prefix');
     if (destPrefix !== '' && flags.bool('no-dest-prefix'))
       throw badArgsError('`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one');
     const prefix = argumentToBytes(flags.string('prefix'));
-    const getPreview = (): Promise<ActionPreview> => Promise.resolve(preview(endpoint, prefix));
+    const getPreview = (): Promise<ActionPreview> => Promise.resolve(preview(inv, endpoint, prefix));
     if (!(await confirmWithPreview(inv, getPreview, { at: endpoint.split(',') }))) return;
     inv.readEnvironment();
+    if (flags.bool('sync') && inv.namespace.length > 0)
+      throw badArgsError('--namespace applies only to the source, so --sync could delete unrelated keys: use --prefix');
     const target = await connectDestination(inv, endpoint);
+    if (flags.bool('promote') || flags.bool('demote')) {
+      const { setPromoted } = await import('./sync-mirror.ts');
+      const promoted = flags.bool('promote');
+      await setPromoted(target, promoted, inv.commandTimeoutMs).finally(() => target.close());
+      const text = promoted ? 'promoted: mirrors can no longer write to it' : 'demoted: mirrors may overwrite it';
+      return writeStdout(
+        `${(await inv.printer()).format === 'json' ? JSON.stringify({ promoted }) : `${endpoint} is ${text}`}\n`,
+      );
+    }
     const source = await inv.client();
     const rev = flags.int('rev');
     // etcdctl drops the prefix from the mirrored keys when `--rev` skips the initial copy. Do the same when invoked as
@@ -220,6 +280,17 @@ export const makeMirrorCommand = defineCommand({
         'the destination is the same cluster, so the mirrored keys would be mirrored again: give a --dest-prefix outside of --prefix',
         'mirrorLoop',
       );
+    if (flags.bool('sync')) {
+      const { runSyncMirror } = await import('./sync-mirror.ts');
+      const options = {
+        source: { client: source, prefix },
+        destination: { client: target, prefix: newPrefix },
+        txnOpsMax: flags.int('max-txn-ops'),
+        deletesMax: flags.given('max-deletes') ? flags.int('max-deletes') : Infinity,
+        force: flags.bool('force'),
+      };
+      return runSyncMirror(options, flags.strings('listen-metrics-urls')).finally(() => target.close());
+    }
     const mirror = new Mirror(source, target, prefix, newPrefix);
     mirror.recovers = inv.isTsetcd;
     const report = setInterval(() => writeStdout(`${mirror.copied}\n`), reportMs);

@@ -5,6 +5,7 @@ import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import type { Manifest } from '../../../src/backup/catalog.ts';
 import { BackupJobStatus } from '../../../src/backup/job-status.ts';
+import { MirrorStatus } from '../../../src/ops/mirror/status.ts';
 import { parseScrape } from '../../conformance/surface/scrape.ts';
 import { top } from '../../support/member.ts';
 import { evaluate, SeriesTable } from '../../support/promql.ts';
@@ -26,6 +27,7 @@ const troubles: Readonly<Record<string, readonly [series: string, value: number]
   DiskStalled: ['tsetcd_disk_stalled', 1],
   SlowDisk: ['etcd_disk_wal_fsync_duration_seconds_bucket', NaN],
   LeaderChanges: ['etcd_server_leader_changes_seen_total', 9],
+  MirrorNotReady: ['tsetcd_mirror_ready', 0],
   BackupJobDown: ['up', 0],
   BackupStalled: ['tsetcd_backup_ready', 0],
   BackupFailures: ['tsetcd_backup_failures_total', 50],
@@ -38,9 +40,12 @@ memberForAll(
     const clock = { wall: () => 1e12 };
     const job = new BackupJobStatus(clock, { everyMs: 3_600_000, isContinuous: false });
     job.backupMade({ timeMs: clock.wall(), revision: 1, bytes: 1 } as Manifest);
+    const mirror = new MirrorStatus({ mono: () => 0 });
+    mirror.interruption = undefined;
     for (let at = 0; at <= last; at += 60) {
       await member.client.put('a', String(at));
       table.scrape(at, { job: 'etcd', instance: 'a' }, parseScrape(member.metrics()).samples);
+      table.scrape(at, { job: 'etcd-mirror', instance: 'c' }, parseScrape(mirror.metrics.text()).samples);
       table.scrape(at, { job: 'etcd-backup', instance: 'b' }, parseScrape(job.metrics.text()).samples);
     }
   },

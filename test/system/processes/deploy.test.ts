@@ -47,19 +47,22 @@ it.runIf(has('systemd-notify', '--version') && has('python3', '--version'))(
   },
 );
 
-it.each(['tsetcd.service', 'tsetcd-backup.service'])('has a unit file that systemd understands: %s', async (name) => {
-  const unit = deploy(name);
-  expect(unit.includes('Type=notify')).toBe(name === 'tsetcd.service');
-  if (!has('systemd-analyze', '--version')) return;
-  const dir = join(place.dir, `${name}.units`);
-  mkdirSync(dir);
-  const path = join(dir, name);
-  // The program and its user are not installed here.
-  const here = unit.replace('/usr/local/bin/tsetcd', program).replace(/^(User|Group)=.*\n/gm, '');
-  writeFileSync(path, here);
-  const r = await run('systemd-analyze', ['verify', path], { env: { SYSTEMD_UNIT_PATH: `${dir}:` } });
-  expect([r.code, r.stderr]).toEqual([0, '']);
-});
+it.each(['tsetcd.service', 'tsetcd-backup.service', 'tsetcd-mirror.service'])(
+  'has a unit file that systemd understands: %s',
+  async (name) => {
+    const unit = deploy(name);
+    expect(unit.includes('Type=notify')).toBe(name === 'tsetcd.service');
+    if (!has('systemd-analyze', '--version')) return;
+    const dir = join(place.dir, `${name}.units`);
+    mkdirSync(dir);
+    const path = join(dir, name);
+    // The program and its user are not installed here.
+    const here = unit.replace('/usr/local/bin/tsetcd', program).replace(/^(User|Group)=.*\n/gm, '');
+    writeFileSync(path, here);
+    const r = await run('systemd-analyze', ['verify', path], { env: { SYSTEMD_UNIT_PATH: `${dir}:` } });
+    expect([r.code, r.stderr]).toEqual([0, '']);
+  },
+);
 
 it('has a configuration file that a member starts with', async () => {
   const [clientPort = 0, peerPort = 0] = await freePorts(2);

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { KV } from '../../../../src/api/gen/methods.ts';
 import { formatPerfVerdicts } from '../../../../src/commands/tools/check.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
 import { runWriteLoad } from '../../../../src/ops/write-load.ts';
@@ -39,6 +40,24 @@ describe('make-mirror', () => {
     await expect.poll(() => to.pairs(''), soon).toEqual({ 'a/2': 'y', 'a/3': 'new' });
     await ended(line);
   });
+
+  it('mirrors a transaction that deletes all keys and puts one of them again', async () => {
+    await from.put({ a: 'old', b: 'old' });
+    const line = mirror();
+    await expect.poll(() => to.pairs(''), soon).toEqual({ a: 'old', b: 'old' });
+    const requestDeleteRange = { key: Buffer.of(0), rangeEnd: Buffer.of(0) };
+    const requestPut = { key: Buffer.from('b'), value: Buffer.from('new') };
+    await from.member.client.call(KV.txn, { success: [{ requestDeleteRange }, { requestPut }] });
+    await expect.poll(() => to.pairs(''), soon).toEqual({ b: 'new' });
+    await ended(line);
+  });
+
+  it.each(['--force', '--max-deletes=1', '--sync --rev=5', '--sync --promote', '--sync --namespace=a/'])(
+    'rejects %s with status 128',
+    async (flags) => {
+      expect((await mirror(...flags.split(' ')).done).code).toBe(128);
+    },
+  );
 
   it('under another prefix, or without one', async () => {
     await from.put({ 'a/1': 'x' });

@@ -1,21 +1,27 @@
-/** Serves `/metrics`, `/readyz` and `/livez` for `backup run --listen-metrics-urls`. */
+/** Serves `/metrics`, `/readyz` and `/livez` for the `--listen-metrics-urls` of a backup job or a mirror. */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
-import type { BackupJobStatus } from './job-status.ts';
+import type { MetricsRegistry } from '../base/metrics.ts';
 import { OperationError } from '../base/operation-error.ts';
 
 /**
  * Limit on open connections. Metrics scrapers and health probes need only a few, and more would use up file descriptors
- * that the backups need.
+ * that the job needs.
  */
 const connectionsMax = 64;
 const idleMsMax = 60_000;
+
+interface JobStatus {
+  readonly metrics: MetricsRegistry;
+  /** Why the job is not ready. */
+  readonly problem: string | undefined;
+}
 
 /**
  * @returns a function that closes the listeners.
  * @throws OperationError for an invalid URL, or if it cannot listen
  */
-export async function serveBackupMetrics(urls: readonly string[], status: BackupJobStatus): Promise<() => void> {
+export async function serveJobMetrics(urls: readonly string[], status: JobStatus): Promise<() => void> {
   const addresses = urls.map(parseListenUrl);
   const servers: Server[] = [];
   const close = (): void => {
@@ -33,13 +39,13 @@ export async function serveBackupMetrics(urls: readonly string[], status: Backup
       close();
       throw new OperationError('failed', `cannot serve --listen-metrics-urls: ${error.message}`, { cause: error });
     });
-    // A connection that cannot be accepted must not stop the backups.
+    // A connection that cannot be accepted must not stop the job.
     server.on('error', () => undefined);
   }
   return close;
 }
 
-function respond(path: string, status: BackupJobStatus): readonly [code: number, body: string] {
+function respond(path: string, status: JobStatus): readonly [code: number, body: string] {
   if (path === '/metrics') return [200, status.metrics.text()];
   if (path === '/livez') return [200, 'ok\n'];
   if (path !== '/readyz') return [404, 'not found; use /metrics, /readyz or /livez\n'];
