@@ -5,7 +5,7 @@ import { runIsolated } from './faulty-cluster.mjs';
 const hangMs = 600_000;
 const everyone = [0, 1, 2];
 
-export function spreadOverRegions(cluster, mbitPerSecond) {
+function spreadOverRegions(cluster, mbitPerSecond) {
   cluster.shape(0, 1, 30, mbitPerSecond);
   cluster.shape(1, 2, 120, mbitPerSecond);
   cluster.shape(0, 2, 150, mbitPerSecond);

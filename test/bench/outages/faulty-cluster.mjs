@@ -24,12 +24,9 @@ export class FaultyCluster {
   /** `links[from][to]` */
   links = [0, 1, 2].map(() => [new Link(), new Link(), new Link()]);
   #tracers = [];
-  #syncMs;
 
-  /** @param syncMs  a permanent delay for the syncs of each member */
-  constructor(kind, dir, syncMs = []) {
+  constructor(kind, dir) {
     if (process.pid !== 1) throw new Error('a FaultyCluster needs namespaces of its own: use runIsolated');
-    this.#syncMs = syncMs;
     // In memory, a sync takes only the time that is injected.
     for (const path of [dir, '/run']) execFileSync('mount', ['-t', 'tmpfs', 'none', path]);
     this.members = [0, 1, 2].map((i) =>
@@ -72,8 +69,7 @@ export class FaultyCluster {
     const member = this.members[i];
     const command = member.command(this.members.map((m) => `${m.name}=${m.peer}`).join(), []);
     command[command.indexOf('--listen-peer-urls') + 1] = `http://${addressOf(i)}:2380`;
-    const tracer = this.#syncMs[i] === undefined ? [] : ['strace', '--seccomp-bpf', ...delayFlags(this.#syncMs[i])];
-    return member.run(['ip', 'netns', 'exec', member.name, ...tracer, ...command]);
+    return member.run(['ip', 'netns', 'exec', member.name, ...command]);
   }
 
   /** Sets the round-trip time and the bandwidth between two members. */
