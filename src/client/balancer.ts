@@ -134,13 +134,18 @@ export class EndpointBalancer {
       return false;
     }
     // During an election no member serves. Until one does, the others are only preferred.
-    slot.restsUntil = Math.max(slot.restsUntil, performance.now() + suspectMs);
+    suspect(slot);
     const others = this.#slots.filter((s) => s !== slot);
-    const serving = await hedgeAttempts(others.length, 0, async (i) =>
-      (await others[i]?.probe.serves(token)) ? others[i] : undefined,
-    );
-    if (serving === undefined) return false;
-    this.succeeded(serving);
+    const unproven = new Set(others);
+    const probes = others.map(async (other) => {
+      if (!(await other.probe.serves(token)) || this.#closed) return undefined;
+      unproven.delete(other);
+      this.succeeded(other);
+      return other;
+    });
+    if ((await hedgeAttempts(probes.length, 0, async (i) => probes[i])) === undefined) return false;
+    // Members often fail together, as with their site, so prefer those that have just served.
+    for (const other of unproven) suspect(other);
     this.hangs(slot);
     return true;
   }
@@ -225,6 +230,10 @@ export class EndpointBalancer {
     this.#slots = [];
     this.#retired.clear();
   }
+}
+
+function suspect(slot: BalancerEndpoint): void {
+  slot.restsUntil = Math.max(slot.restsUntil, performance.now() + suspectMs);
 }
 
 function publishConnectionState(slot: BalancerEndpoint, state: ConnectionChange['state']): void {

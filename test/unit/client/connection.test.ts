@@ -499,6 +499,15 @@ describe('a member that does not serve', () => {
     expect(calls()).toContain('a Put');
   });
 
+  it('loses its read to a member that has served a probe, not to a second frozen one', async () => {
+    make({ endpoints: ['a', 'b', 'c', 'd', 'e'], balance: 'least-pending' });
+    answers = [never, silentProbe(), silentProbe(4000)];
+    const reading = read();
+    await vi.advanceTimersByTimeAsync(2600);
+    await reading;
+    expect(calls()).toEqual(['a Range', 'c Range']);
+  });
+
   it('fails its write within 5 s, without repeating it', async () => {
     answers = [never, silentProbe(), {}, {}, silentProbe(4100)];
     const writing = failure(put());
