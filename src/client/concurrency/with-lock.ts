@@ -51,8 +51,15 @@ export function withLock<T>(
   client: Client,
   name: Bytes,
   work: (lock: Mutex) => T | Promise<T>,
-  options: LockOptions & { readonly ifAvailable: boolean },
+  options: LockOptions & { readonly ifAvailable?: boolean | undefined },
 ): Promise<T | undefined>;
+// `bind`, `Parameters` and `ReturnType` see only the last signature.
+export function withLock<T>(
+  client: Client,
+  name: Bytes,
+  work: (lock: Mutex) => T | Promise<T>,
+  options?: LockOptions,
+): Promise<T>;
 export async function withLock<T>(
   client: Client,
   name: Bytes,

@@ -1,5 +1,5 @@
 // withLock, Semaphore, and the warning about a key that blocks a queue.
-import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { afterEach, beforeEach, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
 import { isLockKey } from '../../../../src/bulk/lock-key.ts';
 import {
   type Client,
@@ -80,4 +80,9 @@ it('a candidate warns about a key without a lease that blocks it', async () => {
   await client.delete('reports/last');
   await led;
   expect(warn.mock.calls).toEqual([[expect.stringContaining('"reports/last"'), { code: 'TSETCD_BLOCKED_BY_KEY' }]]);
+});
+
+it('withLock keeps its options optional and its result defined in derived types', () => {
+  expectTypeOf<Parameters<typeof withLock>['length']>().toEqualTypeOf<3 | 4>();
+  expectTypeOf<ReturnType<typeof withLock<number>>>().toEqualTypeOf<Promise<number>>();
 });
