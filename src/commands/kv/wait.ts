@@ -1,3 +1,4 @@
+import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
@@ -16,7 +17,7 @@ export const waitCommand = defineCommand({
   summary: 'Wait until a key exists, has a value or is deleted',
   about: [
     'Exits as soon as the key exists, has the given value, or is deleted; immediately if that is already true. Exits with status 1 on timeout.',
-    'It keeps waiting while the cluster is starting, unreachable or being restored.',
+    'It keeps waiting while the cluster is unreachable or being restored. With --for, it also waits for a cluster that is down at the start.',
   ],
   examples: [
     { command: 'wait jobs/import/done --for=10m', about: 'until the key exists' },
@@ -47,6 +48,8 @@ export const waitCommand = defineCommand({
     };
     const limitMs = flags.given('for') ? flags.duration('for') : Infinity;
     inv.readEnvironment();
+    // Without a time limit, a wrong endpoint would otherwise never be reported.
+    if (limitMs === Infinity && isSo((await inv.call(KV.range, { key })).kvs[0])) return;
     const { late, noAnswer } = startWaitLimit(inv, limitMs);
     const stop = new AbortController();
     let hasRead = false;

@@ -308,7 +308,7 @@ const relay = (
 /** These rows run only against processes. */
 export const commandRows: Readonly<Record<string, Row>> = {
   'tsetcd wait': {
-    start: async ({ run, admin, name }) => resolvesAfter(run('wait', name).exit, () => admin.put(name, '')),
+    start: async ({ run, admin, name }) => resolvesAfter(run('wait', name, '--for=1h').exit, () => admin.put(name, '')),
   },
   'tsetcd lock': waiter(({ run, name, ttlSeconds }) => run('lock', name, `--ttl=${ttlSeconds}`, '--', 'true').exit, {
     session: 'exit 1',

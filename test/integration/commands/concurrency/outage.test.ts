@@ -10,6 +10,7 @@ it.each([
   ['lock l --timeout=1s --user=a:b --dial-timeout=1h -- echo ran', 'deadline exceeded'],
   ['lock l --try --command-timeout=100ms -- echo ran', 'deadline exceeded'],
   ['wait k --for=1s --command-timeout=1h', 'deadline exceeded'],
+  ['wait k --command-timeout=100ms', 'deadline exceeded'],
   ['watch k --for=1s', 'no member accepted the watch'],
 ])('%s exits with status 1 if no member answers', async (line, message) => {
   const ran = await commandLine([`--endpoints=${nobody}`, ...line.split(' ')]);
