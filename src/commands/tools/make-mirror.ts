@@ -3,7 +3,7 @@ import type { RequestOp } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { errors, RpcError } from '../../api/status.ts';
 import { bytesToLatin1, hasPrefix } from '../../base/bytes.ts';
-import { Client } from '../../client/client.ts';
+import { Client, compare } from '../../client/client.ts';
 import { WatchCanceledError } from '../../client/errors.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { clientOptionsFromFlags, loadClientTls, resolveUserAndPassword } from '../cli/client-options.ts';
@@ -72,6 +72,8 @@ class Mirror {
   readonly #target: Client;
   readonly #prefix: Uint8Array;
   readonly #newPrefix: Uint8Array;
+  /** The destination's revision in its latest response. */
+  #targetRevision = 0;
 
   constructor(source: Client, target: Client, prefix: Uint8Array, newPrefix: Uint8Array) {
     this.#source = source;
@@ -88,9 +90,27 @@ class Mirror {
     return prefixRange(this.#prefix);
   }
 
-  /** Sends a call. The mirror's writes are idempotent, and it has only one in progress, so they can be repeated too. */
   #send<T>(call: () => Promise<T>): Promise<T> {
     return this.recovers ? retryDuringOutage('make-mirror', call) : call();
+  }
+
+  /**
+   * A write that was repeated through another member may still be applied by the first one, after later writes. So with
+   * several endpoints, it takes effect only if its keys have not changed since it was sent.
+   */
+  async #write(success: MessageInit<RequestOp>[]): Promise<void> {
+    const guarded = this.#hasSeveralTargets ? success : [];
+    const keys = guarded.flatMap((op) => (op.requestPut ?? op.requestDeleteRange)?.key ?? []);
+    for (;;) {
+      const txn = { compare: keys.map((key) => compare.modRevision(key, '<', this.#targetRevision + 1)), success };
+      const { header, succeeded } = await this.#send(() => this.#target.call(KV.txn, txn));
+      this.#targetRevision = header?.revision ?? 0;
+      if (succeeded) return;
+    }
+  }
+
+  get #hasSeveralTargets(): boolean {
+    return this.#target.connection.endpoints.length > 1;
   }
 
   /** Copies everything at one revision, and resolves with that position. */
@@ -100,7 +120,9 @@ class Mirror {
     for await (const { kvs, header } of readPages({ call }, this.#range)) {
       position = header;
       for (const kv of kvs) {
-        await this.#send(() => this.#target.call(KV.put, { key: this.#keyAt(kv.key), value: kv.value }));
+        const requestPut = { key: this.#keyAt(kv.key), value: kv.value };
+        if (this.#hasSeveralTargets) await this.#write([{ requestPut }]);
+        else await this.#send(() => this.#target.call(KV.put, requestPut));
         this.onCopied(++this.copied);
       }
     }
@@ -121,7 +143,7 @@ class Mirror {
       const ops = new Map<string, MessageInit<RequestOp>>();
       let revision = 0;
       const commit = async (): Promise<void> => {
-        if (ops.size > 0) await this.#send(() => this.#target.call(KV.txn, { success: [...ops.values()] }));
+        if (ops.size > 0) await this.#write([...ops.values()]);
         ops.clear();
       };
       for (const { kv, type } of batch.events) {
@@ -235,8 +257,8 @@ export const makeMirrorCommand = defineCommand({
   about: [
     'Copies the keys of this cluster, or those with a prefix, to another one, then follows their changes until interrupted.',
     'With --rev there is no initial copy: only changes from that revision on are mirrored. The number of copied keys is printed every 30 seconds.',
-    'The destination may be a comma-separated list of endpoints. The mirror waits while either cluster is down.',
-    'Without --sync, the copy is not a standby: it keeps keys that were deleted while the mirror was stopped, and its copies of leased keys never expire. The mirror exits with status 1 if the source is restored, or compacts changes that were not mirrored yet.',
+    'The destination may be a comma-separated list of endpoints; its user then also needs read permission. The mirror waits while either cluster is down.',
+    'Without --sync, the copy is not a standby: it keeps keys that were deleted while the mirror was stopped or a member hung, and its copies of leased keys never expire. The mirror exits with status 1 if the source is restored, or compacts changes that were not mirrored yet.',
     'With --sync, it also deletes keys that only the destination has, skips leased keys, and recovers from restores and compactions. It refuses an empty or different source. To fail over, run it with --promote, which needs only the destination.',
   ],
   examples: [

@@ -3,7 +3,8 @@ import { OperationError } from '../../base/operation-error.ts';
 
 const force = 'Check the endpoints and prefixes; to overwrite the destination, run once with --force';
 const messages = {
-  mirrorPromoted: 'the destination was promoted. To make it a standby again, run make-mirror --demote',
+  mirrorPromoted:
+    'the destination was promoted. Mirror it back first: after make-mirror --demote, a mirror discards all changes made there',
   mirrorLoop: 'the source and the destination are overlapping prefixes of the same cluster',
   mirrorReversed: 'the source is a standby of the destination. To reverse the direction, promote the source first',
   mirrorOtherSource: `the destination holds a copy of another cluster or prefix. ${force}`,

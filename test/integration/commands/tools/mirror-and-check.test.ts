@@ -2,14 +2,16 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { KV } from '../../../../src/api/gen/methods.ts';
+import { FailoverConnection } from '../../../../src/client/connection.ts';
 import { formatPerfVerdicts } from '../../../../src/commands/tools/check.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
 import { runWriteLoad } from '../../../../src/ops/write-load.ts';
 import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
 import { Desk, type RunningLine } from '../../../support/command-line.ts';
 import { exitsWith } from '../../../support/error-reason.ts';
+import { nobody } from '../../../support/nobody.ts';
 
 /** How long may pass on a machine that is busy otherwise. */
 const soon = { timeout: 15_000 };
@@ -38,6 +40,22 @@ describe('make-mirror', () => {
     await from.put({ 'a/3': 'new', b: 'other' });
     await from.member.client.delete('a/1');
     await expect.poll(() => to.pairs(''), soon).toEqual({ 'a/2': 'y', 'a/3': 'new' });
+    await ended(line);
+  });
+
+  it('keeps a newer value when one of several members applies an earlier write late', async () => {
+    await to.put({ a: 'stale' });
+    await from.put({ a: 'first' });
+    const calls = vi.spyOn(FailoverConnection.prototype, 'call');
+    onTestFinished(() => calls.mockRestore());
+    const line = from.start(['make-mirror', `${to.member.endpoints.join()},${nobody}`]);
+    await expect.poll(() => to.pairs(''), soon).toEqual({ a: 'first' });
+    const writes = calls.mock.calls.filter(([{ name }]) => name === 'Put' || name === 'Txn');
+    expect(writes).not.toEqual([]);
+    await from.put({ a: 'second' });
+    await expect.poll(() => to.pairs(''), soon).toEqual({ a: 'second' });
+    for (const [method, request] of writes) await to.member.client.call(method, request);
+    expect(await to.pairs('')).toEqual({ a: 'second' });
     await ended(line);
   });
 
