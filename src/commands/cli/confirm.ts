@@ -102,8 +102,7 @@ export async function requiredConfirmationPrompt(
 
 /**
  * Handles `--dry-run` and the confirmation prompt. Calls `preview` only if its result will be shown.
- * @returns true if the command should make the change; false for a dry run
- * @throws CommandError if the user declines
+ * @returns true if the command should make the change; false for a dry run, or if the user declines
  */
 export async function confirmWithPreview(
   inv: CommandInvocation<ConfirmationFlags>,
@@ -120,17 +119,15 @@ export async function confirmWithPreview(
     return false;
   }
   writeStderr(`This will ${action}${list === '' ? '.' : ':'}\n${list}`);
-  await requireYes(question);
-  return true;
+  return promptYesNo(question);
 }
 
 /** `confirmWithPreview` for a command whose arguments already describe the change. */
 export const confirmAction = (inv: CommandInvocation<ConfirmationFlags>, action: string): Promise<boolean> =>
   confirmWithPreview(inv, () => Promise.resolve({ action }));
 
-/** Prompts on the terminal. Connections are kept alive while waiting. @throws CommandError unless the answer is yes */
-export async function requireYes(question: string): Promise<void> {
+/** Prompts on the terminal; resolves with true only for an explicit yes. Connections are kept alive while waiting. */
+export async function promptYesNo(question: string): Promise<boolean> {
   writeStderr(`${question} [y/N] `);
-  if (!/^y(es)?$/i.test((await stdin.nextLine())?.trim() ?? ''))
-    throw new CommandError(ExitCode.Error, 'nothing was done: the change was not confirmed', { reason: 'declined' });
+  return /^y(es)?$/i.test((await stdin.nextLine())?.trim() ?? '');
 }

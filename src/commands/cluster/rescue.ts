@@ -9,7 +9,7 @@ import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/memb
 import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
 import { clientOptionsFromFlags, unresolvableEndpoint } from '../cli/client-options.ts';
-import { requireYes } from '../cli/confirm.ts';
+import { promptYesNo } from '../cli/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -103,7 +103,8 @@ export const rescueCommand = defineCommand({
           'nothing was done: there is no terminal to ask for confirmation; pass --yes to confirm',
           { reason: 'confirmationRequired' },
         );
-      await requireYes(`Force a new cluster with ${nameOf(newest, newest.memberId)} as its only member?`);
+      if (!(await promptYesNo(`Force a new cluster with ${nameOf(newest, newest.memberId)} as its only member?`)))
+        return 0;
       await checkAgain(inv, walDir, left.found, doubts);
     }
     const own = newest.members.find((m) => m.id === newest.memberId);

@@ -4,7 +4,7 @@ import type { KeptLease } from '../../client/lease.ts';
 import { type PlannedChange, planWrite } from '../../bulk/planned-change.ts';
 import { chooseImportAction, type ImportAction, readImportBatches, replaceKeyPrefix } from '../../bulk/import-plan.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
-import { confirmationFlags, requiredConfirmationPrompt, requireYes } from '../cli/confirm.ts';
+import { confirmationFlags, requiredConfirmationPrompt, promptYesNo } from '../cli/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { BufferedStdout, writeStdout, writeStderr } from '../process/output.ts';
@@ -261,8 +261,7 @@ export const importCommand = defineCommand({
           );
         }
         const question = await requiredConfirmationPrompt(inv);
-        if (question !== undefined) await requireYes(question);
-        await write(inv, job);
+        if (question === undefined || (await promptYesNo(question))) await write(inv, job);
         return;
       } finally {
         job.plan.close();

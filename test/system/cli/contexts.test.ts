@@ -87,7 +87,7 @@ describe('contexts', { timeout: 120_000 }, () => {
     });
     await asked.see('Continue on prod? [y/N]');
     asked.type('n\n');
-    expect(await asked.exit).toBe(1);
+    expect(await asked.exit).toBe(0);
     expect(await root.getText('app/a')).toBe('1');
     expect((await tsetcd(['del', 'app/', '--prefix', '--context=prod', '--yes'])).stdout).toBe('1\n');
   });

@@ -131,7 +131,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     await no.see('d/1');
     await no.see('[y/N]');
     no.type('n\n');
-    expect(await no.exit).toBe(1);
+    expect(await no.exit).toBe(0);
     expect((await piped(['get', 'd/', '--prefix', '--keys-only'])).stdout).toContain('d/2');
     const yes = tsetcd(['del', 'd/', '--prefix'], { env: { TSETCD_CONFIRM: '1' } });
     await yes.see('[y/N]');

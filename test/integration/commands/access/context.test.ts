@@ -240,7 +240,7 @@ describe('a protected cluster', () => {
         refused,
       );
     const asked = await line(['del', 'p/', '--prefix'], { terminal: true, stdin: 'no\n' });
-    expect(asked.stderr).toContain('This will delete 2 keys:\n  p/a\n  p/b\nContinue on prod? [y/N] ');
+    expect(asked.stderr).toBe('This will delete 2 keys:\n  p/a\n  p/b\nContinue on prod? [y/N] ');
     expect(await desk.pairs('p/')).toEqual({ 'p/a': '1', 'p/b': '2' });
     expect(await line(['del', 'p/a'])).toMatchObject({ code: 0, stdout: '1\n' });
     expect(await line(['del', 'p/', '--prefix'], { terminal: true, stdin: 'Yes\n' })).toMatchObject({

@@ -48,11 +48,7 @@ describe('what only would happen', () => {
   ])('%j', async (words, deed) => {
     expect(await line([...words, '--dry-run'])).toMatchObject({ code: 0, stdout: `would ${deed}\n`, stderr: '' });
     const asked = await line([...words, '--confirm'], { terminal: true, stdin: 'no\n' });
-    expect([asked.code, asked.stdout, asked.stderr]).toEqual([
-      1,
-      '',
-      expect.stringContaining(`This will ${deed}.\nContinue? [y/N] `),
-    ]);
+    expect([asked.code, asked.stdout, asked.stderr]).toEqual([0, '', `This will ${deed}.\nContinue? [y/N] `]);
     expect(requests).toEqual([]);
     expect((await line([...words, '--confirm'], { terminal: true, stdin: 'yes\n' })).code).toBe(0);
     expect(requests).toHaveLength(1);

@@ -22,7 +22,7 @@ describe('of a cluster of one', () => {
 
   it('asks with --confirm, and a no leaves it as it is', async () => {
     const { code, stdout, stderr } = await desk.run([...add, '--confirm'], { terminal: true, stdin: 'n\n' });
-    expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
+    expect({ code, stdout }).toEqual({ code: 0, stdout: '' });
     expect(stderr).toMatch(
       /This will add b at http:\/\/127\.0\.0\.1:\d+ as a voter:\n {2}0 of 1 voters may fail now, nothing can be written until/,
     );

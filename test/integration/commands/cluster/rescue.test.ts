@@ -193,11 +193,7 @@ ${otherSettingsHint}
   it('nothing happens without a yes', async () => {
     expect(failureOf(await rescue(['/m1', '/m2', jsonErrors]))).toEqual(exitsWith(1, 'confirmationRequired', '--yes'));
     const no = await rescue(['/m1', '/m2'], { terminal: true, stdin: 'n\n' });
-    expect([no.code, no.stderr, made]).toEqual([
-      1,
-      expect.stringContaining('Force a new cluster with m1 as its only member? [y/N] '),
-      [],
-    ]);
+    expect([no.code, no.stderr, made]).toEqual([0, 'Force a new cluster with m1 as its only member? [y/N] ', []]);
     expect((await rescue(['/m1', '/m2'], { terminal: true, stdin: 'y\n' })).code).toBe(0);
     expect(made).toEqual([sole]);
   });

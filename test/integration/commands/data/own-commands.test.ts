@@ -290,8 +290,8 @@ describe('import', () => {
     const file = at('asked.jsonl');
     writeFileSync(file, lines({ a: '1' }));
     expect(await desk.run(['import', file, '--confirm'], { terminal: true, stdin: 'n\n' })).toMatchObject({
-      code: 1,
-      stderr: expect.stringContaining('Continue? [y/N] '),
+      code: 0,
+      stderr: 'Continue? [y/N] ',
     });
     expect(await desk.pairs('')).toEqual({});
     expect(
@@ -382,9 +382,9 @@ describe('apply', () => {
     write({ 'a.yaml': 'p/kept: v\n' });
     await desk.put(many(21, 'p/'));
     const { stderr, code } = await desk.run(['apply', '-f', folder, '--prune=p/'], { terminal: true, stdin: '\n' });
-    expect(code).toBe(1);
+    expect(code).toBe(0);
     expect(stderr).toContain('This will create 1, delete 21:\n  + p/kept\n  - p/0000\n');
-    expect(stderr).toMatch(/ {2}- p\/0018\n {2}… and 2 more\nContinue\? \[y\/N\] Error/);
+    expect(stderr).toMatch(/ {2}- p\/0018\n {2}… and 2 more\nContinue\? \[y\/N\] $/);
     expect(Object.keys(await desk.pairs('p/'))).toHaveLength(21);
     expect((await desk.run(['apply', '-f', folder, '--prune=p/', '--yes'], { terminal: true })).stdout).toBe(
       'created 1, deleted 21\n',

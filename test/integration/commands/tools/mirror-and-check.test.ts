@@ -131,7 +131,7 @@ describe('make-mirror', () => {
         /^would write the keys with the prefix "a\/" of this cluster to /,
       );
       expect((await from.run(words, { env, terminal: true, stdin: 'n\n' })).stderr).toMatch(
-        /Continue on prod\? \[y\/N\] Error/,
+        /Continue on prod\? \[y\/N\] $/,
       );
       expect(await to.pairs('')).toEqual({});
       const meant = from.start([...words, '--yes'], { env });
