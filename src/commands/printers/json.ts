@@ -11,6 +11,7 @@ import { isValidUtf8 } from '../../base/text/quote.ts';
 import type { OutputFormat, RangeSink, RangeMetadata, ResponseWithMessage } from './response-kinds.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { PrintOptions } from './print-options.ts';
+import { hiddenFieldMark } from './hidden-fields.ts';
 
 type Message = Readonly<Record<string, unknown>>;
 
@@ -19,8 +20,8 @@ export interface JsonStyle {
   readonly utf8: boolean;
   /** Ids of members and clusters in hexadecimal, as strings. */
   readonly hexIds: boolean;
-  /** Includes fields with a zero value, and empty lists. */
-  readonly zeroValues?: boolean | undefined;
+  /** Includes fields with a zero value, and empty lists; `hidden` marks them as in `hidden-fields.ts`. */
+  readonly zeroValues?: boolean | 'hidden' | undefined;
   /** Returns JSON to print instead of a key's value; undefined to print the bytes. */
   readonly value?: ((value: Uint8Array) => string | undefined) | undefined;
 }
@@ -65,6 +66,15 @@ function isZero(row: FieldRow, value: unknown): boolean {
   return value === 0 || value === 0n || value === false || value === '';
 }
 
+/** A field with a zero value; none if the style omits such fields. */
+function zeroField(name: string, json: string, { zeroValues = false }: JsonStyle): string[] {
+  return zeroValues === false ? [] : [`"${zeroValues === 'hidden' ? hiddenFieldMark : ''}${name}":${json}`];
+}
+
+/** An empty list that etcdctl prints as `null`. */
+const nullList = (name: string, { zeroValues }: JsonStyle): string =>
+  zeroValues === 'hidden' ? `null,"${hiddenFieldMark}${name}":[]` : 'null';
+
 /** Formats a message of the wire schema. */
 export function formatMessageJson(typeName: string, message: object, style: JsonStyle = defaultJsonStyle): string {
   const parts: string[] = [];
@@ -74,13 +84,14 @@ export function formatMessageJson(typeName: string, message: object, style: Json
     if (value === undefined) continue;
     if (repeated === 1) {
       const list = value as readonly unknown[];
-      if (list.length > 0 || style.zeroValues === true)
-        parts.push(`"${wireName}":[${list.map((v) => scalar(row, v, style)).join(',')}]`);
+      if (list.length === 0) parts.push(...zeroField(wireName, '[]', style));
+      else parts.push(`"${wireName}":[${list.map((v) => scalar(row, v, style)).join(',')}]`);
     } else if (oneof !== '')
       parts.push(
         `${quoteJsonString(oneof.charAt(0).toUpperCase() + oneof.slice(1))}:{"${wireName}":${scalar(row, value, style)}}`,
       );
-    else if (!isZero(row, value) || style.zeroValues === true) {
+    else if (isZero(row, value)) parts.push(...zeroField(wireName, scalar(row, value, style), style));
+    else {
       const decoded =
         typeName === 'mvccpb.KeyValue' && name === 'value' ? style.value?.(value as Uint8Array) : undefined;
       if (decoded !== undefined) {
@@ -119,8 +130,8 @@ export function createJsonLineFormat(style: JsonStyle, write: (json: string) => 
     watch: (r) =>
       write(
         `{"Header":${r.header === undefined ? '{}' : message('ResponseHeader', r.header)},"Events":${
-          r.events.length === 0 && style.zeroValues !== true
-            ? 'null'
+          r.events.length === 0
+            ? nullList('Events', style)
             : `[${r.events.map((e) => formatMessageJson('mvccpb.Event', e, style)).join(',')}]`
         },"CompactRevision":${r.compactRevision},"Canceled":${r.canceled},"Created":${r.created},"CancelReason":${quoteJsonString(r.cancelReason)}}`,
       ),
@@ -131,9 +142,7 @@ export function createJsonLineFormat(style: JsonStyle, write: (json: string) => 
     timeToLive: ({ response: r }) =>
       write(
         `{${formatEmbeddedHeader(r.header)}"id":${r.ID},"ttl":${r.TTL},"granted-ttl":${r.grantedTTL},"keys":${
-          r.keys.length === 0 && style.zeroValues !== true
-            ? 'null'
-            : `[${r.keys.map((k) => formatJsonBytes(k, style)).join(',')}]`
+          r.keys.length === 0 ? nullList('keys', style) : `[${r.keys.map((k) => formatJsonBytes(k, style)).join(',')}]`
         }}`,
       ),
     leases: (r) =>

@@ -2,8 +2,8 @@ import type { DecodedValue } from '../../decode/values.ts';
 import type { KeyValueColumn } from './columns.ts';
 
 export interface PrintOptions {
-  /** JSON includes fields with a zero value. Go templates need them, since they print a missing field as `<no value>`. */
-  readonly zeroValues?: boolean;
+  /** JSON includes fields with a zero value, for Go templates: see `hidden-fields.ts`. */
+  readonly zeroValues?: false | 'hidden';
   readonly hex: boolean;
   /** Values without their keys. */
   readonly valueOnly: boolean;

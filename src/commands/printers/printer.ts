@@ -1,6 +1,7 @@
 /** Selects the output format, and prints responses in it. */
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { fieldsFormat } from './fields.ts';
+import { needsHiddenFields } from './hidden-fields.ts';
 import { jsonFormat } from './json.ts';
 import type {
   OutputFormat,
@@ -87,7 +88,7 @@ async function loadFormat(format: string, { pairColumns }: PrintOptions, own: bo
 
 /** @throws CommandError for an unknown format */
 export async function makePrinter(format: string, given: PrintOptions, own: boolean): Promise<Printer> {
-  const options = { ...given, zeroValues: /^(go-)?template=/.test(format) };
+  const options: PrintOptions = { ...given, zeroValues: needsHiddenFields(format) && 'hidden' };
   const table = await addValueDecoding(format, (await loadFormat(format, options, own))(options), options);
   // Scripts may depend on etcdctl's exact message, so add the hint only on a terminal.
   const hint =

@@ -1,8 +1,9 @@
 /** `--jsonpath` and `--template`: prints responses in the user's own format, with the data of `-w json --utf8`. */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { parseJsonTree } from '../../decode/json-text.ts';
+import { parseJsonTree, type JsonTree } from '../../decode/json-text.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { BufferedStdout } from '../process/output.ts';
+import { hideMarkedFields } from './hidden-fields.ts';
 import { createJsonLineFormat, formatMessageJson, jsonStyleFromOptions } from './json.ts';
 import { wholeRangePrinter, type OutputFormat, type RangeMetadata, type RangeSink } from './response-kinds.ts';
 import type { OutputTemplate } from '../../template/output-template.ts';
@@ -13,6 +14,8 @@ const bufferedBytesMax = 64 * 1024 * 1024;
 
 export function templateOutputFormat(options: PrintOptions, rendering: OutputTemplate): OutputFormat {
   const style = { ...jsonStyleFromOptions(options), utf8: true };
+  const parse = (json: string): JsonTree =>
+    options.zeroValues === 'hidden' ? hideMarkedFields(parseJsonTree(json)) : parseJsonTree(json);
   const terminal = process.stdout.isTTY === true;
   const finish = (out: BufferedStdout, text: string): void => {
     // As in kubectl, only the template or JSONPath expression adds newlines. On a terminal, add a final one so that the
@@ -20,9 +23,7 @@ export function templateOutputFormat(options: PrintOptions, rendering: OutputTem
     out.text(terminal && !text.endsWith('\n') ? `${text}\n` : text);
     out.flush();
   };
-  const texts = createJsonLineFormat(style, (json) =>
-    finish(new BufferedStdout(), rendering.whole(parseJsonTree(json))),
-  );
+  const texts = createJsonLineFormat(style, (json) => finish(new BufferedStdout(), rendering.whole(parse(json))));
   const { pairs } = rendering;
   const held = (head: RangeMetadata): RangeSink => {
     const all: KeyValue[] = [];
@@ -45,14 +46,14 @@ export function templateOutputFormat(options: PrintOptions, rendering: OutputTem
   const range = (head: RangeMetadata): RangeSink => {
     if (pairs === undefined) return held(head);
     const out = new BufferedStdout();
-    const answer = parseJsonTree(formatMessageJson('etcdserverpb.RangeResponse', { ...head, kvs: [] }, style));
+    const answer = parse(formatMessageJson('etcdserverpb.RangeResponse', { ...head, kvs: [] }, style));
     out.text(pairs.before(answer));
     let between = '';
     let last = '';
     return {
       pairs: (kvs) => {
         for (const kv of kvs) {
-          const text = pairs.pair(parseJsonTree(formatMessageJson('mvccpb.KeyValue', kv, style)), answer);
+          const text = pairs.pair(parse(formatMessageJson('mvccpb.KeyValue', kv, style)), answer);
           if (text === undefined) continue;
           out.text(between + text);
           ({ between } = pairs);

@@ -139,6 +139,23 @@ it.each([
   expect(await desk.ok(['get', key, '--template', template])).toBe(expected);
 });
 
+it.each([
+  ['none', '{{if exists . "kvs"}}found{{else}}missing{{end}}', 'missing'],
+  ['app/c', '{{range .kvs}}{{eq .lease nil}}{{end}}', 'true'],
+  ['none', '{{range $name, $_ := .}}{{$name}} exists {{end}}{{.count}}', 'header exists 0'],
+])('a template for `get %s` finds zero fields omitted in %s', async (key, template, expected) => {
+  expect(await desk.ok(['get', key, '--template', template])).toBe(expected);
+});
+
+it.each(['get app/c', 'get none', 'history app/c', 'member list'])(
+  'the template function json prints the same as `%s -w json`',
+  async (line) => {
+    expect(await desk.ok([...words(line), '-w', 'template={{json .}}\n'])).toBe(
+      await desk.ok(words(`${line} -w json --utf8`)),
+    );
+  },
+);
+
 it('lowers a permission whose key also has another range', async () => {
   await desk.ok(words('role add r'));
   for (const grant of ['readwrite app/', 'readwrite app/ --prefix', 'read app/ --prefix'])
