@@ -72,10 +72,33 @@ function parseFile(text: string): protobuf.IParserResult {
       isProto2 ||= token === 'required' && /^[;{}]$/.test(previous) && tokens.peek() !== ':';
     }
     // Pasted messages often lack the `syntax` statement, and are usually proto3. A file's own statement overrides this.
-    return protobuf.parse(`syntax = "${isProto2 ? 'proto2' : 'proto3'}";${text}`, { keepCase: true });
+    return protobuf.parse(`syntax = "${isProto2 ? 'proto2' : 'proto3'}";${withoutOptionValues(text)}`, {
+      keepCase: true,
+    });
   } catch (error) {
     throw new ProtoSchemaError((error as Error).message.replace(/^illegal [a-z ]+ 'null'/, 'unexpected end of file'));
   }
+}
+
+/** Matches a comment, a string, or any other character that is not a space. */
+const lexeme = /\/\/[^\n]*|\/\*[^]*?\*\/|"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|\S/g;
+
+/**
+ * Replaces each option value in braces or brackets with 0, keeping the line numbers. Decoding needs none of them, and
+ * protobufjs reads only a part of their syntax.
+ */
+function withoutOptionValues(text: string): string {
+  let depth = 0;
+  let previous = '';
+  return text.replace(lexeme, (token) => {
+    const opens = token === '{' || token === '[';
+    const begins = depth === 0 && opens && previous === '=';
+    previous = token;
+    if (depth === 0 && !begins) return token;
+    if (opens) depth++;
+    else if (token === '}' || token === ']') depth--;
+    return begins ? '0' : token.replace(/[^\n]+/g, '');
+  });
 }
 
 function collectTypes(node: protobuf.ReflectionObject, schema: ProtoSchema): void {

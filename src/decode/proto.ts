@@ -60,7 +60,7 @@ export function createProtoDecoder(
   const own = parseProtoSchema(schema);
   const parsed = withImports(own, readImport);
   const inOwnFile = findMessages(own, type);
-  const fitting = inOwnFile.length > 0 ? inOwnFile : findMessages(parsed, type);
+  const fitting = inOwnFile.length > 0 || type === undefined ? inOwnFile : findMessages(parsed, type);
   const [name] = fitting;
   if (name === undefined)
     throw new ProtoSchemaError(type === undefined ? 'the schema has no message' : `the schema has no message ${type}`);

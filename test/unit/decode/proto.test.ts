@@ -2,7 +2,7 @@ import protobuf from 'protobufjs';
 import { expect, it } from 'vitest';
 import { ProtoDecodeError } from '../../../src/api/proto-io.ts';
 import { wellKnownTypesSchema } from '../../../src/decode/proto-well-known.ts';
-import { decodeProto, listProtoMessageTypes } from '../../../src/decode/proto.ts';
+import { createProtoDecoder, decodeProto, listProtoMessageTypes } from '../../../src/decode/proto.ts';
 import { ProtoSchemaError } from '../../../src/decode/proto-schema.ts';
 
 const schema = `
@@ -76,6 +76,14 @@ it('reports a missing semicolon with its line', () => {
   expect(() => listProtoMessageTypes('message A {\n string a = 1\n string b = 2;\n}')).toThrow(/';'.*line 3/);
 });
 
+it('counts the lines of an option value in an error', () => {
+  expect(() => listProtoMessageTypes('option (a) = {\n b: "}" /* ]\n */ };\nmessage {')).toThrow(/line 4/);
+});
+
+it('says that a schema has no message, instead of offering the well-known types', () => {
+  expect(() => createProtoDecoder('enum A { B = 0; }')).toThrow('the schema has no message');
+});
+
 it('gives omitted map keys and values their defaults', () => {
   const found = decodeProto(Buffer.from('0a0210010a020807', 'hex'), 'message A { map<int32,bool> m = 1; }', 'A');
   expect(found).toEqual({ m: { 0: true, 7: false } });
@@ -96,7 +104,7 @@ it('options with braces of their own are passed over', () => {
       string name = 1 [(buf.validate.field).string = {min_len: 1, pattern: "^[a-z]{1,}$"}, deprecated = false];
       repeated int32 ids = 2 [(buf.validate.field).repeated = {items: {int32: {gt: 0}}, max_items: 5}];
       Kind kind = 3;
-      oneof of { option (buf.validate.oneof).required = true; bytes raw = 4 [(a) = {}, (b) = {c: [{}, {}]}]; }
+      oneof of { option (buf.validate.oneof).required = true; bytes raw = 4 [(a) = {}, (b) = [{}, {}], (c) = {d: <e: 1.5f>}]; }
     }
     enum Kind { NONE = 0 [(label) = {text: "n"}]; ADMIN = 1 [(label) = {text: "a"}]; }`;
   expect(decodeProto(Buffer.from('0a03626f6212020102180122017a', 'hex'), text, 'User')).toEqual({
