@@ -22,6 +22,13 @@ const byName: readonly (readonly [RegExp, DetectedFormat])[] = [
   [/\.env$|^\.env\./i, 'env'],
 ];
 
+/** The format that a file's name suggests, if any. */
+export const formatFromName = (name: string): DetectedFormat | undefined =>
+  byName.find(([pattern]) => pattern.test(basename(name)))?.[1];
+
+/** Marks a file that is written for a shell. Java would read such a line as a property named `export`. */
+const shellExport = /^\s*export\s+\w+=/;
+
 /** Brackets, then a name without double quotes: YAML's flow style, as in `[{key: a, value: b}]`. */
 const flowStyle = /^[\s[{]*[\p{L}\p{N}_/.'-][^\n"]*:/u;
 
@@ -49,8 +56,9 @@ function detectFormatFromLines(lines: readonly InputLine[]): KeyValueFileFormat 
  * @param lines  the first lines that are neither empty nor comments; at least one
  */
 export function detectKeyValueFileFormat(name: string, lines: readonly InputLine[]): KeyValueFileFormat {
-  const named = byName.find(([pattern]) => pattern.test(basename(name)))?.[1];
+  const named = formatFromName(name);
   const text = lines[0]?.text.trim() ?? '';
+  if (named === 'properties' && lines.some((line) => shellExport.test(line.text))) return 'env';
   switch (named) {
     case 'json':
       return named;

@@ -9,6 +9,7 @@ import { defineCommand } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { writeStderr } from '../process/output.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import { openKeyValueFile } from '../../bulk/formats/key-value-file.ts';
@@ -18,7 +19,7 @@ import { maxDeletesFlag } from '../kv/change-bounds.ts';
 import { inputFormatFlag, parseInputFormat } from './format-flag.ts';
 import { InputErrors } from '../../bulk/formats/input-errors.ts';
 import { invalidInputError, openInputAsUtf8 } from '../../bulk/formats/input-text.ts';
-import type { KeyValueFileFormat } from '../../bulk/formats/file-format.ts';
+import { formatFromName, type KeyValueFileFormat } from '../../bulk/formats/file-format.ts';
 import type { FileKeyValue } from '../../bulk/formats/records.ts';
 import { isCsvHeaderLine } from '../../bulk/formats/csv-file.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
@@ -27,6 +28,8 @@ import { splitByteLines } from '../../base/text/lines.ts';
 const lookupBatchKeys = 100;
 /** Maximum total size of the key-value pairs, which are held in memory; `import` has no such limit. */
 const bytesMax = 256 * 1024 * 1024;
+/** Maximum number of key names inside values that are remembered for a warning. */
+const keysInValuesMax = 100_000;
 /** Maximum directory depth that is read. */
 const depthMax = 32;
 const fileExtensions = /\.(ya?ml|json|jsonl|ndjson|env)$/i;
@@ -67,6 +70,26 @@ function listInputFiles(name: string, wanted = fileExtensions, depth = 0): strin
   }
 }
 
+/** The key-value files in the given directories that are not among those that are `read`. */
+function listSkippedFiles(given: readonly string[], read: readonly string[]): string[] {
+  const isRead = new Set(read.map((name) => resolve(name)));
+  return given
+    .flatMap((name) => listInputFiles(name, explicitOnlyExtensions))
+    .filter((name) => !isRead.has(resolve(name)));
+}
+
+/** Returns the format of a file; undefined to detect it. */
+type FormatChooser = (name: string) => KeyValueFileFormat | undefined;
+
+/**
+ * `--format` applies to the files that are named. The files in a directory have mixed formats, so there it only chooses
+ * the dialect of `.env` files.
+ */
+function createFormatChooser(named: readonly string[], format: KeyValueFileFormat | undefined): FormatChooser {
+  const isDialect = format === 'dotenv' || format === 'docker-env';
+  return (name) => (named.includes(name) || (isDialect && formatFromName(name) === 'env') ? format : undefined);
+}
+
 /** @throws OperationError */
 async function* readFile(name: string, format?: KeyValueFileFormat): AsyncGenerator<FileKeyValue & DesiredKeyValue> {
   const file = await openKeyValueFile(name, undefined, format);
@@ -81,13 +104,13 @@ async function* readFile(name: string, format?: KeyValueFileFormat): AsyncGenera
  * All key-value pairs of the files, sorted by key.
  * @throws OperationError with the errors of all files, including keys with a lease or with two values
  */
-async function readDesiredKeyValues(names: readonly string[], format?: KeyValueFileFormat): Promise<DesiredKeyValue[]> {
+async function readDesiredKeyValues(names: readonly string[], formatOf: FormatChooser): Promise<DesiredKeyValue[]> {
   const all: DesiredKeyValue[] = [];
   const errors = new InputErrors();
   let bytes = 0;
   for (const name of names)
     try {
-      for await (const { key, value, lease, location } of readFile(name, format)) {
+      for await (const { key, value, lease, location } of readFile(name, formatOf(name))) {
         if (lease !== 0n)
           errors.add(
             invalidInputError(`${location}: ${quoteIfUnprintable(key)} has a lease: use \`import\` for such keys`),
@@ -124,16 +147,14 @@ async function readDesiredKeyValues(names: readonly string[], format?: KeyValueF
  * @throws CommandError
  */
 async function refusePruningSkippedFiles(
-  names: readonly string[],
-  read: readonly string[],
+  skipped: readonly string[],
+  formatOf: FormatChooser,
   wanted: readonly DesiredKeyValue[],
   prefix: Uint8Array,
 ): Promise<void> {
   const known = new Set(wanted.map(({ key }) => asBuffer(key).toString('latin1')));
-  const isRead = new Set(read.map((name) => resolve(name)));
-  for (const name of names.flatMap((n) => listInputFiles(n, explicitOnlyExtensions))) {
-    if (isRead.has(resolve(name))) continue;
-    const lost = await findPrunedKey(name, prefix, known);
+  for (const name of skipped) {
+    const lost = await findPrunedKey(name, formatOf(name), prefix, known);
     if (lost !== undefined)
       throw badArgsError(
         `${lost.location}: --prune would delete ${quoteIfUnprintable(lost.key)}, because files of this type are skipped when a directory is read; name this file explicitly with -f`,
@@ -148,11 +169,12 @@ async function refusePruningSkippedFiles(
  */
 async function findPrunedKey(
   name: string,
+  format: KeyValueFileFormat | undefined,
   prefix: Uint8Array,
   known: ReadonlySet<string>,
 ): Promise<DesiredKeyValue | undefined> {
   try {
-    for await (const pair of readFile(name))
+    for await (const pair of readFile(name, format))
       if (hasPrefix(pair.key, prefix) && !known.has(asBuffer(pair.key).toString('latin1'))) return pair;
   } catch (error) {
     if (!(error instanceof OperationError)) throw error;
@@ -194,6 +216,21 @@ async function* planWrites(
   }
 }
 
+/**
+ * The keys with the prefix that appear like an entry (`KEY: …`) inside a value, with that value's location.
+ * An entry that is indented too far becomes a part of the YAML block above it.
+ */
+function findKeysInValues(wanted: readonly DesiredKeyValue[], prefix: Uint8Array): Map<string, string> {
+  const found = new Map<string, string>();
+  const start = asBuffer(prefix).toString('latin1');
+  for (const { value, location } of wanted) {
+    const text = asBuffer(value).toString('latin1');
+    for (const [, key = ''] of text.matchAll(/\s["']?([^\s"']+)["']?:(?=\s)/g))
+      if (key.startsWith(start) && found.size < keysInValuesMax) found.set(key, location);
+  }
+  return found;
+}
+
 /** Plans to delete the keys below a prefix that are in no file. */
 async function* planDeletes(
   inv: CommandInvocation,
@@ -201,10 +238,19 @@ async function* planDeletes(
   prefix: Uint8Array,
 ): AsyncGenerator<PlannedChange, void> {
   const kept = new Set(wanted.map(({ key }) => asBuffer(key).toString('latin1')));
+  const inValues = findKeysInValues(wanted, prefix);
   const client = await inv.client();
   const request = { ...prefixRange(prefix), keysOnly: true };
   for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, request))
-    for (const kv of kvs) if (!kept.has(asBuffer(kv.key).toString('latin1'))) yield planWrite(kv.key, kv);
+    for (const kv of kvs) {
+      const key = asBuffer(kv.key).toString('latin1');
+      if (kept.has(key)) continue;
+      if (inValues.has(key))
+        writeStderr(
+          `Warning: ${inValues.get(key)}: --prune deletes ${quoteIfUnprintable(kv.key)}, which appears only inside this value; if it should be a key, correct its indentation and apply again\n`,
+        );
+      yield planWrite(kv.key, kv);
+    }
 }
 
 async function* planChanges(
@@ -262,7 +308,8 @@ export const applyCommand = defineCommand({
       throw new CommandError(ExitCode.InvalidInput, 'there are no .yaml, .json, .jsonl or .env files', {
         reason: 'noInputFiles',
       });
-    const wanted = await readDesiredKeyValues(names, parseInputFormat(flags));
+    const formatOf = createFormatChooser(given, parseInputFormat(flags));
+    const wanted = await readDesiredKeyValues(names, formatOf);
     const prefix = flags.given('prune') ? argumentToBytes(flags.string('prune')) : undefined;
     // Given the wrong directory, --prune would delete everything under the prefix.
     if (prefix !== undefined && !wanted.some(({ key }) => hasPrefix(key, prefix)))
@@ -270,7 +317,7 @@ export const applyCommand = defineCommand({
         `no key of the files begins with ${quoteIfUnprintable(prefix)}, so --prune would delete every key with that prefix; if you intend that, use \`del --prefix\``,
         'pruneOfAllKeys',
       );
-    if (prefix !== undefined) await refusePruningSkippedFiles(given, names, wanted, prefix);
+    if (prefix !== undefined) await refusePruningSkippedFiles(listSkippedFiles(given, names), formatOf, wanted, prefix);
     await confirmAndApplyPlan(inv, planChanges(inv, wanted, prefix), {
       weight: prefix === undefined ? 'usual' : 'large',
       atomic: flags.bool('atomic'),

@@ -106,6 +106,25 @@ describe('bulk changes', () => {
     expect(await desk.pairs('')).toEqual(initial);
   });
 
+  it('--format does not change how the JSON files of a directory are read', async () => {
+    const files = inDirectory({ 'conf/a.json': '{"app/a": "1", "app/c": ""}', 'b.txt': 'app/b 2' });
+    expect(await desk.ok(words('apply -f conf -f b.txt --format properties --prune app/'), files)).toBe(
+      'nothing to do\n',
+    );
+  });
+
+  it('--format chooses the dialect of the read and skipped .env files of a directory', async () => {
+    const files = inDirectory({ 'a.yaml': 'app/a: 1', 'b.env': 'app/b=2 # two', '.env.local': 'LOGS=${HOME}' });
+    expect(await desk.ok(words('apply -f . --format dotenv --prune app/'), files)).toBe('deleted 1\n');
+  });
+
+  it.each(['|', '>-'])('--prune warns of a key that is indented into a %s block', async (style) => {
+    const { stderr } = await desk.run(words('apply -f - --prune app/'), {
+      stdin: `app/a: ${style}\n  text\n  app/b: 2\n`,
+    });
+    expect(stderr).toMatch(/^Warning: standard input:1: --prune deletes app\/b, .*\n$/);
+  });
+
   it('--prune ignores skipped files that are empty or are unrelated tables', async () => {
     const files = inDirectory({
       'a.yaml': 'app/a: 1',
@@ -187,6 +206,16 @@ it('decodes a type that the schema imports from --proto-path', async () => {
 
 it.each(['snapshot status', 'snapshot restore --data-dir'])('completes file names after `%s`', async (line) => {
   expect(await desk.ok(words(`__complete ${line} ''`))).toContain(':files');
+});
+
+it('says that `backup run` needs the root role if permission is denied', async () => {
+  const secured = await Desk.open();
+  for (const line of ['user add root:secret', 'user add ann:secret', 'auth enable']) await secured.run(words(line));
+  const { code, stderr } = await secured.run(words(`backup run --to ${scratch().dir} --user ann:secret`), {
+    terminal: true,
+  });
+  expect(stderr).toContain('needs a user with the root role');
+  expect(code).toBe(1);
 });
 
 describe('a variable that bypasses the current context', () => {

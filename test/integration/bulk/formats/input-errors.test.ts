@@ -34,6 +34,10 @@ it.each([
   await expect(readPairs(name, text)).rejects.toThrow(withReason(reason, `${name}:${line}:`));
 });
 
+it('reads a .properties file with `export` as variables', async () => {
+  expect(Object.fromEntries(await readPairs('a.properties', 'A=1\nexport B="2"'))).toEqual({ A: '1', B: '2' });
+});
+
 it('reads an export with sorted fields, even if its keys look like base64', async () => {
   expect(await readPairs('a.jsonl', `{"export":1,"revision":2}\n${sortedRecord}\n{"end":true}`)).toEqual([
     ['YXBwL3BvcnQ=', 'ODA4MA=='],
