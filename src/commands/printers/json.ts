@@ -90,7 +90,8 @@ export function formatMessageJson(typeName: string, message: object, style: Json
       parts.push(
         `${quoteJsonString(oneof.charAt(0).toUpperCase() + oneof.slice(1))}:{"${wireName}":${scalar(row, value, style)}}`,
       );
-    else if (isZero(row, value)) parts.push(...zeroField(wireName, scalar(row, value, style), style));
+    else if (isZero(row, value) && style.zeroValues !== true)
+      parts.push(...zeroField(wireName, scalar(row, value, style), style));
     else {
       const decoded =
         typeName === 'mvccpb.KeyValue' && name === 'value' ? style.value?.(value as Uint8Array) : undefined;
