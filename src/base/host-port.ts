@@ -4,3 +4,15 @@ export function splitHostPort(authority: string): { host: string; port: number }
   if (m === null) return undefined;
   return { host: m[1] ?? m[2] ?? '', port: Number(m[3]) };
 }
+
+/**
+ * The options for Node's `listen`. As in Go, "all interfaces" of either address family means both families, which Node
+ * provides only if it gets no host.
+ */
+export function toListenOptions(address: { readonly host?: string | undefined; readonly port?: number | undefined }): {
+  host?: string;
+  port: number;
+} {
+  const { host = '', port = 0 } = address;
+  return ['', '0.0.0.0', '::'].includes(host) ? { port } : { host, port };
+}

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { MetricsRegistry } from '../base/metrics.ts';
+import { toListenOptions } from '../base/host-port.ts';
 import { OperationError } from '../base/operation-error.ts';
 
 /**
@@ -35,7 +36,7 @@ export async function serveJobMetrics(urls: readonly string[], status: JobStatus
     server.maxConnections = connectionsMax;
     server.timeout = idleMsMax;
     servers.push(server);
-    await once(server.listen(address), 'listening').catch((error: Error) => {
+    await once(server.listen(toListenOptions(address)), 'listening').catch((error: Error) => {
       close();
       throw new OperationError('failed', `cannot serve --listen-metrics-urls: ${error.message}`, { cause: error });
     });

@@ -3,6 +3,7 @@
  * this works even if its own current address is unknown here.
  */
 import { createServer, type Server } from 'node:net';
+import { toListenOptions } from '../base/host-port.ts';
 import { waitAtMost } from '../client/timers.ts';
 
 /** How long to listen, ms. Members try to connect to an unreachable peer ten times per second. */
@@ -33,10 +34,12 @@ export async function listenForPeerConnection(
           });
           // The address belongs to another machine, or is already in use.
           server.on('error', () => undefined);
-          server.listen({
-            host: hostname.replace(/^\[|\]$/g, ''),
-            port: Number(port) || (protocol === 'https:' ? 443 : 80),
-          });
+          server.listen(
+            toListenOptions({
+              host: hostname.replace(/^\[|\]$/g, ''),
+              port: Number(port) || (protocol === 'https:' ? 443 : 80),
+            }),
+          );
           servers.push(server);
         }),
     );

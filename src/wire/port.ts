@@ -4,6 +4,7 @@
  */
 import { unlinkSync } from 'node:fs';
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { toListenOptions } from '../base/host-port.ts';
 
 export interface ListenAddress {
   /**
@@ -155,8 +156,7 @@ export function bindServer(address: ListenAddress, failed: (error: Error) => voi
     if (address.path !== undefined) {
       removeSocketFile(address.path);
       server.listen(address.path, listening);
-    } else
-      server.listen({ port: address.port ?? 0, ...(address.host ? { host: address.host } : {}), backlog }, listening);
+    } else server.listen({ ...toListenOptions(address), backlog }, listening);
   });
 }
 

@@ -1,6 +1,6 @@
 /** Converts listen URLs to addresses, and reserves ports before anything is served on them. */
 import { type Server } from 'node:net';
-import { splitHostPort } from '../../base/host-port.ts';
+import { splitHostPort, toListenOptions } from '../../base/host-port.ts';
 import { lookupInHostsFile } from '../../host/platform/hosts-file.ts';
 import { bindServer, BoundPort, type ListenAddress } from '../../wire/port.ts';
 
@@ -16,7 +16,7 @@ export function parseListenAddress(url: string, hostsFile?: string): ListenAddre
   const host = at?.host ?? '';
   const port = at?.port ?? 0;
   if (host === 'localhost') return { host: lookupInHostsFile(host, hostsFile)[0] ?? '127.0.0.1', port };
-  return { host: host === '0.0.0.0' || host === '::' ? '' : host, port };
+  return { host: toListenOptions({ host }).host ?? '', port };
 }
 
 /** Formats a listen URL as `host:port`, as in etcd's log. */

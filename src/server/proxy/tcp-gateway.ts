@@ -3,6 +3,7 @@
  * SRV records. A member that refuses a connection gets no more until it accepts one again.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
+import { toListenOptions } from '../../base/host-port.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
@@ -96,7 +97,7 @@ export class TcpGateway {
   listen(host: string, port: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#server.once('error', reject);
-      this.#server.listen({ port, ...(host === '' ? {} : { host }) }, () => {
+      this.#server.listen(toListenOptions({ host, port }), () => {
         this.#server.removeListener('error', reject);
         this.#server.on('error', (error) => this.#log.warn('listener error', { error: error.message }));
         resolve();

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { splitHostPort } from '../../../src/base/host-port.ts';
+import { splitHostPort, toListenOptions } from '../../../src/base/host-port.ts';
 
 it.each([
   ['a:1', { host: 'a', port: 1 }],
@@ -10,3 +10,8 @@ it.each([
   ['::1', undefined],
   ['a:b', undefined],
 ])('%s', (text, parts) => expect(splitHostPort(text)).toEqual(parts));
+
+it('toListenOptions omits the host only for all interfaces, so that both address families are served', () => {
+  for (const host of ['', '0.0.0.0', '::']) expect(toListenOptions({ host, port: 1 })).toEqual({ port: 1 });
+  expect(toListenOptions({ host: '::1', port: 1 })).toEqual({ host: '::1', port: 1 });
+});
