@@ -160,7 +160,7 @@ const serverVariable = (flag: string): string => `ETCD_${flag.toUpperCase().repl
 const serverAbout = [
   'Runs a member of a cluster: raft, write-ahead log and store, with the flags, environment variables and configuration file of etcd. Without flags it is a single-member cluster with its data in `default.etcd`, and serves clients on port 2379.',
   'A flag overrides its environment variable. With `--config-file`, both flags and variables are ignored. `--check-config` prints the effective configuration without starting a member.',
-  'In a container, `--container-defaults` keeps the data in `/var/lib/tsetcd/data` and listens for clients on all interfaces, unless flags or variables say otherwise. `--check-health` exits with status 0 if the member in the same container, started with `TSETCD_HEALTH_SOCKET=1`, is healthy.',
+  'In a container, `--container-defaults` keeps the data in `/var/lib/tsetcd/data` and listens for clients on all interfaces, unless flags or variables say otherwise. `--check-health` exits with status 0 if the member in the same container, started with `TSETCD_HEALTH_SOCKET=1`, is healthy. `--chart` is reserved for the pods and jobs of the Helm chart.',
 ];
 
 const memberExamples = [

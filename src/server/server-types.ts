@@ -86,6 +86,8 @@ export interface ServerOptions {
    * `startServer` resolves.
    */
   readonly onBuilt?: ((server: RunningServer) => void) | undefined;
+  /** A further condition for `/readyz` of a member that serves clients. Returns the reason while it is not met. */
+  readonly checkReadiness?: (() => string | undefined) | undefined;
   /**
    * Called when the member cannot continue: its disk failed, or it was removed from the cluster. It acknowledges
    * nothing afterwards; the caller must exit the process or stop the embedded member.

@@ -65,6 +65,7 @@ import {
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import { UnsupportedPlatformError } from '../../host/disk/file-lock.ts';
 import { isNullDevice } from '../../host/platform/paths.ts';
+import type { JoinOptions } from '../../ops/join/join.ts';
 import { JoinError } from '../../ops/join/join-error.ts';
 import { applyContainerDefaults, checkHealth, serveHealthSocket } from './container.ts';
 import { createTextLogSink, formatReadyMessage, formatStartupSummary } from './terminal-log.ts';
@@ -92,6 +93,7 @@ export async function runServer(
   }
   // Must be set before the pool is first used.
   process.env.UV_THREADPOOL_SIZE ??= poolThreads;
+  const pod = argv[0]?.startsWith('--chart=') ? await (await import('./chart.ts')).runChartTask(argv, env) : undefined;
   const runtime = {
     name: `node${process.versions.node}`,
     os: process.platform,
@@ -99,7 +101,7 @@ export async function runServer(
     cpus: availableParallelism(),
     argv: [process.argv[1] ?? 'etcd', ...process.argv.slice(2)],
   };
-  const { options, log, config, onReady } = await configure(program, argv, env, runtime.argv);
+  const { options, log, config, onReady } = await configure(program, pod?.argv ?? argv, env, runtime.argv);
   if (options.values.get('help') === true || options.values.get('h') === true) {
     process.stdout.write(serverHelpText(program));
     process.exit(0);
@@ -124,9 +126,10 @@ export async function runServer(
 
   const called = basename(runtime.argv[0] ?? '');
   let running: RunningServer | undefined;
-  let stopping = false;
+  const shutdown = new AbortController();
+  let checkReadiness: ServerOptions['checkReadiness'];
   try {
-    const server = await applyDiscovery(described, { disk, log, env });
+    const server = await applyDiscovery(described, { disk, log, env, findHold: pod?.findHold });
     // `waitsForPeers` resolves once startup depends on other members. A shutdown then stops waiting for startup to
     // finish, since that could take forever.
     let onWaitsForPeers = (): void => undefined;
@@ -134,8 +137,10 @@ export async function runServer(
     const starting = startServer({
       ...createServerDependencies(server, { disk, log, runtime }),
       upgradesEtcd: called === 'etcd',
+      checkReadiness: pod && (() => checkReadiness?.()),
       onBuilt(built) {
         running = built;
+        checkReadiness = pod?.createReadiness(built.member);
         // Startup depends on peers if the cluster has more than one member. Check `initialCluster` too, since a joining
         // member has not applied any membership changes yet.
         if (server.initialCluster.size > 1 || built.member.cluster.members().length > 1) onWaitsForPeers();
@@ -152,7 +157,7 @@ export async function runServer(
     });
     disableDebuggerSignal(log);
     onStopSignal(log, async () => {
-      stopping = true;
+      shutdown.abort();
       const closing = closingFields(server);
       log.info('closing etcd server', closing);
       // If startup does not finish in time, just exit, which is as safe as a crash.
@@ -163,7 +168,7 @@ export async function runServer(
     const started = await starting;
     running = started;
     // A learner that is shutting down must not ask to become a voter.
-    if (stopping) return;
+    if (shutdown.signal.aborted) return;
     if (env.TSETCD_HEALTH_SOCKET === '1') serveHealthSocket(started.member, log);
     const { join } = server;
     if (join !== undefined) {
@@ -175,6 +180,8 @@ export async function runServer(
       requestPromotionToVoter(started, log, {
         present: () => fetchMemberParticipation(() => joinClientOptions({ ...server, join }, env)),
         advertised: server.initialAdvertisePeerUrls,
+        findHold: pod?.findHold,
+        signal: shutdown.signal,
       });
     }
     const clock = new RealClock();
@@ -183,7 +190,7 @@ export async function runServer(
     collectGarbageOnBufferGrowth(clock, server.bufferBytes, { ...realHeapControl, externalBytes });
     deferV8Optimisation(clock);
   } catch (error) {
-    if (stopping) return;
+    if (shutdown.signal.aborted) return;
     startupFailure(log, error, called);
   }
   notifySystemdReady(log, env);
@@ -299,13 +306,17 @@ interface StartupContext {
   readonly disk: RealDisk;
   readonly log: HostLog;
   readonly env: NodeJS.ProcessEnv;
+  readonly findHold: JoinOptions['findHold'];
 }
 
 /**
  * Discovers the other members, if this is the first start and discovery is configured.
  * @throws BootstrapError
  */
-async function applyDiscovery(config: ServerConfig, { disk, log, env }: StartupContext): Promise<ServerConfig> {
+async function applyDiscovery(
+  config: ServerConfig,
+  { disk, log, env, findHold }: StartupContext,
+): Promise<ServerConfig> {
   const paths = resolveDataDirPaths(config);
   const initialized = isDataDirInitialized(disk, paths);
   const { join } = config;
@@ -319,6 +330,7 @@ async function applyDiscovery(config: ServerConfig, { disk, log, env }: StartupC
       config: joining,
       log,
       clock: processClock,
+      findHold,
       clientOptions: () => joinClientOptions(joining, env),
     });
   }

@@ -51,6 +51,8 @@ export interface JoinOptions {
   readonly clock: OperationClock;
   /** How this member connects to the cluster as a client. @throws JoinError */
   clientOptions(): Promise<ClientOptions>;
+  /** Asked just before the member is added or promoted. Returns the reason if that must wait. */
+  readonly findHold?: (() => Promise<string | undefined>) | undefined;
 }
 
 /**
@@ -136,14 +138,16 @@ class ClusterJoiner {
   readonly #clock: OperationClock;
   readonly #client: Client;
   readonly #remote: RemoteClusterSource;
+  readonly #findHold: JoinOptions['findHold'];
   #isQuotaChecked = false;
 
-  constructor({ config, log, clock }: JoinOptions, client: Client, remote: RemoteClusterSource) {
+  constructor({ config, log, clock, findHold }: JoinOptions, client: Client, remote: RemoteClusterSource) {
     this.#config = config;
     this.#log = log;
     this.#clock = clock;
     this.#client = client;
     this.#remote = remote;
+    this.#findHold = findHold;
   }
 
   async run(): Promise<ServerConfig> {
@@ -178,6 +182,8 @@ class ClusterJoiner {
       if (own === undefined) {
         const obstacle = await this.#mayAdd(members, header?.clusterId ?? 0n, view);
         if (obstacle !== undefined) return obstacle;
+        const hold = await this.#findHold?.();
+        if (hold !== undefined) return { key: 'hold', reason: 'joinOnHold', what: hold };
         const { member } = await this.#client.call(
           Cluster.memberAdd,
           { peerURLs: [...urls], isLearner: true },
@@ -440,7 +446,9 @@ const secondVoterUptimeMs = 30_000;
 /** How long peers may take to connect to a newly started member before a missing connection is reported, ms. */
 const connectMs = 3000;
 
-export interface SelfPromotionOptions {
+export interface SelfPromotionOptions extends Pick<JoinOptions, 'findHold'> {
+  /** Aborted when the shutdown begins. A member that was promoted after that would be a voter that is down. */
+  readonly signal?: AbortSignal;
   /** How long this member waits before it requests a promotion that would make it the second voter, ms. */
   readonly waitMs?: number;
   /** Reports which members are participating in the cluster. */
@@ -485,6 +493,13 @@ export function requestPromotionToVoter(
         'wouldBeSecondVoter',
         `the cluster has one voter, and two voters tolerate no failure: this member stays a learner until it has run for ${waitMs / 1000} s or a third member joins`,
       );
+      again();
+      return;
+    }
+    const hold = await options.findHold?.();
+    if (options.signal?.aborted === true) return;
+    if (hold !== undefined) {
+      report('joinOnHold', hold);
       again();
       return;
     }

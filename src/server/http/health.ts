@@ -35,10 +35,16 @@ export class HealthPages {
   readonly #metrics: HealthMetrics;
   readonly #servesClients: () => boolean;
   readonly #live: ReadonlyMap<string, Check>;
-  readonly #ready: ReadonlyMap<string, Check>;
+  readonly #ready: Map<string, Check>;
 
   /** @param servesClients  false during the start and a graceful shutdown, when only a metrics port answers */
-  constructor(member: MemberFacade, log: Log, metrics: HealthMetrics, servesClients: () => boolean) {
+  constructor(
+    member: MemberFacade,
+    log: Log,
+    metrics: HealthMetrics,
+    servesClients: () => boolean,
+    checkReadiness?: () => string | undefined,
+  ) {
     this.#servesClients = servesClients;
     this.#member = member;
     this.#log = log;
@@ -54,6 +60,7 @@ export class HealthPages {
       ['linearizable_read', (done) => this.#read(false, done)],
       ['non_learner', (done) => done(member.isLearner ? 'not supported for learner' : undefined)],
     ]);
+    if (checkReadiness !== undefined) this.#ready.set('deployment', (done) => done(checkReadiness()));
   }
 
   /** Answers one of the health paths; returns false for any other. */

@@ -363,7 +363,7 @@ async function createHttpRoutes(
     member,
     gateway: gateway === undefined ? undefined : (request, response) => gateway.handle(request, response),
     serverVersion: etcdServerVersion,
-    health: new HealthPages(member, log, metrics.health, parts.servesClients),
+    health: new HealthPages(member, log, metrics.health, parts.servesClients, parts.options.checkReadiness),
     metrics: () => metrics.text(),
     log,
     cors: config.cors,

@@ -8,6 +8,7 @@ import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import { type Log, silentLog } from '../../../../src/base/log.ts';
 import {
   requestPromotionToVoter,
+  type SelfPromotionOptions,
   joinCluster,
   type JoinOptions,
   fetchCurrentMembership,
@@ -187,7 +188,9 @@ describe('the vote of a learner', () => {
   const links = new Map<bigint, PeerReachability>();
   let present: readonly MemberParticipation[] | undefined;
   let advertised = ['http://late:2380'];
+  let more: SelfPromotionOptions = {};
   afterEach(() => {
+    more = {};
     links.clear();
     advertised = ['http://late:2380'];
     present = undefined;
@@ -220,9 +223,19 @@ describe('the vote of a learner', () => {
       waitMs: 1200,
       present: () => Promise.resolve(present),
       advertised,
+      ...more,
     });
     return { told, times: () => times };
   }
+
+  it('is not requested while the member is on hold, or once its shutdown has begun', async () => {
+    const shutdown = new AbortController();
+    const holds = ['a scale-down'];
+    more = { signal: shutdown.signal, findHold: async () => holds.pop() ?? void shutdown.abort() };
+    const { told, times } = asked(true, undefined);
+    await expect.poll(() => shutdown.signal.aborted, { timeout: 15_000 }).toBe(true);
+    expect({ requests: times(), last: told.at(-1) }).toEqual({ requests: 0, last: 'joinOnHold a scale-down' });
+  });
 
   it('is asked for until it is given, and each reason told once', async () => {
     const { told, times } = asked(true, errors.learnerNotReady, errors.learnerNotReady, undefined);

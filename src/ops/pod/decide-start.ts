@@ -1,0 +1,110 @@
+/** Decides how a pod of the Helm chart starts. README.md has the decision table. */
+import { hasMajority } from '../../base/majority.ts';
+import { computeClusterId } from '../../server/membership/ids.ts';
+import type { MemberIdentity } from '../../server/membership/remote-cluster.ts';
+import { describePods, hasSeveralClusters, listConfirmed, type Membership, type PodReport } from './facts.ts';
+
+export interface VolumeFacts {
+  /** `unusable`: the only data was set aside, or fencing has found that it lacks acknowledged writes. */
+  readonly data: 'none' | 'member' | 'unusable';
+  /** Undefined if the WAL does not tell. */
+  readonly identity?: MemberIdentity | undefined;
+  /** The restore arguments with which the volume was filled; undefined if they were not recorded. */
+  readonly restoreArgs?: readonly string[] | undefined;
+}
+
+export interface StartFacts {
+  readonly ordinal: number;
+  readonly replicas: number;
+  readonly bootstrap: 'auto' | 'true' | 'false';
+  /** Empty unless a restore is requested. */
+  readonly restoreArgs: readonly string[];
+  readonly volume: VolumeFacts;
+  readonly others: readonly PodReport[];
+  /** Why this pod must not join now; see `PodCluster.hold`. */
+  readonly hold: string | undefined;
+}
+
+export type StartDecision =
+  | { readonly action: 'restart' | 'join' | 'restore' }
+  | { readonly action: 'bootstrap'; readonly size: number }
+  | { readonly action: 'replace'; readonly memberId: bigint }
+  | { readonly action: 'wait' | 'refuse'; readonly reason: string };
+
+const wait = (reason: string): StartDecision => ({ action: 'wait', reason });
+
+export function decideStart(facts: StartFacts): StartDecision {
+  const { ordinal, volume, others, hold } = facts;
+  if (conflictsWithRestore(facts))
+    return {
+      action: 'refuse',
+      reason:
+        'the volume holds data that was not restored with these restore.args. To restore, delete the claim and the pod; to keep the data, remove restore.args and delete the pod',
+    };
+  const confirmed = listConfirmed(others);
+  if (volume.data === 'member' && !isFormerMember(volume.identity, confirmed)) return { action: 'restart' };
+  if (hasSeveralClusters(confirmed)) return wait('the pods serve different clusters: stop the pods of the wrong one');
+  const initial = findAwaitingCluster(facts);
+  if (initial !== undefined) return { action: 'bootstrap', size: initial.members.length };
+  const [cluster] = confirmed;
+  if (cluster === undefined) return decideWithoutCluster(facts);
+  if (hold !== undefined) return wait(hold);
+  const own = cluster.members.find((m) => m.ordinal === ordinal);
+  const mayJoin = own === undefined || (own.stage === 'added' && own.id !== volume.identity?.memberId);
+  return mayJoin ? { action: 'join' } : { action: 'replace', memberId: own.id };
+}
+
+function conflictsWithRestore({ restoreArgs, volume }: StartFacts): boolean {
+  if (restoreArgs.length === 0 || volume.data === 'none' || volume.restoreArgs === undefined) return false;
+  return JSON.stringify(restoreArgs) !== JSON.stringify(volume.restoreArgs);
+}
+
+/** Only a quorum can tell: a member with an outdated list may need this one to elect a leader. */
+function isFormerMember(identity: MemberIdentity | undefined, confirmed: readonly Membership[]): boolean {
+  if (identity === undefined || confirmed.length === 0) return false;
+  return !confirmed.some(
+    ({ clusterId, members }) => clusterId === identity.clusterId && members.some(({ id }) => id === identity.memberId),
+  );
+}
+
+/** Finds a cluster that was bootstrapped with this pod, has not changed since, and has never seen this pod serve. */
+function findAwaitingCluster({ ordinal, volume, others }: StartFacts): Membership | undefined {
+  const lists = others.flatMap(({ membership }) => membership ?? []);
+  const awaits = ({ clusterId, members }: Membership): boolean =>
+    computeClusterId(members.map(({ id }) => id)) === clusterId &&
+    members.some((m) => m.ordinal === ordinal && m.stage === 'initial');
+  return volume.data === 'none' && !hasSeveralClusters(lists) && lists.every(awaits) ? lists[0] : undefined;
+}
+
+function decideWithoutCluster({
+  ordinal,
+  replicas,
+  bootstrap,
+  restoreArgs,
+  volume,
+  others,
+}: StartFacts): StartDecision {
+  if (volume.data !== 'none' || others.some(({ state }) => state === 'running' || state === 'used'))
+    return wait(
+      `a cluster exists, but does not serve: waiting for it (${describePods(others)}). If most volumes are lost, see "Quorum loss" in the Kubernetes guide`,
+    );
+  const restores = restoreArgs.length > 0;
+  if (bootstrap === 'false' && !restores)
+    return wait(
+      'no cluster answers: waiting for it. To start a new, empty one, set bootstrap=auto and delete the pods',
+    );
+  const empty = others.filter(({ state }) => state === 'empty').map((pod) => pod.ordinal);
+  const wanted = Array.from({ length: replicas }, (_, i) => i);
+  const unknown = [...new Set([...wanted, ...others.map((pod) => pod.ordinal)])].filter(
+    (i) => i !== ordinal && !empty.includes(i),
+  );
+  const isForced = bootstrap === 'true' && hasMajority(wanted.filter((i) => !unknown.includes(i)).length, replicas);
+  if (unknown.length > 0 && !isForced)
+    return wait(
+      `no answer from pod ${unknown.join(', ')}, which may hold the cluster's data: waiting for it. If replicas is no longer ${replicas}, delete this pod`,
+    );
+  // One pod decides for all, since pods that started at different times may disagree about `replicas`.
+  const first = Math.min(ordinal, ...empty);
+  if (first !== ordinal) return wait(`pod ${first} creates the cluster: waiting for it`);
+  return restores ? { action: 'restore' } : { action: 'bootstrap', size: replicas };
+}

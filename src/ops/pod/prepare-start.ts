@@ -1,0 +1,76 @@
+/** Gathers the facts for `decideStart` and carries out its decisions, until the pod's member can start. */
+import type { OperationClock } from '../../base/clock.ts';
+import type { Log } from '../../base/log.ts';
+import { OperationError } from '../../base/operation-error.ts';
+import { sleep } from '../../base/sleep.ts';
+import { decideStart, type StartDecision, type StartFacts } from './decide-start.ts';
+import type { PodCluster } from './pod-cluster.ts';
+import type { PodVolume } from './pod-volume.ts';
+
+const retryMs = 1000;
+
+export interface PrepareStartOptions {
+  readonly own: Omit<StartFacts, 'others' | 'hold'>;
+  readonly cluster: PodCluster;
+  readonly volume: PodVolume;
+  readonly clock: OperationClock;
+  readonly log: Log;
+  restoreTo(dir: string): Promise<void>;
+}
+
+/** The size of the cluster to bootstrap, or the client URLs of the members that serve, which may be none. */
+export type MemberStart = { readonly size: number } | { readonly endpoints: readonly string[] };
+
+/** @throws OperationError if the start is refused, or a restore fails */
+export async function prepareStart(options: PrepareStartOptions): Promise<MemberStart> {
+  const { own, cluster, clock, log } = options;
+  let reported = '';
+  for (; ; await sleep(clock, retryMs)) {
+    const others = await cluster.survey(own.replicas, own.ordinal);
+    const endpoints = cluster.endpoints(others);
+    const hold = endpoints.length === 0 ? undefined : await cluster.findHold(endpoints, own.ordinal);
+    const decision = decideStart({ ...own, others, hold });
+    const summary = Object.values(decision).join();
+    if (summary !== reported) log.info('decided how this pod starts', { event: 'podStartDecided', ...decision });
+    reported = summary;
+    const start = await carryOut(decision, endpoints, options);
+    if (start !== undefined) return start;
+  }
+}
+
+async function carryOut(
+  decision: StartDecision,
+  endpoints: readonly string[],
+  { own, cluster, volume, log, restoreTo }: PrepareStartOptions,
+): Promise<MemberStart | undefined> {
+  const claim = `data-${cluster.names.name(own.ordinal)}`;
+  switch (decision.action) {
+    case 'wait':
+      return undefined;
+    case 'refuse':
+      throw new OperationError('failed', `PersistentVolumeClaim ${claim}: ${decision.reason}`);
+    case 'replace':
+      await cluster
+        .removeMember(endpoints, decision.memberId)
+        .catch((error: unknown) => log.warn('failed to remove the former member of this pod; retrying', { error }));
+      return undefined;
+    case 'restart':
+      if (own.restoreArgs.length > 0)
+        log.warn('nothing is restored, since the volume has data. To restore, delete the claim and the pod', { claim });
+      if (own.volume.restoreArgs === undefined) volume.recordOrigin(own.restoreArgs);
+      return { endpoints };
+    case 'join': {
+      const path = volume.setAside();
+      if (path !== undefined) log.warn('set the data of a former member aside', { event: 'dataSetAside', path });
+      volume.recordOrigin(own.restoreArgs);
+      return { endpoints };
+    }
+    case 'restore':
+      volume.recordOrigin(own.restoreArgs);
+      await volume.restore(restoreTo);
+      return { endpoints };
+    case 'bootstrap':
+      volume.recordOrigin(own.restoreArgs);
+      return { size: decision.size };
+  }
+}
