@@ -1,4 +1,4 @@
-# See docs/guides/kubernetes.md.
+# See docs/guides/kubernetes.md. `helm upgrade --reuse-values` ignores new defaults, so the templates repeat them.
 
 image:
   # Required: where you pushed the image `tsetcd`.
@@ -8,19 +8,25 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Number of members. Change it with `helm upgrade`, not with `kubectl scale`.
+# Number of members. Change it with `helm upgrade`, not with `kubectl scale`. 0 stops the cluster and keeps its members.
 replicas: 3
 
-# Whether pods with empty volumes may bootstrap a new cluster when no cluster answers. `auto`: only if the release was
-# installed without existing volumes and has never been scaled. That needs Helm's access to the API server: with
-# `helm template` or Argo CD, set it to false once the cluster runs.
+# When pods may bootstrap a new cluster. `auto`: when every pod reports an empty volume. `true`: when most pods do and the
+# others do not answer. `false`: never.
 bootstrap: auto
+
+# Pods that start while this is true run no member, so that their volumes can be repaired.
+maintenance: false
+
+# Pause after each pod of a rolling update, so that clients' cached DNS answers expire.
+minReadySeconds: 35
 
 # Flags of `tsetcd server`, without the dashes.
 config:
   auto-compaction-retention: 1h
 
 persistence:
+  # Kubernetes does not allow changing these values later.
   size: 8Gi
   # Default: the cluster's default class.
   storageClass: ''
@@ -73,7 +79,37 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ''
 podAnnotations: {}
+podLabels: {}
 
+# The Jobs that remove members before a scale-down, and that enable authentication.
+hooks:
+  # Without this Job, a scale-down removes no members and can lose quorum.
+  scaleDown: true
+  # Annotations of the Jobs, such as Argo CD's.
+  annotations: {}
+  podAnnotations: {}
+  podLabels: {}
+  # Default: requests of 50m and 128Mi. Members' limits, if there are any, are kept.
+  resources: {}
+
+# For the Prometheus Operator. The rules match the job names that the ServiceMonitors set.
+serviceMonitor:
+  enabled: false
+  labels: {}
+  interval: ''
+prometheusRule:
+  enabled: false
+  labels: {}
+
+# Admits only the release's own pods to the peer port. The lists hold NetworkPolicy peers.
+networkPolicy:
+  enabled: false
+  # Default: the pods of this namespace.
+  clientsFrom: []
+  # Default: the pods of all namespaces.
+  metricsFrom: []
+
+# On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000

@@ -61,6 +61,8 @@ export const settings: Readonly<Record<string, Setting>> = {
     elsewhere: {
       'docker build': ['scripts/test-containers.mjs', '--target=etcd'],
       helm: [chart, 'plane.deployChart('],
+      'kubectl delete pods': ['test/system/kubernetes/scenarios/main.ts', 'release.deletePods('],
+      'kubectl exec': ['test/system/kubernetes/scenarios/main.ts', "'cluster', 'rescue'"],
       'kubectl create secret': [chart, 'createSecrets('],
       'etcdutl snapshot restore': [kubeadm, '--data-dir=/var/lib/etcd/restored'],
       'mv /var/lib/etcd/member': [kubeadm, 'member.old'],

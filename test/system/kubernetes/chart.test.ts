@@ -39,18 +39,24 @@ class Release {
   /** Waits for that many ready pods of the current revision and voting members, and no others. */
   waitFor(replicas: number): Promise<Member[]> {
     const names = Array.from({ length: replicas }, (_, i) => this.podName(i));
-    return eventually(`${replicas} members of ${this.#name}`, async () => {
-      const pods = [...this.#kubelet.pods].filter(([, { pod }]) => pod.spec.subdomain === `${this.#name}-headless`);
-      if (pods.length !== replicas || pods.some(([, { isReady }]) => !isReady)) return false;
-      const { status } = await plane.get<{ status: Record<string, unknown> }>(
-        `/apis/apps/v1/namespaces/default/statefulsets/${this.#name}`,
-      );
-      expect(status).toMatchObject({ readyReplicas: replicas, updatedReplicas: replicas });
-      const { members } = JSON.parse(await this.ctl('member', 'list', '-w', 'json', '--hex')) as { members: Member[] };
-      members.sort((a, b) => String(a.name).localeCompare(String(b.name)));
-      expect(members.map(({ name, isLearner }) => (isLearner === true ? 'a learner' : name))).toEqual(names);
-      return members;
-    });
+    return eventually(
+      `${replicas} members of ${this.#name}`,
+      async () => {
+        const pods = [...this.#kubelet.pods].filter(([, { pod }]) => pod.spec.subdomain === `${this.#name}-headless`);
+        if (pods.length !== replicas || pods.some(([, { isReady }]) => !isReady)) return false;
+        const { status } = await plane.get<{ status: Record<string, unknown> }>(
+          `/apis/apps/v1/namespaces/default/statefulsets/${this.#name}`,
+        );
+        expect(status).toMatchObject({ readyReplicas: replicas, updatedReplicas: replicas });
+        const { members } = JSON.parse(await this.ctl('member', 'list', '-w', 'json', '--hex')) as {
+          members: Member[];
+        };
+        members.sort((a, b) => String(a.name).localeCompare(String(b.name)));
+        expect(members.map(({ name, isLearner }) => (isLearner === true ? 'a learner' : name))).toEqual(names);
+        return members;
+      },
+      400_000,
+    );
   }
 
   async deletePods(ordinals: readonly number[], { withVolumes = false } = {}): Promise<void> {
@@ -89,7 +95,7 @@ async function createSecrets(...releases: string[]): Promise<void> {
   });
 }
 
-describe.skipIf(!isLongForm)('the chart', { timeout: 900_000 }, () => {
+describe.skipIf(!isLongForm)('the chart', { timeout: 1_800_000 }, () => {
   beforeAll(async () => {
     plane = await ControlPlane.start(network);
   }, 300_000);
@@ -141,7 +147,7 @@ describe.skipIf(!isLongForm)('the chart', { timeout: 900_000 }, () => {
     await release.deploy(3);
     expect(await release.deploy(1)).toEqual([first]);
     await release.deploy(3);
-    expect(await kubelet.exec(release.podName(2), 'ls', '/var/lib/tsetcd')).toBe('data\ndata.removed\n');
+    expect(await kubelet.exec(release.podName(2), 'ls', '/var/lib/tsetcd')).toBe('data\ndata.origin\ndata.removed\n');
     expect(await release.ctl('get', 'greeting')).toBe('greeting\nhello\n');
 
     await release.uninstall();

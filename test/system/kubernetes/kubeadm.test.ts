@@ -33,6 +33,7 @@ describe.skipIf(!hasImages)("kubeadm's control plane", { timeout: 300_000 }, () 
       tls: { existingSecret: 'tls' },
       auth: { existingSecret: 'auth' },
       backup: { enabled: true },
+      networkPolicy: { enabled: true },
     };
     const deploy = (more: object) =>
       plane.deployChart('db', { ...values, ...more }, '--namespace=strict', '--no-hooks');
@@ -43,31 +44,15 @@ describe.skipIf(!hasImages)("kubeadm's control plane", { timeout: 300_000 }, () 
     });
     expect(pods[0]?.spec.containers[0]?.args).toContain('--quota-backend-bytes=8589934592');
 
-    const readInitialCluster = async () =>
-      (await plane.get<{ data: Record<string, string> }>('/api/v1/namespaces/strict/configmaps/db-tsetcd')).data[
-        'initial-cluster'
-      ];
     const readTemplate = async () =>
       (await plane.get<{ spec: { template: object } }>('/apis/apps/v1/namespaces/strict/statefulsets/db-tsetcd')).spec
         .template;
     const template = await readTemplate();
-    expect((await readInitialCluster())?.split(',')).toHaveLength(3);
-    // Scaling restarts no member, and new pods can no longer bootstrap a cluster.
+    // Scaling restarts no member.
     await deploy({ replicas: 5 });
-    expect([await readTemplate(), await readInitialCluster()]).toEqual([template, '']);
-    await expect(deploy({ tls: { existingSecret: '' } })).rejects.toThrow('peer URLs of a cluster cannot change');
+    expect(await readTemplate()).toEqual(template);
     await expect(deploy({ config: { 'wal-dir': '/wal' } })).rejects.toThrow('config.wal-dir is not supported');
-    // Nor can those of a new release, next to any volume of the old one.
     await plane.helm('uninstall', 'db', '--namespace=strict');
-    const claims = '/api/v1/namespaces/strict/persistentvolumeclaims';
-    await eventually('the first claim to be deleted', async () => {
-      const left = await plane.list<{ metadata: { name: string } }>(claims);
-      if (left.every(({ metadata }) => metadata.name !== 'data-db-tsetcd-0')) return true;
-      await plane.request('DELETE', `${claims}/data-db-tsetcd-0`);
-      return false;
-    });
-    await deploy({});
-    expect(await readInitialCluster()).toBe('');
   });
 
   it('schedules pods before and after etcd is killed', async () => {

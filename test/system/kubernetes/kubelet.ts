@@ -1,11 +1,12 @@
 /**
  * A stand-in for the kubelet, DNS and kube-proxy. It runs the pods that the real controllers create in the namespace
- * `default`, each on a new host, restarts their containers, and reports readiness. A Service's name resolves to its ready
- * pods. It enforces no limits and no liveness probes.
+ * `default`, each on a new host, restarts their containers, and reports readiness. A Service's name resolves to one of its
+ * ready pods. It enforces no limits and no liveness probes.
  */
-import { chownSync, writeFileSync } from 'node:fs';
+import { chownSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { atTestEnd } from '../../support/at-end.ts';
+import { scratch } from '../../support/scratch.ts';
 import { sleep } from '../../support/wait.mjs';
 import { type ContainerOptions, createVolume, execIn, startContainer } from '../containers/container.ts';
 import type { Host, Network, Process } from '../containers/network.ts';
@@ -43,6 +44,7 @@ export class Kubelet {
   readonly pods = new Map<string, RunningPod>();
   /** By the UID of the claim. */
   readonly #claims = new Map<string, string>();
+  readonly #namesFile = join(scratch().dir, 'names.json');
   #isStopped = false;
 
   constructor(plane: ControlPlane, network: Network) {
@@ -62,6 +64,9 @@ export class Kubelet {
   }
 
   async #loop(): Promise<void> {
+    const dns = await this.#network.addHost();
+    dns.start([process.execPath, join(import.meta.dirname, 'cluster-dns.mjs'), this.#namesFile]);
+    writeFileSync(this.#network.resolverFile, `nameserver ${dns.address}\n`);
     for (; !this.#isStopped; await sleep(syncMs)) await this.#sync();
   }
 
@@ -134,7 +139,8 @@ export class Kubelet {
         return pod.spec.subdomain === name ? [[`${pod.spec.hostname}.${name}.${domain}`, host.address]] : [];
       }),
     );
-    this.#network.setNames(names);
+    writeFileSync(`${this.#namesFile}.new`, JSON.stringify(Object.fromEntries(names)));
+    renameSync(`${this.#namesFile}.new`, this.#namesFile);
   }
 
   async #run(running: RunningPod): Promise<void> {

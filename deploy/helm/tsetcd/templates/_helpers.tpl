@@ -15,6 +15,11 @@ app.kubernetes.io/component: {{ last . }}
 app.kubernetes.io/managed-by: {{ (first .).Release.Service }}
 {{- end }}
 
+{{/* Takes a list: the context, the component and the user's labels, which cannot replace the chart's. */}}
+{{- define "tsetcd.podLabels" -}}
+{{ merge (include "tsetcd.labels" (initial .) | fromYaml) (last . | default dict) | toJson }}
+{{- end }}
+
 {{- define "tsetcd.scheme" -}}
 {{ if .Values.tls.existingSecret }}https{{ else }}http{{ end }}
 {{- end }}
@@ -68,19 +73,11 @@ envFrom: {{ toJson . }}
 {{- end }}
 {{- end }}
 
-{{/* Runs a file of scripts/. Takes a list: the context and the script's name. */}}
-{{- define "tsetcd.script" -}}
-command:
-  - /bin/sh
-  - -c
-  - |
-    {{- (first .).Files.Get (printf "scripts/%s.sh" (last .)) | replace "\r" "" | trim | nindent 4 }}
-  - {{ last . }}
-{{- end }}
-
 {{/* The environment of the command-line client. Takes a list: the context and the endpoints. */}}
 {{- define "tsetcd.clientEnv" -}}
-- { name: ETCDCTL_ENDPOINTS, value: {{ last . | quote }} }
+{{- with last . -}}
+- { name: ETCDCTL_ENDPOINTS, value: {{ quote . }} }
+{{- end }}
 {{- if (first .).Values.tls.existingSecret }}
 - { name: ETCDCTL_CACERT, value: /etc/tsetcd/tls/ca.crt }
 - { name: ETCDCTL_CERT, value: /etc/tsetcd/tls/tls.crt }
@@ -92,13 +89,12 @@ command:
 {{- end }}
 {{- end }}
 
-{{/* The environment of the containers in a member's pod. */}}
-{{- define "tsetcd.memberEnv" -}}
-- { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-- { name: PEER_URL, value: "{{ include "tsetcd.scheme" . }}://$(POD_NAME).{{ include "tsetcd.peerDomain" . }}:2380" }
-- { name: DATA_DIR, value: /var/lib/tsetcd/data }
-- { name: CLUSTER_TOKEN, value: {{ include "tsetcd.peerDomain" . | quote }} }
-{{ include "tsetcd.clientEnv" (list . (include "tsetcd.serviceUrl" .)) }}
+{{/* How `tsetcd server --chart` reaches the pods. */}}
+{{- define "tsetcd.clusterEnv" -}}
+- { name: STATEFULSET, value: {{ include "tsetcd.name" . | quote }} }
+- { name: PEER_DOMAIN, value: {{ include "tsetcd.peerDomain" . | quote }} }
+- { name: PEER_SCHEME, value: {{ include "tsetcd.scheme" . }} }
+{{- include "tsetcd.clientEnv" (list . "") }}
 {{- end }}
 
 {{- define "tsetcd.volumes" -}}
@@ -136,37 +132,52 @@ storageClassName: {{ quote . }}
 {{- end }}
 {{- end }}
 
-{{/* A Job that runs a script at a hook. Takes a dict: context, script, hooks, endpoints, env. */}}
+{{/*
+A Job that runs at a hook. Takes a dict: context, name, hooks, command, env, and whether its Secrets are optional:
+Argo CD runs pre-upgrade hooks before the first sync too, which may be what creates the Secrets.
+*/}}
 {{- define "tsetcd.hook" -}}
 {{- $ := .context -}}
+{{- $template := include "tsetcd.hookPod" . -}}
+{{- $annotations := dict "helm.sh/hook" .hooks "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ include "tsetcd.name" $ }}-{{ .script }}
+  # A Job's pod template is immutable, so `kubectl apply` needs a new name for a new template.
+  name: {{ include "tsetcd.name" $ }}-{{ .name }}-{{ sha256sum $template | trunc 5 }}
   namespace: {{ quote $.Release.Namespace }}
-  labels: {{- include "tsetcd.labels" (list $ .script) | nindent 4 }}
-  annotations:
-    helm.sh/hook: {{ .hooks }}
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  labels: {{- include "tsetcd.labels" (list $ .name) | nindent 4 }}
+  annotations: {{ merge (dict) (($.Values.hooks).annotations | default dict) $annotations | toJson }}
 spec:
   backoffLimit: 2
   activeDeadlineSeconds: 600
-  template:
-    metadata:
-      labels: {{- include "tsetcd.labels" (list $ .script) | nindent 8 }}
-    spec:
-      {{- include "tsetcd.pod" $ | nindent 6 }}
-      restartPolicy: Never
-      containers:
-        - name: {{ .script }}
-          {{- include "tsetcd.container" $ | nindent 10 }}
-          {{- include "tsetcd.script" (list $ .script) | nindent 10 }}
-          env:
-            {{- include "tsetcd.clientEnv" (list $ .endpoints) | nindent 12 }}
-            {{- range $name, $value := .env }}
-            - { name: {{ $name }}, value: {{ quote $value }} }
-            {{- end }}
-          resources: {{ toJson $.Values.resources }}
-          volumeMounts: {{- include "tsetcd.volumeMounts" $ | nindent 12 }}
-      volumes: {{- include "tsetcd.volumes" $ | nindent 8 }}
+  ttlSecondsAfterFinished: 600
+  template: {{- $template | nindent 4 }}
+{{- end }}
+
+{{- define "tsetcd.hookPod" -}}
+{{- $ := .context -}}
+{{- $hooks := $.Values.hooks | default dict -}}
+{{- $container := include "tsetcd.container" $ | fromYaml -}}
+{{- $volumes := include "tsetcd.volumes" $ | fromYamlArray -}}
+{{- if .optional }}
+{{- range concat $volumes ($container.envFrom | default list) }}
+{{- with coalesce .secret .configMap .secretRef .configMapRef }}{{ $_ := set . "optional" true }}{{ end }}
+{{- end }}
+{{- end }}
+{{- $resources := merge (dict "requests" (dict "cpu" "50m" "memory" "128Mi")) (pick ($.Values.resources | default dict) "limits") -}}
+metadata:
+  labels: {{ include "tsetcd.podLabels" (list $ .name $hooks.podLabels) }}
+  annotations: {{ $hooks.podAnnotations | default dict | toJson }}
+spec:
+  {{- include "tsetcd.pod" $ | nindent 2 }}
+  restartPolicy: Never
+  containers:
+    - name: {{ .name }}
+      {{- toYaml $container | nindent 6 }}
+      command: {{ toJson .command }}
+      env: {{- .env | nindent 8 }}
+      resources: {{ $hooks.resources | default $resources | toJson }}
+      volumeMounts: {{- include "tsetcd.volumeMounts" $ | nindent 8 }}
+  volumes: {{ toJson $volumes }}
 {{- end }}

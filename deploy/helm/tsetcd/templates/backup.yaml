@@ -7,17 +7,19 @@ metadata:
   namespace: {{ quote .Release.Namespace }}
   labels: {{- include "tsetcd.labels" (list . "backup") | nindent 4 }}
 spec:
-  replicas: 1
+  replicas: {{ min 1 (int .Values.replicas) }}
   # One job per backup location.
   strategy: { type: Recreate }
   selector:
     matchLabels: {{- include "tsetcd.selector" (list . "backup") | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "tsetcd.labels" (list . "backup") | nindent 8 }}
+      labels: {{ include "tsetcd.podLabels" (list . "backup" .Values.podLabels) }}
       annotations: {{ merge (dict) .Values.podAnnotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" "2382") | toJson }}
     spec:
       {{- include "tsetcd.pod" . | nindent 6 }}
+      # Storing the last changes can take a minute.
+      terminationGracePeriodSeconds: 90
       containers:
         - name: backup
           {{- include "tsetcd.container" . | nindent 10 }}

@@ -1,9 +1,13 @@
-{{- $name := include "tsetcd.name" . }}
-{{- $current := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- $isScaleDown := gt (int (dig "spec" "replicas" 0 $current)) (int .Values.replicas) }}
-{{- $env := dict "STATEFULSET" $name "PEER_DOMAIN" (include "tsetcd.peerDomain" .) "REPLICAS" (int .Values.replicas) "IS_SCALE_DOWN" $isScaleDown }}
-{{ include "tsetcd.hook" (dict "context" . "script" "scale-down" "hooks" "pre-upgrade,pre-rollback" "endpoints" (include "tsetcd.memberUrls" .) "env" $env) }}
-{{- if .Values.auth.existingSecret }}
+{{- /* Scaling to zero stops the cluster and keeps its members. */}}
+{{- if gt (int .Values.replicas) 0 }}
+{{- if dig "scaleDown" true (.Values.hooks | default dict) }}
+{{- $env := printf "%s\n- { name: REPLICAS, value: \"%d\" }" (include "tsetcd.clusterEnv" .) (int .Values.replicas) }}
+{{ include "tsetcd.hook" (dict "context" . "name" "scale-down" "hooks" "pre-upgrade,pre-rollback" "command" (list "tsetcd" "server" "--chart=scale-down") "env" $env "optional" true) }}
+{{- end }}
+{{- if and .Values.auth.existingSecret (not .Values.maintenance) }}
+{{- $command := list "/bin/sh" "-c" (.Files.Get "scripts/enable-auth.sh" | replace "\r" "") }}
+{{- $env := include "tsetcd.clientEnv" (list . (include "tsetcd.serviceUrl" .)) }}
 ---
-{{ include "tsetcd.hook" (dict "context" . "script" "enable-auth" "hooks" "post-install,post-upgrade" "endpoints" (include "tsetcd.serviceUrl" .)) }}
+{{ include "tsetcd.hook" (dict "context" . "name" "enable-auth" "hooks" "post-install,post-upgrade" "command" $command "env" $env "optional" false) }}
+{{- end }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- $name := include "tsetcd.name" . }}
 {{- $scheme := include "tsetcd.scheme" . }}
-{{- if and .Values.restore.args (ne (int .Values.replicas) 1) }}
+{{- if and .Values.restore.args (gt (int .Values.replicas) 1) }}
 {{- fail "restore.args needs replicas=1: restore one member, then remove restore.args and scale up" }}
 {{- end }}
 {{- range $flag := list "data-dir" "wal-dir" "config-file" }}
@@ -19,11 +19,12 @@ spec:
   replicas: {{ int .Values.replicas }}
   # No member is ready before a majority runs.
   podManagementPolicy: Parallel
+  minReadySeconds: {{ ternary .Values.minReadySeconds 35 (hasKey .Values "minReadySeconds") | int }}
   selector:
     matchLabels: {{- include "tsetcd.selector" (list . "member") | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "tsetcd.labels" (list . "member") | nindent 8 }}
+      labels: {{ include "tsetcd.podLabels" (list . "member" .Values.podLabels) }}
       annotations: {{ merge (dict) .Values.podAnnotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" "2381") | toJson }}
     spec:
       {{- include "tsetcd.pod" . | nindent 6 }}
@@ -43,26 +44,10 @@ spec:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, podAffinityTerm: {{ toJson $term }} }]
       {{- end }}
-      initContainers:
-        {{- $script := ternary "restore" "set-aside" (not (empty .Values.restore.args)) }}
-        - name: {{ $script }}
-          {{- include "tsetcd.container" . | nindent 10 }}
-          {{- include "tsetcd.script" (list . $script) | nindent 10 }}
-          {{- with .Values.restore.args }}
-          args: {{ toJson . }}
-          {{- end }}
-          env: {{- include "tsetcd.memberEnv" . | nindent 12 }}
-          resources: {{ toJson .Values.resources }}
-          volumeMounts:
-            - { name: data, mountPath: /var/lib/tsetcd }
-            {{- if and .Values.restore.args .Values.restore.existingClaim }}
-            - { name: backups, mountPath: /backups, readOnly: true }
-            {{- end }}
-            {{- include "tsetcd.volumeMounts" . | nindent 12 }}
       containers:
         - name: member
           {{- include "tsetcd.container" . | nindent 10 }}
-          {{- include "tsetcd.script" (list . "start") | nindent 10 }}
+          command: [tsetcd, server, --chart=start]
           args:
             - --name=$(POD_NAME)
             - --data-dir=$(DATA_DIR)
@@ -96,19 +81,30 @@ spec:
             {{- end }}
             {{- end }}
           env:
-            {{- include "tsetcd.memberEnv" . | nindent 12 }}
-            - name: INITIAL_CLUSTER
-              valueFrom: { configMapKeyRef: { name: {{ $name }}, key: initial-cluster } }
+            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: PEER_URL, value: "{{ $scheme }}://$(POD_NAME).{{ include "tsetcd.peerDomain" . }}:2380" }
+            - { name: DATA_DIR, value: /var/lib/tsetcd/data }
+            {{- include "tsetcd.clusterEnv" . | nindent 12 }}
+            {{- if .Values.tls.existingSecret }}
+            # Commands in a pod talk to its own member. The certificate does not cover the default endpoint.
+            - { name: ETCDCTL_ENDPOINTS, value: "https://$(POD_NAME).{{ include "tsetcd.peerDomain" . }}:2379" }
+            {{- end }}
+            {{- range list "replicas" "bootstrap" "maintenance" }}
+            - { name: {{ upper . }}, valueFrom: { configMapKeyRef: { name: {{ $name }}, key: {{ . }} } } }
+            {{- end }}
+            {{- with .Values.restore.args }}
+            - { name: RESTORE_ARGS, value: {{ toStrings . | toJson | quote }} }
+            {{- end }}
           ports:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
             - { name: metrics, containerPort: 2381 }
-          # Joining or reading a large store may take minutes.
+          # Joining or reading a large store may take minutes, and a restore hours.
           startupProbe:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 2
             timeoutSeconds: 5
-            failureThreshold: 900
+            failureThreshold: {{ if .Values.restore.args }}43200{{ else }}900{{ end }}
           # Does not depend on the other members: a restart would not bring them back.
           livenessProbe:
             httpGet: { path: /livez, port: metrics }
@@ -123,6 +119,9 @@ spec:
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/tsetcd }
+            {{- if and .Values.restore.args .Values.restore.existingClaim }}
+            - { name: backups, mountPath: /backups, readOnly: true }
+            {{- end }}
             {{- include "tsetcd.volumeMounts" . | nindent 12 }}
       volumes:
         {{- include "tsetcd.volumes" . | nindent 8 }}

@@ -1,0 +1,34 @@
+# The rules of docs/guides/alerts.md. {JOB} stands for the labels of this release's scrape job.
+member:
+  - alert: MemberDown
+    expr: up{JOB} == 0
+    for: 3m
+  - alert: NoLeader
+    expr: etcd_server_has_leader{JOB} == 0
+    for: 1m
+  - alert: StoreNearlyFull
+    expr: etcd_mvcc_db_total_size_in_bytes{JOB} / etcd_server_quota_backend_bytes{JOB} > 0.8
+    for: 10m
+  - alert: PrefixNearlyFull
+    expr: tsetcd_prefix_used_bytes{JOB} / tsetcd_prefix_quota_bytes{JOB} > 0.8
+    for: 10m
+  - alert: DiskNearlyFull
+    expr: tsetcd_disk_free_bytes{JOB} < 1000000000
+    for: 10m
+  - alert: DiskStalled
+    expr: tsetcd_disk_stalled{JOB} == 1
+    for: 1m
+  - alert: SlowDisk
+    expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{JOB}[5m])) > 0.1
+    for: 10m
+  - alert: LeaderChanges
+    expr: increase(etcd_server_leader_changes_seen_total{JOB}[1h]) > 3
+backup:
+  - alert: BackupJobDown
+    expr: up{JOB} == 0 or absent(up{JOB})
+    for: 10m
+  - alert: BackupStalled
+    expr: tsetcd_backup_ready{JOB} == 0
+    for: 15m
+  - alert: BackupFailures
+    expr: increase(tsetcd_backup_failures_total{JOB}[1h]) > 10

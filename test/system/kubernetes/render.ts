@@ -1,0 +1,25 @@
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { parseAllDocuments } from 'yaml';
+import { containersCache } from '../containers/buildah.mjs';
+import type { Pod } from './pod.ts';
+
+export const top = join(import.meta.dirname, '../../..');
+export const currentChart = join(top, 'deploy/helm/tsetcd');
+export const releasedChart = join(top, 'test/data/charts/0.1.0');
+
+export interface Manifest {
+  readonly kind: string;
+  readonly metadata: { readonly name: string; readonly annotations?: Readonly<Record<string, string>> };
+  readonly data: Readonly<Record<string, string>>;
+  readonly spec: { readonly replicas: number; readonly template: Pod };
+}
+
+/** `helm template` for a release named `etcd`. */
+export async function renderChart(values: object, chart = currentChart): Promise<Manifest[]> {
+  const args = ['template', 'etcd', chart, '--namespace=default', '--set=image.repository=tsetcd', '--values=-'];
+  const helm = promisify(execFile)(join(containersCache, 'kubernetes/bin/helm'), args);
+  helm.child.stdin!.end(JSON.stringify(values));
+  return parseAllDocuments((await helm).stdout).flatMap((document) => (document.toJS() as Manifest | null) ?? []);
+}

@@ -1,0 +1,50 @@
+// The chart's pods and hooks as real processes, from `helm template`, behind a DNS cache of 30 s. Each scenario has its own
+// network, mount and PID namespaces. They spend most of their time waiting for that cache, so they run concurrently.
+import { execFile } from 'node:child_process';
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { scratch } from '../../support/scratch.ts';
+import { hasImages, isLongForm } from '../containers/container.ts';
+import { top } from './render.ts';
+
+const timeout = isLongForm ? 1_200_000 : 400_000;
+const root = scratch().dir;
+
+/** Resolves with `passed`, or with the scenario's output. */
+function runScenario(name: string): Promise<string> {
+  const cwd = join(root, name);
+  mkdirSync(cwd);
+  const node = [process.execPath, '--import', join(top, 'test/support/register-type-stripping.mjs')];
+  const args = [
+    '--net',
+    '--pid',
+    '--mount-proc',
+    '--kill-child',
+    ...node,
+    join(import.meta.dirname, 'scenarios/main.ts'),
+    name,
+  ];
+  return new Promise((resolve) => {
+    execFile('unshare', args, { cwd, timeout, killSignal: 'SIGKILL' }, (error, stdout) =>
+      resolve(error === null ? 'passed' : stdout + error.message),
+    );
+  });
+}
+
+describe.skipIf(!hasImages)('a release of the chart', { concurrent: true, timeout: timeout + 10_000 }, () => {
+  it('keeps its voters and writes through an eviction, a refused upgrade, a rollback and a scale-down', async () => {
+    expect(await runScenario('short')).toBe('passed');
+  });
+
+  it
+    .skipIf(!isLongForm)
+    .each([
+      ['upgrades from chart 0.1.0 with its values and data', 'released'],
+      ['scales to zero and back, and recovers from quorum loss in maintenance mode', 'rescue'],
+      ['replaces a lost volume and scales down with TLS and authentication', 'secure'],
+      ...Array.from({ length: 30 }, (_, i) => [`keeps its voters and writes through sequence ${i + 1}`, `${i + 1}`]),
+    ])('%s', async (_, name) => {
+    expect(await runScenario(name!)).toBe('passed');
+  });
+});

@@ -1,0 +1,111 @@
+/** Stands in for Helm's history and hooks, and for the StatefulSet controller. */
+import assert from 'node:assert/strict';
+import { rmSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { serveClusterDns } from '../cluster-dns.mjs';
+import { type Manifest, renderChart } from '../render.ts';
+import { peerDomain, PodProcess } from './pod-process.ts';
+
+export const report = (text: string): void => console.log(`${Math.round(process.uptime())} s: ${text}`);
+
+export async function waitFor(what: string, check: () => boolean | Promise<boolean>): Promise<void> {
+  for (const deadline = performance.now() + 450_000; !(await check()); await sleep(1000))
+    assert(performance.now() < deadline, `timed out waiting for ${what}`);
+}
+
+export class Release {
+  /** By ordinal. */
+  readonly pods = new Map<number, PodProcess>();
+  readonly #history: { readonly values: object; readonly manifests: readonly Manifest[] }[] = [];
+  readonly #dns = serveClusterDns((name) =>
+    name === 'etcd.default.svc.cluster.local'
+      ? this.pods.get(0)?.address
+      : [...this.pods.values()].find((pod) => name === `${pod.name}.${peerDomain}`)?.address,
+  );
+
+  get replicas(): number {
+    return this.#find('StatefulSet').spec.replicas;
+  }
+
+  get revision(): number {
+    return this.#history.length;
+  }
+
+  pod(ordinal: number): PodProcess {
+    return this.pods.get(ordinal)!;
+  }
+
+  /** Installs or upgrades, keeping the earlier values. */
+  async upgrade(changes: object, chart?: string): Promise<void> {
+    report(`upgrade ${JSON.stringify(changes)}`);
+    const values = { ...this.#history.at(-1)?.values, ...changes };
+    await this.#apply(values, await renderChart(values, chart), this.revision === 0 ? 'install' : 'upgrade');
+  }
+
+  async rollback(revision: number): Promise<void> {
+    const { values, manifests } = this.#history[revision - 1]!;
+    report(`roll back to ${JSON.stringify(values)}`);
+    await this.#apply(values, manifests, 'rollback');
+  }
+
+  async runHooks(manifests: readonly Manifest[], event: string): Promise<void> {
+    for (const { metadata, spec } of manifests.filter((m) =>
+      m.metadata.annotations?.['helm.sh/hook']?.includes(event),
+    )) {
+      const job = new PodProcess(metadata.name, spec.template, () => undefined);
+      assert.equal(await job.run(), 0, job.log);
+      await job.delete();
+    }
+  }
+
+  /** Deletes pods, and starts their successors. */
+  async deletePods(ordinals: readonly number[], { lostVolumes = [] as readonly number[] } = {}): Promise<void> {
+    report(`delete pods [${ordinals.join()}] and volumes [${lostVolumes.join()}]`);
+    await this.#stop(ordinals);
+    for (const ordinal of lostVolumes) rmSync(`data-etcd-${ordinal}`, { recursive: true });
+    this.#startMissing();
+  }
+
+  /** Replaces a pod as a drain does, which ignores `minReadySeconds`. Its peers must be able to reach it once it is ready. */
+  async evict(ordinal: number): Promise<void> {
+    await this.waitUntilReady();
+    await this.deletePods([ordinal]);
+    await this.waitUntilReady();
+    const { name, address } = this.pod(ordinal);
+    if (this.replicas > 1)
+      assert.equal(this.#dns.get(`${name}.${peerDomain}`)?.address, address, `${name} is ready too early`);
+  }
+
+  async waitUntilReady(): Promise<void> {
+    for (const pod of this.pods.values()) await waitFor(`${pod.name} to be ready`, () => pod.passes('readinessProbe'));
+  }
+
+  async #apply(values: object, manifests: readonly Manifest[], event: string): Promise<void> {
+    await this.runHooks(manifests, `pre-${event}`);
+    this.#history.push({ values, manifests });
+    await this.#stop([...this.pods.keys()].filter((ordinal) => ordinal >= this.replicas));
+    this.#startMissing();
+    for (let ordinal = this.replicas - 1; ordinal >= 0; ordinal--)
+      if (!isDeepStrictEqual(this.pod(ordinal).template, this.#find('StatefulSet').spec.template))
+        await this.evict(ordinal);
+    await this.runHooks(manifests, `post-${event}`);
+  }
+
+  async #stop(ordinals: readonly number[]): Promise<void> {
+    await Promise.all(ordinals.map((ordinal) => this.pod(ordinal).delete()));
+    for (const ordinal of ordinals) this.pods.delete(ordinal);
+  }
+
+  #startMissing(): void {
+    const { template } = this.#find('StatefulSet').spec;
+    for (let ordinal = 0; ordinal < this.replicas; ordinal++)
+      if (!this.pods.has(ordinal))
+        this.pods.set(ordinal, new PodProcess(`etcd-${ordinal}`, template, (key) => this.#find('ConfigMap').data[key]));
+    for (const pod of this.pods.values()) void pod.run();
+  }
+
+  #find(kind: string): Manifest {
+    return this.#history.at(-1)!.manifests.find((manifest) => manifest.kind === kind)!;
+  }
+}
