@@ -105,6 +105,8 @@ export class Peer implements RaftMessageTarget {
           onDown: (what, error) => this.status.down(what, error),
           onReceived: (bytes) => {
             metrics.received(id, bytes);
+            // A post to the peer's former address may fail after the streams have opened, and no other post follows.
+            if (this.status.since === undefined && this.link.reaches && this.link.isReached) this.status.up();
             if (kind === 'message' && bytes >= longChunkBytes) options.active?.(id);
           },
           onRemoved: options.onRemoved,

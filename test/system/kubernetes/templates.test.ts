@@ -35,7 +35,9 @@ describe.skipIf(!hasImages)("the chart's templates", () => {
       });
       for (const { expr } of rules) expect(expr).toContain(`{job="${name}",namespace="default"}`);
     }
-    const blocks = readFileSync(join(top, 'docs/guides/alerts.md'), 'utf8').match(/^groups:\s+- name: tsetcd(-backup)?$[^`]*/gm)!;
+    const blocks = readFileSync(join(top, 'docs/guides/alerts.md'), 'utf8').match(
+      /^groups:\s+- name: tsetcd(-backup)?$[^`]*/gm,
+    )!;
     const withoutLabels = (all: Rules['groups']): Set<object> =>
       new Set(all.flatMap(({ rules }) => rules.map((rule) => ({ ...rule, expr: rule.expr.replace(/\{.*?\}/g, '') }))));
     expect(withoutLabels(groups)).toEqual(withoutLabels(blocks.flatMap((block) => (parse(block) as Rules).groups)));

@@ -12,6 +12,7 @@ import { MessageType } from '../../../../src/raft/types.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { HttpTransport } from '../../../../src/server/peer/transport.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
+import type { HttpResponse } from '../../../../src/wire/http.ts';
 import { nobody } from '../../../support/nobody.ts';
 import { until } from '../../../support/wait.mjs';
 
@@ -19,6 +20,7 @@ const [self, other, third, gone] = [1n, 2n, 3n, 5n];
 let server: Server;
 let urls: string[];
 let answer: (request: IncomingMessage, response: ServerResponse) => void;
+let streams: ServerResponse[];
 let asked: string[];
 let events: unknown[][];
 let transport: HttpTransport;
@@ -26,12 +28,12 @@ let transport: HttpTransport;
 let reasons: unknown[];
 
 beforeEach(async () => {
-  [asked, events, reasons] = [[], [], []];
+  [asked, events, reasons, streams] = [[], [], [], []];
   answer = (_request, response) => void response.writeHead(204).end();
   server = createServer((request, response) => {
     const path = request.url ?? '';
-    // Streams do not come about: all goes by post.
-    if (path.startsWith('/raft/stream/')) return;
+    // Unless a test opens the streams, everything goes by post.
+    if (path.startsWith('/raft/stream/')) return void streams.push(response);
     request.resume();
     request.on('end', () => {
       asked.push(path);
@@ -67,6 +69,22 @@ afterEach(() => {
   transport.stop();
   server.closeAllConnections();
   server.close();
+});
+
+it('counts a peer as active again if a post fails after its streams have opened', async () => {
+  const posts: ServerResponse[] = [];
+  answer = (request, response) => void (request.url === '/raft' && posts.push(response));
+  transport.send([{ ...newRaftMessage(MessageType.MsgHeartbeat, other), from: self }]);
+  await until('the requests', () => posts.length === 1 && streams.length === 2);
+  const outgoing = { bufferedBytes: 0, write: () => true, abort() {}, end() {} } as unknown as HttpResponse;
+  for (const kind of ['message', 'msgapp'] as const) transport.attach(other, kind, outgoing);
+  for (const stream of streams) stream.writeHead(200, { 'x-server-version': '3.7.1' }).flushHeaders();
+  await until('the streams', () => transport.linkWith(other).reaches);
+  posts[0]!.writeHead(500).end();
+  await until('the failure', () => transport.activeSince(other) === undefined);
+  // The first byte of a heartbeat.
+  streams[0]!.write(Buffer.of(0));
+  await expect.poll(() => transport.activeSince(other), { timeout: 10_000 }).toBeDefined();
 });
 
 describe('a database', () => {
