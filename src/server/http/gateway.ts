@@ -1,6 +1,6 @@
 /**
  * The JSON gateway: every RPC that has an HTTP path as POST with a JSON body, below `/v3/` and, for
- * old clients, `/v3beta/`.
+ * old clients, `/v3beta/`. It also carries the plain requests below `/kv/` (`kv-exchange.ts`).
  *
  * A streaming call answers with one JSON object per line, `{"result": …}`. If its requests are a
  * stream, too, the body contains one JSON value after the other. Source: http.tsv; recordings
@@ -23,6 +23,8 @@ import { forwardedForHeader } from '../../wire/metadata.ts';
 import type { GrpcServerOptions } from '../../wire/server-call.ts';
 import { IncompleteJsonError, JsonError, JsonReader, type JsonNode } from './json-reader.ts';
 import { ResponseMemoryBudget, ChunkedJsonResponse } from './json-response.ts';
+import { KvExchange, type KvResult } from './kv-exchange.ts';
+import { kvPathPrefix, parseKvRequest } from './kv-request.ts';
 import { messageToJsonChunks, messageFromJson, messageToJson } from './proto-json.ts';
 
 export interface JsonGatewayOptions extends Omit<GrpcServerOptions, 'limits'> {
@@ -38,6 +40,7 @@ export interface JsonGatewayOptions extends Omit<GrpcServerOptions, 'limits'> {
 const jsonInflation = 2;
 const jsonType = 'application/json';
 const responseHeaders: HttpHeaders = { 'Content-Type': jsonType, 'Grpc-Metadata-Content-Type': 'application/grpc' };
+const kvMethods = ['GET', 'HEAD', 'PUT', 'DELETE'];
 const utf8Strict = { fatal: true } as const;
 
 /** Alternative paths of the lease calls. */
@@ -119,6 +122,7 @@ export class JsonGateway {
   }
 
   handle(request: HttpRequest, response: HttpResponse): void {
+    if (request.path.startsWith(kvPathPrefix)) return this.#handleKv(request, response);
     const method = this.route(request.path);
     if (method === undefined) return refuse(response, notFound);
     // Honour `X-HTTP-Method-Override` only in a POST request with the content type of an HTML form.
@@ -126,14 +130,9 @@ export class JsonGateway {
     const verb =
       request.method === 'POST' && form ? (request.headers.get('x-http-method-override') ?? 'POST') : request.method;
     if (verb.toUpperCase() !== 'POST') return refuse(response, wrongMethod);
-    const callOptions = callOptionsFromHeaders(request.headers);
-    if ('code' in callOptions) return refuse(response, callOptions);
+    const options = callOptionsFromRequest(request);
+    if ('code' in options) return refuse(response, options);
     request.waits = isLongLivedMethod(method);
-    // As in etcd, a certificate's common name does not authenticate a user through the gateway.
-    const options = {
-      ...callOptions,
-      peer: { ...request.peer, commonName: undefined, holder: request.peer.commonName, viaGateway: true },
-    };
     if (method.responseStream) this.#stream(method, request, response, options);
     else this.#unary(method, request, response, options);
   }
@@ -199,21 +198,64 @@ export class JsonGateway {
       this.call(method, message, { ...options, signal: abort.signal, load: this.#held }).then(
         (reply) => {
           if (abort.signal.aborted) return;
-          const bytes = heldBytes(reply);
-          this.#held.bytes += bytes;
-          const over = (): void => void (this.#held.bytes -= bytes);
-          const answer = new ChunkedJsonResponse(
-            this.#options.clock,
+          this.#sendJson(
+            request,
             response,
-            responseHeaders,
+            reply,
             messageToJsonChunks(method.response.typeName, reply),
-            over,
+            responseHeaders,
           );
-          request.onAbort = () => answer.cancel();
-          answer.send();
         },
         (e: unknown) => refuse(response, thrownStatus(e)),
       );
+    });
+  }
+
+  /** Sends the JSON form of `reply`, whose memory counts against the budget meanwhile. */
+  #sendJson(
+    request: HttpRequest,
+    response: HttpResponse,
+    reply: object,
+    json: Iterator<string, void>,
+    headers: HttpHeaders,
+  ): void {
+    const bytes = heldBytes(reply);
+    this.#held.bytes += bytes;
+    const over = (): void => void (this.#held.bytes -= bytes);
+    const answer = new ChunkedJsonResponse(this.#options.clock, response, headers, json, over);
+    request.onAbort = () => answer.cancel();
+    answer.send();
+  }
+
+  #handleKv(request: HttpRequest, response: HttpResponse): void {
+    if (!kvMethods.includes(request.method)) {
+      response.head(405, { 'Content-Type': jsonType, Allow: kvMethods.join(', ') });
+      return response.end(statusJson(wrongMethod));
+    }
+    const options = callOptionsFromRequest(request);
+    if ('code' in options) return refuse(response, options);
+    const abort = new AbortController();
+    request.onAbort = () => abort.abort();
+    request.waits = /[?&]wait=/.test(request.path);
+    const run = async (body: Uint8Array): Promise<KvResult> => {
+      const callOptions = { ...options, signal: abort.signal, load: this.#held };
+      const exchange = new KvExchange(this.#channel, this.#options.clock, callOptions, parseKvRequest(request));
+      if (request.method === 'PUT') return exchange.put(body);
+      return request.method === 'DELETE' ? exchange.delete() : exchange.get();
+    };
+    const send = (result: KvResult): void => {
+      if (abort.signal.aborted) return;
+      if ('error' in result) return refuse(response, result.error, result.status);
+      const headers = result.etag === undefined ? {} : { ETag: `"${result.etag}"` };
+      if ('page' in result)
+        return this.#sendJson(request, response, result.page, result.json, { ...headers, 'Content-Type': jsonType });
+      response.head(result.status, result.value ? { ...headers, 'Content-Type': 'application/octet-stream' } : headers);
+      response.end(result.value);
+    };
+    readRequestBody(request, this.#options.requestBytesMax, (body, aborted) => {
+      if (aborted) return;
+      if (body === undefined) return refuse(response, errors.requestTooLarge);
+      run(body).then(send, (e: unknown) => refuse(response, thrownStatus(e)));
     });
   }
 
@@ -303,8 +345,8 @@ function decodeUtf8Body(body: Uint8Array): { readonly text: string; readonly bad
 const isSound = (body: Uint8Array, at: number): boolean =>
   asBuffer(body).toString('latin1', at, at + 3) === '\xef\xbf\xbd';
 
-function refuse(response: HttpResponse, status: Status): void {
-  response.head(httpStatus[status.code], { 'Content-Type': jsonType });
+function refuse(response: HttpResponse, status: Status, httpCode = httpStatus[status.code]): void {
+  response.head(httpCode, { 'Content-Type': jsonType });
   response.end(statusJson(status));
 }
 
@@ -343,6 +385,13 @@ class JsonLinesWriter {
     this.#over = true;
     refuse(this.#response, status);
   }
+}
+
+function callOptionsFromRequest({ headers, peer }: HttpRequest): InProcessCallOptions | Status {
+  const options = callOptionsFromHeaders(headers);
+  if ('code' in options) return options;
+  // As in etcd, a certificate's common name does not authenticate a user through the gateway.
+  return { ...options, peer: { ...peer, commonName: undefined, holder: peer.commonName, viaGateway: true } };
 }
 
 const timeoutUnits: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };

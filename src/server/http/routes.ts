@@ -13,6 +13,7 @@ import {
 } from '../../wire/http-responses.ts';
 import { formatVersionResponse } from '../membership/member-json.ts';
 import type { HealthPages } from './health.ts';
+import { kvPathPrefix } from './kv-request.ts';
 
 export interface HttpRoutesOptions {
   readonly member: MemberFacade;
@@ -23,7 +24,7 @@ export interface HttpRoutesOptions {
   readonly log: Log;
   readonly cors: readonly string[];
   readonly hostWhitelist: readonly string[];
-  /** Answers `/v3/…`, if the JSON gateway is enabled. */
+  /** Answers `/v3/…` and `/kv/…`, if the JSON gateway is enabled. */
   readonly gateway?: HttpHandler | undefined;
   readonly argv: readonly string[];
   /** Answers `/debug/pprof/…` and `/debug/log/level`, if enabled. */
@@ -33,6 +34,15 @@ export interface HttpRoutesOptions {
   /** Additional values for `/debug/vars`. */
   readonly vars?: (() => Readonly<Record<string, unknown>>) | undefined;
 }
+
+/** A browser must not render, run or store a value. Pages that `--cors` allows may use conditional requests. */
+const kvHeaders = {
+  'x-content-type-options': 'nosniff',
+  'content-security-policy': "default-src 'none'; sandbox",
+  'cache-control': 'no-store',
+  'access-control-allow-headers': 'accept, content-type, authorization, if-match, if-none-match',
+  'access-control-expose-headers': 'etag',
+};
 
 /** Handles HTTP requests on the client port. */
 export function createClientHttpHandler(options: HttpRoutesOptions): HttpHandler {
@@ -52,12 +62,15 @@ export function createClientHttpHandler(options: HttpRoutesOptions): HttpHandler
       sendHttpResponse(raw, 403, plainTextContentType, '403 origin not allowed\n');
       return;
     }
-    const response = withHeaders(raw, corsHeaders(request, cors, anyOrigin));
+    const serveKv = request.path.startsWith(kvPathPrefix) ? options.gateway : undefined;
+    const response = withHeaders(raw, { ...corsHeaders(request, cors, anyOrigin), ...(serveKv && kvHeaders) });
     if (request.method === 'OPTIONS') {
       response.head(200, {});
       response.end();
       return;
     }
+    // In a key, `//` and `..` are ordinary bytes.
+    if (serveKv !== undefined) return serveKv(request, response);
     if (redirectToCleanPath(request, response, gatewayPath)) return;
     const { path, query } = parseRequestTarget(request.path);
     if (health.serve(path, query, request, response)) return;
