@@ -10,6 +10,7 @@ import {
   formatTemplateValue,
   templateError,
   templateFunctions,
+  type TemplateFunctions,
   type TemplateValue,
 } from './template-functions.ts';
 import type { OutputTemplate } from './output-template.ts';
@@ -36,6 +37,16 @@ interface Action extends Pipeline {
 }
 type Node = string | Action;
 
+export interface TemplateOptions {
+  /** Makes it an error to read a missing field or to print a missing value, instead of printing `<no value>`. */
+  readonly strict: boolean;
+  /** Functions besides the usual ones. */
+  readonly functions: TemplateFunctions;
+}
+
+/** Functions that would turn a missing value into text. */
+const printingFunctions = new Set(['print', 'println', 'printf', 'base64decode']);
+
 /** Longest template in characters, and deepest nesting of blocks and parentheses. */
 const lengthMax = 64 * 1024;
 const depthMax = 50;
@@ -44,9 +55,11 @@ class Parser extends ExpressionScanner {
   #trimNext = false;
   /** Whether the template uses any variable. If it does, key-value pairs cannot be printed one by one. */
   usesVariables = false;
+  readonly #functions: TemplateFunctions;
 
-  constructor(text: string) {
+  constructor(text: string, functions: TemplateFunctions) {
     super('template', text);
+    this.#functions = functions;
   }
 
   /** Parses nodes until it reaches the end of the template, an `{{end}}` or an `{{else …}}`. */
@@ -155,9 +168,9 @@ class Parser extends ExpressionScanner {
     if (word === undefined) return undefined;
     if (['true', 'false', 'nil'].includes(word))
       return { of: { literal: word === 'nil' ? null : word === 'true' }, fields: [] };
-    if (!Object.hasOwn(templateFunctions, word))
+    if (!Object.hasOwn(this.#functions, word))
       this.fail(
-        `there is no function ${word}: give one of ${Object.keys(templateFunctions).join(', ')}`,
+        `there is no function ${word}: give one of ${Object.keys(this.#functions).join(', ')}`,
         'unknownTemplateFunction',
       );
     return { of: { call: word }, fields: [] };
@@ -175,8 +188,10 @@ class Parser extends ExpressionScanner {
 class Evaluation {
   /** The stack of variables in scope, newest last. A block's variables are removed when the block ends. */
   readonly #variables: { readonly name: string; value: TemplateValue }[];
+  readonly #options: TemplateOptions;
 
-  constructor(root: JsonTree) {
+  constructor(root: JsonTree, options: TemplateOptions) {
+    this.#options = options;
     this.#variables = [{ name: '$', value: root }];
   }
 
@@ -205,7 +220,7 @@ class Evaluation {
       return items.length > 0 ? out : this.text(otherwise, dot);
     }
     if (first !== '') this.#set(first, value, declares);
-    if (kind === 'print') return first === '' ? formatTemplateValue(value) : '';
+    if (kind === 'print') return first === '' ? formatTemplateValue(this.#requirePrintable(value)) : '';
     const out = isTemplateTruthy(value) ? this.text(body, kind === 'with' ? value : dot) : this.text(otherwise, dot);
     this.#variables.length = outer;
     return out;
@@ -226,23 +241,46 @@ class Evaluation {
     let piped: readonly TemplateValue[] = [];
     for (const [first, ...others] of commands) {
       if (first === undefined) continue;
-      const value =
-        'call' in first.of
-          ? templateFunctions[first.of.call]?.([...others.map((o) => this.#operand(o, dot)), ...piped])
-          : this.#operand(first, dot);
+      const value = 'call' in first.of ? this.#call(first.of.call, others, piped, dot) : this.#operand(first, dot);
       piped = [value];
     }
     return piped[0];
+  }
+
+  #call(
+    name: string,
+    operands: readonly Operand[],
+    piped: readonly TemplateValue[],
+    dot: TemplateValue,
+  ): TemplateValue {
+    const args: TemplateValue[] = [];
+    for (const operand of operands) {
+      const value = this.#operand(operand, dot);
+      // As in Go, `and` and `or` stop at the argument that decides, so that it can guard the later ones.
+      if (name === (isTemplateTruthy(value) ? 'or' : 'and')) return value;
+      args.push(value);
+    }
+    args.push(...piped);
+    if (printingFunctions.has(name)) for (const value of args) this.#requirePrintable(value);
+    return this.#options.functions[name]?.(args);
+  }
+
+  #requirePrintable(value: TemplateValue): TemplateValue {
+    if (this.#options.strict && (value ?? null) === null) throw templateError('a value to print is missing or null');
+    return value;
   }
 
   #operand({ of, fields }: Operand, dot: TemplateValue): TemplateValue {
     let value: TemplateValue;
     if ('literal' in of) value = of.literal;
     else if ('commands' in of) value = this.#value(of, dot);
-    else if ('call' in of) value = templateFunctions[of.call]?.([]);
+    else if ('call' in of) value = this.#call(of.call, [], [], dot);
     else value = of.name === '.' ? dot : this.#variable(of.name).value;
-    for (const name of fields)
+    for (const name of fields) {
+      const hint = typeof value === 'string' ? ' in a string; pass --decode to read the fields of values' : '';
       value = value instanceof Map ? (value as ReadonlyMap<string, JsonTree>).get(name) : undefined;
+      if (value === undefined && this.#options.strict) throw templateError(`there is no field .${name}${hint}`);
+    }
     return value;
   }
 }
@@ -255,13 +293,17 @@ function itemsOf(v: TemplateValue): readonly (readonly [JsonTree, JsonTree])[] {
 }
 
 /** @throws OperationError for an invalid template */
-export function compileGoTemplate(text: string): OutputTemplate {
+export function compileGoTemplate(
+  text: string,
+  { strict = false, functions }: Partial<TemplateOptions> = {},
+): OutputTemplate {
   if (text.length > lengthMax) throw new OperationError('usage', '--template: the template is too long');
-  const parser = new Parser(text);
+  const options = { strict, functions: { ...templateFunctions, ...functions } };
+  const parser = new Parser(text, options.functions);
   const nodes = parser.nodes();
   return {
-    whole: (root) => new Evaluation(root).text(nodes, root),
-    pairs: parser.usesVariables ? undefined : perKeyValueRenderer(nodes),
+    whole: (root) => new Evaluation(root, options).text(nodes, root),
+    pairs: parser.usesVariables ? undefined : perKeyValueRenderer(nodes, options),
   };
 }
 
@@ -269,7 +311,7 @@ export function compileGoTemplate(text: string): OutputTemplate {
  * If the template has a single range over `.kvs` and does not use `.kvs` elsewhere, each key-value pair can be printed
  * as soon as it is read.
  */
-function perKeyValueRenderer(nodes: readonly Node[]): OutputTemplate['pairs'] {
+function perKeyValueRenderer(nodes: readonly Node[], options: TemplateOptions): OutputTemplate['pairs'] {
   const collectFields = (node: Node): readonly string[] => {
     const [[operand, ...more] = [], ...commands] = typeof node === 'string' ? [] : node.commands;
     return operand === undefined || !('name' in operand.of) || more.length > 0 || commands.length > 0
@@ -286,9 +328,9 @@ function perKeyValueRenderer(nodes: readonly Node[]): OutputTemplate['pairs'] {
     (node.kind === 'print' && ['header', 'count', 'more'].includes(collectFields(node)[0] ?? ''));
   if (!nodes.every((node) => node === range || ofHead(node))) return undefined;
   return {
-    before: (head) => new Evaluation(head).text(nodes.slice(0, position), head),
-    pair: (kv, head) => new Evaluation(head).text(range.body, kv),
+    before: (head) => new Evaluation(head, options).text(nodes.slice(0, position), head),
+    pair: (kv, head) => new Evaluation(head, options).text(range.body, kv),
     between: '',
-    after: (head) => new Evaluation(head).text(nodes.slice(position + 1), head),
+    after: (head) => new Evaluation(head, options).text(nodes.slice(position + 1), head),
   };
 }

@@ -1,4 +1,5 @@
-/** The functions for templates: Go's own, and kubectl's. */
+/** The functions for templates: Go's own, kubectl's, and confd's for strings. */
+import { posix } from 'node:path';
 import { stringifyDecodedJson, type JsonTree } from '../decode/json-text.ts';
 import { quote } from '../base/text/quote.ts';
 import { compareJsonTrees, formatJsonTree } from './output-template.ts';
@@ -81,7 +82,24 @@ const comparisonFunction =
   ([a = null, b = null]: readonly TemplateValue[]): TemplateValue =>
     compareJsonTrees(a, operator, b);
 
-export const templateFunctions: Readonly<Record<string, (args: readonly TemplateValue[]) => TemplateValue>> = {
+function requireString(name: string, v: TemplateValue): string {
+  if (typeof v !== 'string') throw templateError(`an argument of ${name} is missing, or is not a string`);
+  return v;
+}
+
+/** As Go's `strings.Replace`: a negative count replaces all occurrences. */
+function replaceText([text, old, replacement, count = -1]: readonly TemplateValue[]): string {
+  if (typeof count !== 'number') throw templateError('the count of replace must be a number');
+  const next = requireString('replace', replacement);
+  let left = count < 0 ? Infinity : count;
+  return requireString('replace', text).replaceAll(requireString('replace', old), (found) =>
+    left-- > 0 ? next : found,
+  );
+}
+
+export type TemplateFunctions = Readonly<Record<string, (args: readonly TemplateValue[]) => TemplateValue>>;
+
+export const templateFunctions: TemplateFunctions = {
   and: (args) =>
     args[args.findIndex((v) => !isTemplateTruthy(v))] ?? (args.every(isTemplateTruthy) ? args.at(-1) : undefined),
   or: (args) => args.find(isTemplateTruthy) ?? args.at(-1),
@@ -112,4 +130,14 @@ export const templateFunctions: Readonly<Record<string, (args: readonly Template
       at = at instanceof Map ? (at as ReadonlyMap<string, JsonTree>).get(formatTemplateValue(name)) : undefined;
     return at !== undefined;
   },
+  base: ([path]) => posix.basename(requireString('base', path)) || (path === '' ? '.' : '/'),
+  split: ([text, separator]) =>
+    separator === ''
+      ? [...requireString('split', text)]
+      : requireString('split', text).split(requireString('split', separator)),
+  join: ([items, separator]) => {
+    if (!Array.isArray(items)) throw templateError('the first argument of join must be a list');
+    return items.map(formatJsonTree).join(requireString('join', separator));
+  },
+  replace: replaceText,
 };

@@ -1,7 +1,10 @@
-/** Recreates a key, such as a service registration, if it is deleted while its session is still alive. */
-import { type Bytes, compare, op } from '../client.ts';
+/** Keeps keys, such as a service registration, in the store for as long as their process wants them. */
+import type { CallOptions } from '../../wire/channel.ts';
+import { type Bytes, type Client, compare, op } from '../client.ts';
+import { reportRetry } from '../diagnostics.ts';
+import { responseRevision } from '../revision.ts';
 import { LeaseExpiredError, type EtcdError } from '../errors.ts';
-import { rethrowAsLeaseExpired, type Session } from '../concurrency/session.ts';
+import { rethrowAsLeaseExpired, Session } from '../concurrency/session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { followKey } from '../range-follower.ts';
 import { pauseBeforeRetry } from '../outage.ts';
@@ -10,10 +13,89 @@ import { pauseBeforeRetry } from '../outage.ts';
 const retryMs = 1000;
 /** Pause after a member has refused the watch, ms. */
 const watchRefusedDelayMs = 60_000;
+/** The name under which retries are reported. */
+const operation = 'registerService';
 
-export interface RegisteredKey {
+export interface KeyToKeep {
   readonly key: Uint8Array;
   readonly value: Bytes;
+}
+
+export interface KeepKeysOptions {
+  readonly ttlSeconds: number;
+  /** The timeout of each call that writes all keys or grants their lease. */
+  readonly timeoutMs?: number | undefined;
+  /** Aborts the first write. */
+  readonly signal?: AbortSignal | undefined;
+  /** Called each time that the keys were written with a new lease. */
+  readonly onWritten?: () => void;
+}
+
+export interface KeptKeys {
+  /** Revokes the lease. A key that another process has taken over stays. */
+  close(options?: CallOptions): Promise<void>;
+}
+
+/**
+ * Writes keys with one lease in one transaction, and again after a deletion or the loss of the lease. A lost lease is
+ * not revoked: after an outage it may still hold the keys, which then move to the new lease without a gap.
+ * @throws EtcdError if the first write fails
+ */
+export async function keepKeys(
+  client: Client,
+  keys: readonly KeyToKeep[],
+  options: KeepKeysOptions,
+): Promise<KeptKeys> {
+  const { ttlSeconds, timeoutMs, onWritten } = options;
+  let revision = 0;
+  const write = async (signal: AbortSignal | undefined): Promise<Session> => {
+    const session = await Session.create(client, { ttlSeconds, timeoutMs, signal });
+    try {
+      revision = await putAll(session, keys, { timeoutMs, signal });
+    } catch (error) {
+      // A failed rewrite may have moved the keys to this lease, so leave them there until the next attempt.
+      if (revision > 0 && signal?.aborted !== true) session.orphan();
+      else await session.close({ timeoutMs: retryMs }).catch(() => undefined);
+      throw error;
+    }
+    onWritten?.();
+    return session;
+  };
+  const closed = new AbortController();
+  const isOpen = (): boolean => !closed.signal.aborted && !client.connection.closed;
+  let session = await write(options.signal);
+  const keep = async (): Promise<void> => {
+    while (isOpen()) {
+      await Promise.all(keys.map((kept) => recreateKeyWhenDeleted(session, { ...kept, revision }, closed.signal)));
+      if (isOpen()) reportRetry(operation, session.lost.reason);
+      while (session.lost.aborted && isOpen()) {
+        try {
+          session = await write(closed.signal);
+        } catch (error) {
+          if (isOpen()) await pauseBeforeRetry(operation, error, closed.signal, retryMs);
+        }
+      }
+    }
+  };
+  const keeping = keep();
+  return {
+    async close(callOptions) {
+      closed.abort();
+      await keeping;
+      await session.close(callOptions);
+    },
+  };
+}
+
+/** Returns the revision of the write. A single key needs no transaction. */
+async function putAll({ client, lease }: Session, keys: readonly KeyToKeep[], options: CallOptions): Promise<number> {
+  const only = keys.length === 1 ? keys[0] : undefined;
+  if (only !== undefined) return responseRevision(await client.put(only.key, only.value, { ...options, lease }));
+  const txn = client.txn().then(...keys.map(({ key, value }) => op.put(key, value, { lease })));
+  return responseRevision(await txn.commit(options));
+}
+
+export interface RegisteredKey extends KeyToKeep {
   /** The revision at which the key was written. */
   readonly revision: number;
 }
@@ -35,7 +117,6 @@ export async function recreateKeyWhenDeleted(
     .txn()
     .if(compare.version(key, '=', 0))
     .then(op.put(key, value, { lease }));
-  const operation = 'registerService';
   for (
     let revision: number | undefined = written.revision;
     !signal.aborted && !client.connection.closed;

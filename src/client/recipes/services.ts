@@ -6,21 +6,16 @@
 import type { CallOptions } from '../../wire/channel.ts';
 import { checkClient, type Client } from '../client.ts';
 import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
-import { Session, type WaitOptions } from '../concurrency/session.ts';
+import type { WaitOptions } from '../concurrency/session.ts';
 import { EtcdError, isHistoryLost } from '../errors.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
-import { pauseBeforeRetry } from '../outage.ts';
-import { recreateKeyWhenDeleted } from './keep-key.ts';
+import { keepKeys } from './keep-key.ts';
 import { keyWithPrefix } from './keys.ts';
-import { responseRevision } from '../revision.ts';
 import type { View, ViewOptions } from '../view/view.ts';
 import { decideRecovery } from '../retry.ts';
-import { reportRetry } from '../diagnostics.ts';
 
 /** How long an endpoint stays registered after its process crashes, in seconds. */
 const ttlSecondsDefault = 10;
-/** Pause before a lost registration is tried again, ms. */
-const retryDelayMs = 1000;
 
 /** An address at which a service can be reached. */
 export interface ServiceEndpoint {
@@ -65,42 +60,15 @@ export async function registerService(
   for (const [what, text] of Object.entries({ service, address }))
     if (typeof text !== 'string' || text === '') throw new TypeError(`the ${what} must be a non-empty string`);
   const key = keyWithPrefix(service, `/${address}`);
-  const value = JSON.stringify({ Op: 0, Addr: address, Metadata: options.metadata ?? null });
-  let revision = 0;
-  const enter = async (signal: AbortSignal | undefined): Promise<Session> => {
-    const session = await Session.create(client, { ttlSeconds: options.ttlSeconds ?? ttlSecondsDefault, signal });
-    try {
-      revision = responseRevision(await client.put(key, value, { lease: session.lease, signal }));
-      return session;
-    } catch (error) {
-      await session.close({ timeoutMs: retryDelayMs }).catch(() => undefined);
-      throw error;
-    }
-  };
-  const over = new AbortController();
-  let session = await enter(options.signal);
-  const stay = async (): Promise<void> => {
-    while (!over.signal.aborted && !client.connection.closed) {
-      await recreateKeyWhenDeleted(session, { key, value, revision }, over.signal);
-      if (!over.signal.aborted && !client.connection.closed) reportRetry('registerService', session.lost.reason);
-      while (session.lost.aborted && !over.signal.aborted && !client.connection.closed) {
-        try {
-          session = await enter(over.signal);
-        } catch (error) {
-          if (!over.signal.aborted) await pauseBeforeRetry('registerService', error, over.signal, retryDelayMs);
-        }
-      }
-    }
-  };
-  const staying = stay();
-  return {
-    async close() {
-      over.abort();
-      await staying;
-      await session.close();
-    },
-  };
+  const { metadata, signal } = options;
+  const ttlSeconds = options.ttlSeconds ?? ttlSecondsDefault;
+  const kept = await keepKeys(client, [{ key, value: formatEndpoint(address, metadata) }], { ttlSeconds, signal });
+  return { close: () => kept.close() };
 }
+
+/** The value of an endpoint's key. */
+export const formatEndpoint = (address: string, metadata: unknown = null): string =>
+  JSON.stringify({ Op: 0, Addr: address, Metadata: metadata });
 
 /**
  * Returns the endpoints of a service, sorted by address. Keys that do not hold a valid registration are ignored, as in
