@@ -22,6 +22,7 @@ const modules = [
   'decode',
   'template',
   'bulk',
+  'sidecar',
   'backup',
   'ops',
   'console',
@@ -90,6 +91,7 @@ const allowed: Partial<Record<Module, readonly Module[]>> = {
   decode: ['base', 'api'],
   template: ['base', 'api', 'decode'],
   bulk: ['base', 'api', 'wire', 'client', 'decode', 'host', 'host/platform'],
+  sidecar: ['base', 'api', 'client', 'host/platform'],
   ops: [
     'base',
     'api',
@@ -168,6 +170,7 @@ const commandFolders: Readonly<Record<string, readonly string[]>> = (() => {
     cluster: [...frame, 'util'],
     backup: [...frame, 'cluster', 'util'],
     data: [...frame, 'kv', 'backup'],
+    sidecar: [...frame, 'kv'],
     tools: [...frame, 'kv', 'cluster'],
   };
 })();

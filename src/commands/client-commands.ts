@@ -38,6 +38,9 @@ import { txnCommand } from './kv/txn.ts';
 import { waitCommand } from './kv/wait.ts';
 import { watchCommand } from './kv/watch.ts';
 import { leaseCommand } from './lease/lease.ts';
+import { execCommand } from './sidecar/exec.ts';
+import { registerCommand } from './sidecar/register.ts';
+import { renderCommand } from './sidecar/render.ts';
 import { checkCommand } from './tools/check.ts';
 import { completeWordCommand, completionCommand } from './tools/completion.ts';
 import { helpCommandSpec, optionsCommand } from './tools/help.ts';
@@ -85,6 +88,9 @@ export const clientRootCommand = createRootCommand([
   topCommand,
   electCommand,
   lockCommand,
+  execCommand,
+  registerCommand,
+  renderCommand,
   authCommand,
   roleCommand,
   userCommand,

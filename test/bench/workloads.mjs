@@ -12,6 +12,7 @@ import { mirror } from './mirror.mjs';
 import { noisy } from './noisy.mjs';
 import { outages } from './outages/faults.mjs';
 import { scale } from './scale.mjs';
+import { sidecars } from './sidecars.mjs';
 import { threeMembers } from './three-members.mjs';
 
 /**
@@ -292,6 +293,7 @@ export function workloadsFor(count) {
       },
     },
     ...mirror,
+    ...sidecars(count),
     ...noisy,
     ...outages,
   };

@@ -15,6 +15,8 @@ export interface FlagSpec {
   readonly usage: string;
   /** The placeholder for the value in help, such as `KEY`. */
   readonly value?: string;
+  /** For `strings`: each use of the flag is one item, even if it contains commas or quotes. */
+  readonly verbatim?: boolean;
   /** Omitted from help and completion. */
   readonly hidden?: boolean;
   /** A flag that etcdctl does not have. It is absent when the program is invoked as etcdctl or etcdutl. */

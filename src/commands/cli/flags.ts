@@ -123,7 +123,7 @@ export class ParsedFlags<out Flags = GlobalFlags> {
   set(spec: FlagSpec, text: string, source: SettingSource = 'flag'): void {
     let value: Value;
     try {
-      value = parseValue(spec.type, text);
+      value = spec.verbatim === true ? [text] : parseValue(spec.type, text);
     } catch (error) {
       if (!(error instanceof NumberParseError)) throw error;
       const name = spec.short === undefined ? `--${spec.name}` : `-${spec.short}, --${spec.name}`;

@@ -117,10 +117,11 @@ export function formatExitCodesHelp(): string {
     ['4', 'a value or output format that is not supported'],
     ['5', 'interrupted: the server canceled a watch, or a snapshot could not be saved'],
     ['6', 'a file could not be read or written'],
+    ['75', '`lock --on-lost stop` lost its lock, and stopped its command'],
     ['128', 'invalid arguments, or unusable certificate files'],
     ['130, 143', 'terminated by SIGINT or SIGTERM'],
     ['141', 'the program that was reading the output has exited'],
-    ['N', 'the exit status of the command that `lock` ran'],
+    ['N', 'the exit status of the command that `lock`, `register` or `exec` ran'],
   ];
   return `Exit codes:\n${rows.map(([code, text]) => `  ${code.padEnd(9)} ${text}\n`).join('')}`;
 }

@@ -1,5 +1,6 @@
 import { KV } from '../../api/gen/methods.ts';
 import { Mutex } from '../../client/concurrency/mutex.ts';
+import { Semaphore } from '../../client/concurrency/semaphore.ts';
 import { Session } from '../../client/concurrency/session.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
@@ -7,7 +8,9 @@ import { runChildCommand } from '../process/child.ts';
 import { writeStderr } from '../process/output.ts';
 import { waitErrorToCommandError } from '../cli/rpc-failure.ts';
 import { exitOnHangup, createStopSignal } from '../process/signals.ts';
-import { defineCommand } from '../cli/spec.ts';
+import { runSupervised } from '../process/supervisor.ts';
+import { runUntilLoss } from './locked-command.ts';
+import { defineCommand, type FlagsOf, type FlagSpec } from '../cli/spec.ts';
 import { bytesToArgument, quote, argumentToBytes } from '../../base/text/quote.ts';
 import { holdLockUntilStopped } from './hold.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -20,6 +23,56 @@ import {
 } from '../cli/wait-limit.ts';
 import { retryDuringOutage } from '../../client/outage.ts';
 import { waiterKeyDeleteTimeoutMs } from '../../client/concurrency/wait-queue.ts';
+
+const lockFlags = [
+  {
+    name: 'kill-after',
+    type: 'duration',
+    default: '3s',
+    usage:
+      'how long the command may take to stop before it is killed; at most a quarter of the TTL if the lock is lost',
+    tsetcdOnly: true,
+  },
+  {
+    name: 'limit',
+    type: 'int',
+    value: 'N',
+    default: '1',
+    usage: 'admit this many holders at once; all must pass the same number',
+    tsetcdOnly: true,
+  },
+  {
+    name: 'on-lost',
+    type: 'string',
+    value: 'ACTION',
+    usage: 'what to do if the lock is lost while the command runs: stop or warn',
+    complete: ['stop', 'warn'],
+    tsetcdOnly: true,
+  },
+  { name: 'stdin', type: 'bool', usage: 'pass standard input to the command', tsetcdOnly: true },
+  {
+    name: 'timeout',
+    type: 'duration',
+    value: 'TIME',
+    usage: 'wait for the lock at most this long, including the time to connect, such as 30s',
+    tsetcdOnly: true,
+  },
+  { name: 'try', type: 'bool', usage: 'fail immediately if the lock is held', tsetcdOnly: true },
+  {
+    name: 'ttl',
+    type: 'seconds',
+    default: '10',
+    usage: 'session TTL, in seconds or as a duration such as 5m: the lock is released this long after its holder dies',
+  },
+] as const satisfies readonly FlagSpec[];
+type LockInvocation = CommandInvocation<FlagsOf<typeof lockFlags>>;
+
+function validateFlags({ flags }: LockInvocation): void {
+  if (flags.given('on-lost') && !['stop', 'warn'].includes(flags.string('on-lost')))
+    throw badArgsError(`--on-lost takes stop or warn, not ${quote(flags.string('on-lost'))}`);
+  if (flags.int('limit') < 1) throw badArgsError('--limit must be at least 1');
+  if (flags.duration('kill-after') < 0) throw badArgsError('--kill-after must not be negative');
+}
 
 /** Connects and creates a session. @throws the reason of `noAnswer` */
 async function openSession(
@@ -56,6 +109,41 @@ function reportWhenLost(mutex: Mutex, name: string): () => void {
   return () => lost.removeEventListener('abort', report);
 }
 
+/** Runs the command, calls `onEnded`, and releases the lock. Resolves with the exit status. */
+async function runHoldingLock(
+  inv: LockInvocation,
+  session: Session,
+  mutex: Mutex,
+  onEnded: () => void,
+): Promise<number> {
+  const { flags } = inv;
+  const [name = '', ...words] = inv.args;
+  const env = { ...inv.program.env, ETCD_LOCK_KEY: bytesToArgument(mutex.key), ETCD_LOCK_REV: String(mutex.revision) };
+  const stdin = flags.bool('stdin') ? 'inherit' : 'ignore';
+  // Existing scripts may rely on a command that outlives SIGTERM or leaves a daemon behind, so supervision is opt-in.
+  if (!flags.given('on-lost') && !flags.given('kill-after')) {
+    const endReports = inv.isTsetcd ? reportWhenLost(mutex, name) : undefined;
+    const failure = await runChildCommand(words, env, stdin);
+    onEnded();
+    endReports?.();
+    await mutex.unlock();
+    if (failure !== undefined) throw failure;
+    return ExitCode.Success;
+  }
+  const options = { stdin, killAfterMs: flags.duration('kill-after'), hangup: 'stop' } as const;
+  try {
+    return await (flags.string('on-lost') === 'stop'
+      ? runUntilLoss({ ...options, words, env }, { name, session, ttlSeconds: flags.int('ttl'), lost: mutex.lost })
+      : runSupervised(words, env, options).finally(reportWhenLost(mutex, name)));
+  } finally {
+    onEnded();
+    const wasHeld = !mutex.lost.aborted;
+    await session.close({ timeoutMs: waiterKeyDeleteTimeoutMs }).catch(() => {
+      if (wasHeld) writeStderr(`the lock ${quote(name)} could not be released, and will expire after its TTL\n`);
+    });
+  }
+}
+
 export const lockCommand = defineCommand({
   name: 'lock',
   args: '<name> [-- command [args...]]',
@@ -63,34 +151,24 @@ export const lockCommand = defineCommand({
   summary: 'Acquire a distributed lock',
   about: [
     'Acquires a lock, prints its key, and holds it until interrupted. If a command is given, runs it while holding the lock and exits with its status.',
-    "The command receives the lock's key in ETCD_LOCK_KEY and a fencing token, which increases with each holder, in ETCD_LOCK_REV. If the lock is lost, a warning is printed but the command keeps running, so guard its writes with the token.",
+    "The command receives the lock's key in ETCD_LOCK_KEY and a fencing token, which increases with each holder, in ETCD_LOCK_REV.",
+    'With --on-lost stop, the command is ended before the lock can expire, and the exit status is 75. Otherwise a lost lock only prints a warning. With --on-lost or --kill-after, a signal stops the command and its descendants; without them, lock waits for the command.',
     'With --try or --timeout, if the lock is not acquired in time, the command is not run and the exit status is 1.',
   ],
   examples: [
-    { command: 'lock backup -- ./backup.sh --full', about: 'one backup at a time' },
-    { command: 'lock backup --try -- ./backup.sh', about: 'skips the run if another one holds the lock' },
+    { command: 'lock backup --on-lost stop -- ./backup.sh --full', about: 'one backup at a time' },
+    {
+      command: 'lock backup --try --on-lost stop -- ./backup.sh',
+      about: 'skips the run if another one holds the lock',
+    },
+    { command: 'lock reboot --limit 2 --on-lost stop -- ./upgrade.sh', about: 'two machines at a time' },
     { command: 'lock backup', about: 'until interrupted' },
   ],
-  flags: [
-    {
-      name: 'timeout',
-      type: 'duration',
-      value: 'TIME',
-      usage: 'wait for the lock at most this long, including the time to connect, such as 30s',
-      tsetcdOnly: true,
-    },
-    { name: 'try', type: 'bool', usage: 'fail immediately if the lock is held', tsetcdOnly: true },
-    {
-      name: 'ttl',
-      type: 'seconds',
-      default: '10',
-      usage:
-        'session TTL, in seconds or as a duration such as 5m: the lock is released this long after its holder dies',
-    },
-  ],
+  flags: lockFlags,
   async run(inv) {
     const [name, ...words] = inv.args;
     if (name === undefined) throw badArgsError('lock takes a lock name argument and an optional command to execute');
+    if (inv.isTsetcd) validateFlags(inv);
     exitOnHangup();
     inv.readEnvironment();
     const { flags } = inv;
@@ -101,35 +179,29 @@ export const lockCommand = defineCommand({
     try {
       const session = await openSession(inv, flags.int('ttl'), limit);
       stop = createStopSignal(() => running);
-      const mutex = new Mutex(session, argumentToBytes(name));
+      const holders = inv.isTsetcd ? flags.int('limit') : 1;
+      const mutex =
+        holders > 1
+          ? new Semaphore(session, argumentToBytes(name), holders)
+          : new Mutex(session, argumentToBytes(name));
       try {
         await acquireLock(mutex, limit, stop);
+        if (stop.aborted) throw new CommandError(ExitCode.Error, 'context canceled');
       } catch (error) {
         if (error instanceof OperationError)
           await session.close({ timeoutMs: waiterKeyDeleteTimeoutMs }).catch(() => undefined);
         throw error;
       }
       if (words.length > 0) {
-        const env = {
-          ...inv.program.env,
-          ETCD_LOCK_KEY: bytesToArgument(mutex.key),
-          ETCD_LOCK_REV: String(mutex.revision),
-        };
         running = true;
-        const end = inv.isTsetcd ? reportWhenLost(mutex, name) : undefined;
-        const failure = await runChildCommand(words, env);
-        running = false;
-        end?.();
-        await mutex.unlock();
-        if (failure !== undefined) throw failure;
-        return;
+        return await runHoldingLock(inv, session, mutex, () => (running = false));
       }
       const held = await inv.call(KV.range, { key: mutex.key });
       if (held.kvs.length === 0) throw new CommandError(ExitCode.Error, 'lock lost on init');
       inv.print('get', held);
       await holdLockUntilStopped(stop, session, inv.isTsetcd ? mutex.lost : session.lost);
       await mutex.unlock();
-      return;
+      return ExitCode.Success;
     } catch (error) {
       throw error === limit.noAnswer.reason ? noAnswerError() : waitErrorToCommandError(error, stop);
     }

@@ -1,4 +1,4 @@
-/** Runs the user's command for `lock NAME --` and `watch KEY --`. */
+/** Runs the user's command for `lock NAME --` and `watch KEY --` as etcdctl does, without a supervisor. */
 import type { ChildProcess } from 'node:child_process';
 import { CommandError, ExitCode } from './exit.ts';
 import { quote } from '../../base/text/quote.ts';
@@ -23,40 +23,43 @@ const signalExit = 255;
 const tooLongHint = 'an environment variable holds at most 128 KiB: read larger values from the output of `watch`';
 
 /**
- * Runs a command to completion. It gets no standard input, since it would consume the following lines of the calling
- * script.
+ * Runs a command to completion. By default it gets no standard input, since it would consume the following lines of
+ * the calling script.
  * @returns undefined on success, otherwise its exit code and a message
  */
 export async function runChildCommand(
   words: readonly string[],
   env: NodeJS.ProcessEnv,
+  stdin: 'ignore' | 'inherit' = 'ignore',
 ): Promise<CommandError | undefined> {
   const { spawn } = await import('node:child_process');
-  const [file = ''] = words;
-  const notStarted = ({ code, message }: NodeJS.ErrnoException): CommandError => {
-    if (code === 'ENOENT')
-      return new CommandError(ExitCode.Error, `exec: ${quote(file)}: executable file not found in $PATH`);
-    if (code === 'E2BIG')
-      return new CommandError(ExitCode.Error, `fork/exec ${file}: argument list too long`, {
-        cause: Object.assign(new Error(code), { hint: tooLongHint }),
-      });
-    if (code === 'ERR_INVALID_ARG_VALUE' && file !== '')
-      return new CommandError(ExitCode.Error, 'exec: an argument or environment variable contains NUL');
-    return new CommandError(ExitCode.Error, message);
-  };
   let child: ChildProcess;
   try {
     const command = programCommand(words, env);
-    child = spawn(command.file, command.args, { ...command.options, stdio: ['ignore', 'inherit', 'inherit'] });
+    child = spawn(command.file, command.args, { ...command.options, stdio: [stdin, 'inherit', 'inherit'] });
   } catch (error) {
     // `spawn` throws for some start failures, and emits an `error` event for the others.
-    return notStarted(error as NodeJS.ErrnoException);
+    return startFailure(words, error);
   }
   return new Promise((resolve) => {
-    child.on('error', (error) => resolve(notStarted(error)));
+    child.on('error', (error) => resolve(startFailure(words, error)));
     child.on('close', (code, signal) => {
       if (signal !== null) resolve(new CommandError(signalExit, `signal: ${goSignalNames[signal] ?? signal}`));
       else resolve(code === 0 ? undefined : new CommandError(code ?? ExitCode.Error, `exit status ${code}`));
     });
   });
+}
+
+/** Describes an error of `spawn` as etcdctl does. */
+export function startFailure([file = '']: readonly string[], error: unknown): CommandError {
+  const { code, message } = error as NodeJS.ErrnoException;
+  if (code === 'ENOENT')
+    return new CommandError(ExitCode.Error, `exec: ${quote(file)}: executable file not found in $PATH`);
+  if (code === 'E2BIG')
+    return new CommandError(ExitCode.Error, `fork/exec ${file}: argument list too long`, {
+      cause: Object.assign(new Error(code), { hint: tooLongHint }),
+    });
+  if (code === 'ERR_INVALID_ARG_VALUE' && file !== '')
+    return new CommandError(ExitCode.Error, 'exec: an argument or environment variable contains NUL');
+  return new CommandError(ExitCode.Error, message);
 }

@@ -10,6 +10,8 @@ export const ExitCode = {
   BadFeature: 4,
   Interrupted: 5,
   IO: 6,
+  /** `EX_TEMPFAIL` of sysexits.h. etcdctl does not have it. */
+  LockLost: 75,
   BadArgs: 128,
 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];

@@ -2,7 +2,10 @@
  * The rows of the recovery table: everything that outlives a call. A row's label begins with the name of its export.
  * `mayFail` mirrors the table in docs/guides/client.md.
  */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import * as lib from '../../../src/client/index.ts';
+import { scratch } from '../scratch.ts';
 import { until } from '../wait.mjs';
 
 /**
@@ -290,9 +293,9 @@ export const rows: Readonly<Record<string, Row>> = {
 const relay = (
   words: (cell: Cell) => string[],
   read: (cell: Cell, output: string) => unknown,
-  exitCode: number,
+  exitCode?: number,
 ): Row => ({
-  mayFail: { compaction: `exit ${exitCode}`, revision: `exit ${exitCode}` },
+  mayFail: exitCode === undefined ? {} : { compaction: `exit ${exitCode}`, revision: `exit ${exitCode}` },
   async start(cell) {
     const { output, exit } = cell.run(...words(cell));
     const passOn = async (value: string): Promise<unknown> => {
@@ -315,6 +318,53 @@ export const commandRows: Readonly<Record<string, Row>> = {
     keys: 'exit 1',
     response: 'exit 1',
   }),
+  'tsetcd lock --on-lost stop': {
+    mayFail: { session: 'exit 75', keys: 'exit 75' },
+    async start({ run, admin, name, ttlSeconds }) {
+      const { output, exit } = run(
+        'lock',
+        name,
+        `--ttl=${ttlSeconds}`,
+        '--on-lost=stop',
+        '--',
+        'sh',
+        '-c',
+        'echo ready; sleep 600',
+      );
+      await until('the command', () => /ready|Error/.test(output()));
+      return async () => {
+        if (output().includes('Error')) await exit;
+        await admin.delete(`${name}/`, { prefix: true });
+        await until('the command to be stopped', () => output().includes('the command was stopped'));
+      };
+    },
+  },
+  'tsetcd register': {
+    async start(cell) {
+      cell.run('register', cell.name, 'a:1', `--ttl=${cell.ttlSeconds}`, '--', 'sleep', '600');
+      await untilKeys(cell, 1);
+      return () => cell.admin.delete(`${cell.name}/a:1`).then(() => untilKeys(cell, 1));
+    },
+  },
+  'tsetcd render': relay(
+    ({ name }) => {
+      const file = join(scratch().dir, 'template');
+      writeFileSync(file, '{{getv "a" ""}}');
+      return [
+        'render',
+        `${name}/`,
+        `--template-file=${file}`,
+        `--to=${file}.out`,
+        '--reload=cat "$TSETCD_FILE"',
+        '--watch',
+      ];
+    },
+    (_, output) => output,
+  ),
+  'tsetcd exec': relay(
+    ({ name }) => ['exec', `${name}/`, '--restart', '--', 'sh', '-c', 'echo "$A"; sleep 600'],
+    (_, output) => output,
+  ),
   'tsetcd watch': relay(
     ({ name }) => ['watch', `${name}/a`, '--rev=1'],
     (_, output) => output,

@@ -17,6 +17,9 @@ const lasting: readonly (readonly [command: RegExp, ready: RegExp | 'counted'])[
   [/^tsetcd grpc-proxy start\b/, /started gRPC proxy/],
   [/^tsetcd backup run\b.* --(every|continuous)\b/, /./],
   [/^tsetcd (--\S+ \S+ )*watch\b/, 'counted'],
+  [/^tsetcd register\b/, /: registered/],
+  [/^tsetcd render\b.* --watch/, /is up to date/],
+  [/^tsetcd exec\b.* --restart/, /^started/],
   [/^curl .*\/v3\/watch\b/, 'counted'],
 ];
 /** What leads away from this machine, or changes it. */

@@ -49,6 +49,22 @@ export const settings: Readonly<Record<string, Setting>> = {
       'rm -rf restored; tsetcd backup restore --from=backups --identity-file': [backups, '--identity-file='],
     },
   },
+  'docs/guides/service-discovery.md': {
+    // test/system/processes/service-discovery.test.ts reloads a real nginx.
+    here: {
+      '10.0.0.5': '127.0.0.1',
+      '10.0.0.6': '127.0.0.1',
+      '0.0.0.0': '127.0.0.1',
+      '/opt/web': '.',
+      '/etc/nginx/conf.d': '.',
+      '/etc/nginx': '.',
+      'nginx -s reload': 'true',
+      ' --check ': ' --interval 100ms --drain 0s --check ',
+    },
+    before: ['ln -s node_modules/tsetcd/test/support/sidecar/server.py server'],
+  },
+  'docs/guides/app-configuration.md': { here: { '/opt/shop/shop': "sh -c 'echo started; sleep 200'" } },
+  'docs/guides/locks.md': { here: { '/opt/shop/scheduler': 'true' } },
   'docs/guides/docker.md': {
     elsewhere: {
       'docker build': ['scripts/test-containers.mjs', '--tag=localhost/tsetcd'],

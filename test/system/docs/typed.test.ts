@@ -15,6 +15,12 @@ interface Typed {
   readonly prints: string | undefined;
 }
 
+/** Reduces a systemd unit to the tsetcd command that it starts. */
+function unitToShell(block: Block): Block {
+  const lines = block.lines.flatMap((line) => /^ExecStart=(tsetcd .*)/.exec(line)?.[1] ?? []);
+  return lines.length === 0 ? block : { ...block, language: 'sh', lines };
+}
+
 function commandsOf({ language, lines }: Block): Typed[] {
   const found: { command: string; prints: string[] }[] = [];
   let isOpen = false;
@@ -59,7 +65,10 @@ describe('the manual', () => {
       const local = (text: string): string =>
         Object.entries(here).reduce((out, [there, own]) => out.replaceAll(there, own), text);
       const blocks = blocksOf(page).map((b) => ({ ...b, lines: b.lines.map(local) }));
-      const commands = blocks.filter((b) => b.language === 'sh' || b.language === 'console').flatMap(commandsOf);
+      const commands = blocks
+        .map(unitToShell)
+        .filter((b) => b.language === 'sh' || b.language === 'console')
+        .flatMap(commandsOf);
       const isElsewhere = ({ command }: Typed): boolean =>
         Object.keys(elsewhere).some((start) => command.startsWith(start));
       const program = programOf(blocks);

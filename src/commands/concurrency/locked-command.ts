@@ -1,0 +1,60 @@
+/** Runs a command only for as long as a lock is held: `lock --on-lost stop`. */
+import { sleep } from '../../base/sleep.ts';
+import { quote } from '../../base/text/quote.ts';
+import type { Session } from '../../client/concurrency/session.ts';
+import { clientClock } from '../../client/timers.ts';
+import { CommandError, ExitCode } from '../process/exit.ts';
+import { waitForAbort } from '../process/signals.ts';
+import { supervise, type SupervisorOptions } from '../process/supervisor.ts';
+
+/** SIGKILL is sent this long before the lease can expire, to allow for late timers, ms. */
+const expiryMarginMs = 300;
+/**
+ * The largest part of the TTL that serves as the grace period. Renewals are a third of the TTL apart, which leaves about
+ * 40 % of it for a leader election that does not disturb the command.
+ */
+const graceTtlFraction = 0.25;
+
+export interface LockedCommand extends SupervisorOptions {
+  readonly words: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
+}
+
+export interface HeldLock {
+  readonly name: string;
+  readonly session: Session;
+  readonly ttlSeconds: number;
+  readonly lost: AbortSignal;
+}
+
+/**
+ * Runs the command, and ends it before the lease can expire, or as soon as the lock's key is deleted.
+ * @throws CommandError with the status `LockLost` in these cases
+ */
+export function runUntilLoss(job: LockedCommand, { name, session, ttlSeconds, lost }: HeldLock): Promise<number> {
+  const lostError = (what: string): CommandError =>
+    new CommandError(ExitCode.LockLost, `the lock ${quote(name)} ${what}`, { reason: 'lockLost' });
+  const lease = session.client.keepLease(session.lease, Math.max(ttlSeconds, 2));
+  return supervise(job, async ({ start, stop, shutdown }) => {
+    // Only a renewal gives a reliable deadline, and the TTL that the cluster has really granted.
+    const grantedSeconds = await Promise.race([
+      new Promise<number>((resolve) => (lease.onRenewed = ({ TTL }) => resolve(TTL))),
+      new Promise<void>((resolve) => (lease.onLost = () => resolve())),
+      waitForAbort(shutdown),
+      waitForAbort(lost),
+    ]);
+    if (shutdown.aborted) throw new CommandError(ExitCode.Error, 'context canceled');
+    if (grantedSeconds === undefined || lost.aborted) throw lostError('was lost before the command could start');
+    const graceMs = Math.min(job.killAfterMs, grantedSeconds * 1000 * graceTtlFraction);
+    const safeMs = (): number => lease.deadline - expiryMarginMs - clientClock.mono();
+
+    const command = start(job.words, job.env);
+    const wake = new AbortController();
+    const ended = Promise.race([waitForAbort(shutdown), waitForAbort(command.exited)]).then(stop);
+    void Promise.race([ended.catch(() => undefined), waitForAbort(lost)]).then(() => wake.abort());
+    while (!wake.signal.aborted && safeMs() > graceMs) await sleep(clientClock, safeMs() - graceMs, wake.signal);
+    if (wake.signal.aborted && !lost.aborted) return ended;
+    command.stop('SIGTERM', Math.min(graceMs, safeMs()));
+    throw lostError(`${lost.aborted ? 'was lost' : 'could not be renewed in time'}, so the command was stopped`);
+  }).finally(() => lease.stop());
+}

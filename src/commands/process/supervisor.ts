@@ -1,0 +1,140 @@
+/** Supervises the command of `lock`, `register` and `exec`: passes signals on, and leaves no process behind. */
+import { once } from 'node:events';
+import { sleep } from '../../base/sleep.ts';
+import { clientClock } from '../../client/timers.ts';
+import { programCommand } from '../../host/platform/commands.ts';
+import { ProcessTree, userSignals } from '../../host/platform/process-tree.ts';
+import { startFailure } from './child.ts';
+import { createStopSignal, exitOnHangup, waitForAbort } from './signals.ts';
+
+/** Interval of checks whether stopped processes have exited, ms. */
+const exitPollMs = 25;
+/** How long to wait for descendants after SIGKILL, ms. One that remains is stuck in the kernel, and runs no more code. */
+const killedWaitMs = 1000;
+
+export interface SupervisorOptions {
+  /** The grace period between the stop signal and SIGKILL. */
+  readonly killAfterMs: number;
+  readonly stdin: 'inherit' | 'ignore';
+  /** Whether SIGHUP asks for a shutdown, or is passed on, since many servers reload on it. */
+  readonly hangup: 'stop' | 'forward';
+}
+
+export class SupervisedCommand {
+  /** Fires when the command's main process has exited, or could not be started. */
+  readonly exited: AbortSignal;
+  /**
+   * Resolves once the descendants have ended too, with the exit status as a shell reports it.
+   * Rejects with a CommandError if the command could not be started.
+   */
+  readonly status: Promise<number>;
+  readonly #tree: ProcessTree;
+  readonly #killAfterMs: number;
+  readonly #stopping = new AbortController();
+  readonly #sent = new Set<NodeJS.Signals>();
+  #killAtMs = Infinity;
+
+  /** @throws CommandError */
+  constructor(words: readonly string[], env: NodeJS.ProcessEnv, { killAfterMs, stdin }: SupervisorOptions) {
+    this.#killAfterMs = killAfterMs;
+    try {
+      this.#tree = new ProcessTree(programCommand(words, env), [stdin, 'inherit', 'inherit'], true);
+    } catch (error) {
+      throw startFailure(words, error);
+    }
+    const exited = new AbortController();
+    this.exited = exited.signal;
+    const exit = once(this.#tree.child, 'exit')
+      .catch((error: unknown) => Promise.reject(startFailure(words, error)))
+      .finally(() => {
+        exited.abort();
+        this.stop();
+      });
+    this.status = Promise.all([exit, this.#enforceStop()]).then(() => {
+      const { exitCode, signalCode } = this.#tree.child;
+      return exitCode ?? 128 + process.getBuiltinModule('node:os').constants.signals[signalCode ?? 'SIGKILL'];
+    });
+    // The owner may have to clean up before it asks for the status.
+    this.status.catch(() => undefined);
+  }
+
+  /** Asks all processes to exit, and kills them after `graceMs`. Another call can shorten that time, but not extend it. */
+  stop(signal: NodeJS.Signals = 'SIGTERM', graceMs = this.#killAfterMs): void {
+    this.#killAtMs = Math.min(this.#killAtMs, clientClock.mono() + graceMs);
+    // Many programs skip their cleanup if they get a signal twice.
+    const isFromTerminal = this.#tree.sharesTerminal && (signal === 'SIGINT' || signal === 'SIGQUIT');
+    if (!isFromTerminal && !this.#sent.has(signal)) this.#tree.signal(signal);
+    this.#sent.add(signal);
+    this.#stopping.abort();
+  }
+
+  /** Sends a signal to the main process only. */
+  forward(signal: NodeJS.Signals): void {
+    if (userSignals.length === 0) this.stop();
+    else this.#tree.child.kill(signal);
+  }
+
+  async #enforceStop(): Promise<void> {
+    const cancelGuard = this.#tree.killWithParent();
+    await waitForAbort(this.#stopping.signal);
+    const overdueMs = (): number => clientClock.mono() - this.#killAtMs;
+    while (this.#tree.signal(overdueMs() >= 0 ? 'SIGKILL' : 0) && overdueMs() < killedWaitMs)
+      await sleep(clientClock, exitPollMs);
+    cancelGuard();
+  }
+}
+
+export interface Supervisor {
+  /** Fires when this process is asked to shut down. The owner decides when to call `stop`. */
+  readonly shutdown: AbortSignal;
+  /** Starts a command. The previous one must have ended. @throws CommandError */
+  start(words: readonly string[], env: NodeJS.ProcessEnv): SupervisedCommand;
+  /** Stops the command with the signal that asked for the shutdown. Resolves with its status; 0 if none was started. */
+  stop(): Promise<number>;
+}
+
+/** Handles this process's signals while `work` runs. However `work` ends, its command has ended afterwards. */
+export async function supervise<T>(
+  options: SupervisorOptions,
+  work: (supervisor: Supervisor) => Promise<T>,
+): Promise<T> {
+  const shutdown = new AbortController();
+  let command: SupervisedCommand | undefined;
+  const handlers = new Map<NodeJS.Signals, () => void>();
+  const stopOn = (name: NodeJS.Signals): unknown => handlers.set(name, () => shutdown.abort(name));
+  const forward = (name: NodeJS.Signals): unknown => handlers.set(name, () => command?.forward(name));
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const) stopOn(name);
+  for (const name of userSignals) forward(name);
+  exitOnHangup();
+  const isUnderNohup = process.listenerCount('SIGHUP') > 0;
+  if (!isUnderNohup) (options.hangup === 'stop' ? stopOn : forward)('SIGHUP');
+  // This lets SIGTERM also end an enclosing `tsetcd shell`.
+  createStopSignal(() => true);
+  for (const [name, handler] of handlers) process.on(name, handler);
+  const stop = async (): Promise<number> => {
+    if (command?.exited.aborted === false) command.stop(shutdown.signal.reason as NodeJS.Signals | undefined);
+    return (await command?.status) ?? 0;
+  };
+  try {
+    return await work({
+      shutdown: shutdown.signal,
+      start: (words, env) => (command = new SupervisedCommand(words, env, options)),
+      stop,
+    });
+  } finally {
+    await stop().catch(() => undefined);
+    for (const [name, handler] of handlers) process.off(name, handler);
+  }
+}
+
+/** Runs a command until it exits, or a signal stops it. Resolves with its exit status. */
+export function runSupervised(
+  words: readonly string[],
+  env: NodeJS.ProcessEnv,
+  options: SupervisorOptions,
+): Promise<number> {
+  return supervise(options, async ({ start, stop, shutdown }) => {
+    await Promise.race([waitForAbort(start(words, env).exited), waitForAbort(shutdown)]);
+    return stop();
+  });
+}

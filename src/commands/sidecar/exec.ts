@@ -1,0 +1,122 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { RangeResponse } from '../../api/gen/etcdserverpb.ts';
+import { sleep } from '../../base/sleep.ts';
+import type { Client } from '../../client/client.ts';
+import { clientClock } from '../../client/timers.ts';
+import type { Reporter } from '../../sidecar/reporter.ts';
+import { planVariables } from '../../sidecar/variables.ts';
+import { defineCommand } from '../cli/spec.ts';
+import { badArgsError } from '../process/exit.ts';
+import { runSupervised, supervise, type Supervisor } from '../process/supervisor.ts';
+import { prefixFlags, PrefixSource } from './prefix-source.ts';
+import {
+  createReporter,
+  killAfterFlag,
+  requireNonNegative,
+  runUnattended,
+  sidecarGroup,
+  splitAtDash,
+} from './unattended.ts';
+
+interface Job {
+  readonly words: readonly string[];
+  readonly inherited: NodeJS.ProcessEnv;
+  readonly source: PrefixSource;
+  readonly splayMs: number;
+  readonly reporter: Reporter;
+}
+
+function buildEnvironment({ inherited, source, reporter }: Job, { kvs }: RangeResponse): NodeJS.ProcessEnv {
+  const { variables, ignored } = planVariables(kvs, source.prefix, inherited);
+  for (const text of ignored) reporter.warn(text);
+  return { ...inherited, ...variables };
+}
+
+/** Restarts the command whenever its variables change. Resolves with its status after a shutdown or its own exit. */
+async function runWithRestarts(job: Job, client: Client, supervisor: Supervisor): Promise<number> {
+  const { words, source, splayMs, reporter } = job;
+  const ended = new AbortController();
+  const { signal } = ended;
+  const end = (): void => ended.abort();
+  supervisor.shutdown.addEventListener('abort', end);
+  let running: { readonly env: NodeJS.ProcessEnv; readonly exited: AbortSignal } | undefined;
+
+  /** Returns the environment if it is valid, and differs from that of the running command. */
+  const findChange = (latest: () => RangeResponse): NodeJS.ProcessEnv | undefined => {
+    try {
+      const env = buildEnvironment(job, latest());
+      return isDeepStrictEqual(env, running?.env) ? undefined : env;
+    } catch (error) {
+      if (running === undefined) throw error;
+      reporter.warn('the command keeps its old variables', error);
+      return undefined;
+    }
+  };
+  const applyChange = async (latest: () => RangeResponse): Promise<'done'> => {
+    if (running !== undefined && splayMs > 0 && findChange(latest) !== undefined)
+      await sleep(clientClock, Math.random() * splayMs, signal);
+    const env = findChange(latest);
+    if (env === undefined || signal.aborted) return 'done';
+    if (running !== undefined) {
+      reporter.info('the variables have changed; restarting the command');
+      running.exited.removeEventListener('abort', end);
+      await supervisor.stop();
+      if (signal.aborted) return 'done';
+    }
+    running = { env, exited: supervisor.start(words, env).exited };
+    running.exited.addEventListener('abort', end);
+    return 'done';
+  };
+  await source.follow({ client, reporter, signal }, applyChange).finally(end);
+  return supervisor.stop();
+}
+
+export const execCommand = defineCommand({
+  name: 'exec',
+  args: '<prefix> -- command [args...]',
+  group: sidecarGroup,
+  tsetcdOnly: true,
+  summary: 'Run a program with a prefix as its environment',
+  about: [
+    'Runs a command with one variable for each key, and exits with its status. After the prefix, the key db/host becomes DB_HOST. Values never pass through a shell.',
+    'A key is ignored with a warning if its variable is already set, or controls which code a program loads, like PATH, LD_PRELOAD and NODE_OPTIONS. Two keys for one variable, and binary or oversized values, are errors.',
+    'With --restart, a change stops the command and then starts it again. After an invalid change or during a cluster outage, it keeps running.',
+  ],
+  examples: [
+    { command: 'exec config/shop/ -- env', about: 'shows the variables' },
+    { command: 'exec config/shop/ --restart --splay 10s -- ./shop', about: 'restarts within 10 s of a change' },
+  ],
+  complete: ['keys', 'files'],
+  flags: [
+    { name: 'restart', type: 'bool', usage: 'restart the command when its variables change' },
+    {
+      name: 'splay',
+      type: 'duration',
+      usage: 'delay each restart by a random time up to this, so that instances do not restart together',
+    },
+    ...prefixFlags,
+    killAfterFlag,
+  ],
+  async run(inv) {
+    const { flags } = inv;
+    const { own, words } = splitAtDash(inv);
+    if (own.length !== 1 || words.length === 0) throw badArgsError('exec takes a prefix, then -- and a command');
+    if (flags.given('splay') && !flags.bool('restart')) throw badArgsError('--splay requires --restart');
+    const job: Job = {
+      words,
+      inherited: inv.program.env,
+      source: new PrefixSource(inv, own[0] ?? ''),
+      splayMs: requireNonNegative('splay', flags.duration('splay')),
+      reporter: createReporter(inv),
+    };
+    const killAfterMs = requireNonNegative('kill-after', flags.duration('kill-after'));
+    const options = { killAfterMs, stdin: 'inherit', hangup: 'forward' } as const;
+    if (flags.bool('restart'))
+      return runUnattended(inv, job.reporter, (client) =>
+        supervise(options, (supervisor) => runWithRestarts(job, client, supervisor)),
+      );
+    const env = buildEnvironment(job, await job.source.readOnce());
+    inv.close();
+    return runSupervised(words, env, options);
+  },
+});

@@ -1,0 +1,59 @@
+/** The template of `render`. It sees the same data as that of `get --prefix`. */
+import type { RangeResponse } from '../../api/gen/etcdserverpb.ts';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { quote } from '../../base/text/quote.ts';
+import { parseJsonTree, type JsonTree } from '../../decode/json-text.ts';
+import type { ValueDecoder } from '../../decode/values.ts';
+import { compileGoTemplate } from '../../template/go-template.ts';
+import { formatTemplateValue, templateError, type TemplateFunctions } from '../../template/template-functions.ts';
+import { formatMessageJson, type JsonStyle } from '../printers/json.ts';
+import { CommandError, ExitCode } from '../process/exit.ts';
+
+type Fields = ReadonlyMap<string, JsonTree>;
+
+export interface FileTemplateOptions {
+  readonly prefix: string;
+  readonly decode: ValueDecoder | undefined;
+  readonly env: NodeJS.ProcessEnv;
+}
+
+/** @throws OperationError for an invalid template; the result throws it for data that does not fit the template */
+export function compileFileTemplate(
+  text: string,
+  { prefix, decode, env }: FileTemplateOptions,
+): (snapshot: RangeResponse) => string {
+  const style: JsonStyle = { utf8: true, hexIds: false, zeroValues: true, value: (bytes) => decode?.(bytes).json() };
+  const convert = (type: string, message: object): Fields =>
+    parseJsonTree(formatMessageJson(type, message, style)) as Fields;
+  // Most keys stay the same from one rendering to the next.
+  const converted = new WeakMap<KeyValue, Fields>();
+  const convertKey = (kv: KeyValue): Fields => {
+    try {
+      const fields = converted.get(kv) ?? convert('mvccpb.KeyValue', kv);
+      converted.set(kv, fields);
+      return fields;
+    } catch (error) {
+      const message = `cannot decode the value of ${quote(kv.key)}: ${(error as Error).message}`;
+      throw new CommandError(ExitCode.Error, message, { reason: 'undecodableValue' });
+    }
+  };
+
+  let kvs: readonly Fields[] = [];
+  let valuesByKey: Map<unknown, JsonTree | undefined> | undefined;
+  const functions: TemplateFunctions = {
+    getv([name, fallback]) {
+      const key = formatTemplateValue(name);
+      valuesByKey ??= new Map(kvs.map((kv) => [kv.get('key'), kv.get('value')]));
+      const value = valuesByKey.get(key) ?? valuesByKey.get(prefix + key) ?? fallback;
+      if (value === undefined) throw templateError(`there is no key ${quote(key)} in the prefix ${quote(prefix)}`);
+      return value;
+    },
+    getenv: ([name, fallback = '']) => (Object.hasOwn(env, String(name)) && env[String(name)]) || fallback,
+  };
+  const template = compileGoTemplate(text, { strict: true, functions });
+  return (snapshot) => {
+    kvs = snapshot.kvs.map(convertKey);
+    valuesByKey = undefined;
+    return template.whole(new Map(convert('etcdserverpb.RangeResponse', { ...snapshot, kvs: [] })).set('kvs', kvs));
+  };
+}

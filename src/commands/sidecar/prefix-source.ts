@@ -1,0 +1,78 @@
+/** The prefix that `render` and `exec` read, and the flags for it. */
+import type { RangeResponse } from '../../api/gen/etcdserverpb.ts';
+import { mapNumberParseError, parseDuration } from '../../base/text/go-numbers.ts';
+import { argumentToBytes, quote } from '../../base/text/quote.ts';
+import type { Client } from '../../client/client.ts';
+import { clientClock } from '../../client/timers.ts';
+import { PrefixCopy } from '../../sidecar/prefix-copy.ts';
+import type { Reporter } from '../../sidecar/reporter.ts';
+import { actOnSettledChanges, type SettleTimes } from '../../sidecar/settle.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
+import { prefixRange } from '../kv/key-range.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { requireNonNegative } from './unattended.ts';
+
+const delayMsMaxDefault = 5000;
+
+export const prefixFlags = [
+  { name: 'min-keys', type: 'int', value: 'N', usage: 'treat a prefix with fewer keys as an error' },
+  {
+    name: 'settle',
+    type: 'string',
+    value: 'QUIET[:MAX]',
+    default: '200ms:5s',
+    usage: 'act on changes once there was none for QUIET, but at most MAX after the first',
+  },
+] as const satisfies readonly FlagSpec[];
+
+export class PrefixSource {
+  readonly prefix: Uint8Array;
+  readonly #inv: CommandInvocation;
+  readonly #keysMin: number;
+  readonly #settle: SettleTimes;
+
+  /** @throws CommandError for invalid flags */
+  constructor(inv: CommandInvocation<FlagsOf<typeof prefixFlags>>, prefix: string) {
+    this.prefix = argumentToBytes(prefix);
+    this.#inv = inv;
+    this.#keysMin = requireNonNegative('min-keys', inv.flags.int('min-keys'));
+    this.#settle = parseSettleTimes(inv.flags.string('settle'));
+  }
+
+  async readOnce(): Promise<RangeResponse> {
+    const copy = this.#createCopy(await this.#inv.client());
+    await copy.read();
+    return this.#snapshot(copy);
+  }
+
+  /** Calls `act` for the first state and each settled change. `latest` throws if there are too few keys. */
+  follow(
+    { client, reporter, signal }: { client: Client; reporter: Reporter; signal: AbortSignal },
+    act: (latest: () => RangeResponse) => Promise<'done' | 'retry'>,
+  ): Promise<void> {
+    const copy = this.#createCopy(client);
+    const latest = (): RangeResponse => this.#snapshot(copy);
+    return actOnSettledChanges(copy.follow(reporter, signal), this.#settle, clientClock, () => act(latest));
+  }
+
+  #createCopy(client: Client): PrefixCopy {
+    return new PrefixCopy(client, prefixRange(this.prefix), this.#inv.commandTimeoutMs);
+  }
+
+  #snapshot(copy: PrefixCopy): RangeResponse {
+    const snapshot = copy.snapshot();
+    if (snapshot.count >= this.#keysMin) return snapshot;
+    const text = `--min-keys is ${this.#keysMin}, but the prefix ${quote(this.prefix)} has ${snapshot.count}`;
+    throw new CommandError(ExitCode.Error, text, { reason: 'tooFewKeys' });
+  }
+}
+
+function parseSettleTimes(text: string): SettleTimes {
+  const invalid = (): Error =>
+    badArgsError(`--settle takes a duration and an optional longer one, such as 200ms:5s, not ${quote(text)}`);
+  const times = text.split(':').map((part) => mapNumberParseError(() => parseDuration(part), invalid));
+  const [quietMs = 0, delayMsMax = Math.max(4 * quietMs, delayMsMaxDefault)] = times;
+  if (times.length > 2 || quietMs < 0 || delayMsMax < quietMs) throw invalid();
+  return { quietMs, delayMsMax };
+}

@@ -1,0 +1,124 @@
+import { readFileSync, realpathSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import type { RangeResponse } from '../../api/gen/etcdserverpb.ts';
+import { decodeTextWithBom } from '../../base/text/file-text.ts';
+import { runHook } from '../../sidecar/hook.ts';
+import { ManagedFile } from '../../sidecar/managed-file.ts';
+import { decodeFlags, valueDecoderFromFlags } from '../cli/decode-flags.ts';
+import { defineCommand } from '../cli/spec.ts';
+import { resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
+import { badArgsError } from '../process/exit.ts';
+import { createStopSignal } from '../process/signals.ts';
+import { compileFileTemplate } from './file-template.ts';
+import { prefixFlags, PrefixSource } from './prefix-source.ts';
+import { createReporter, requirePositive, runUnattended, sidecarGroup } from './unattended.ts';
+
+/** Follows symbolic links. @throws CommandError for anything but a regular or missing file */
+function resolveTarget(name: string): string {
+  const path = resolveAtomicWriteTarget(resolve(name));
+  if (path === undefined || statSync(path, { throwIfNoEntry: false })?.isDirectory() === true)
+    throw badArgsError('--to must name a regular file; omit it to print the result');
+  return path;
+}
+
+export const renderCommand = defineCommand({
+  name: 'render',
+  args: '<prefix>',
+  group: sidecarGroup,
+  tsetcdOnly: true,
+  summary: 'Write a configuration file from a prefix and a template',
+  about: [
+    'Renders the keys of one revision with a Go template. If the result differs from the file, runs --check on a staged copy, replaces the file atomically, and runs --reload. Owner, mode and symbolic links are kept.',
+    'The template sees the same data as that of get --prefix, but a missing field is an error. It can also call getv KEY [DEFAULT] and getenv NAME [DEFAULT].',
+    'Any failure keeps the old file. With --watch, it is logged and retried; otherwise the command fails.',
+  ],
+  examples: [
+    { command: 'render web/ --template-file upstream.tmpl', about: 'prints the result' },
+    {
+      command: "render web/ --template-file upstream.tmpl --to upstream.conf --reload 'nginx -s reload' --watch",
+      about: 'keeps nginx up to date',
+    },
+  ],
+  complete: ['keys'],
+  flags: [
+    { name: 'template-file', type: 'string', value: 'FILE', usage: 'the Go template', complete: 'files' },
+    {
+      name: 'to',
+      type: 'string',
+      value: 'FILE',
+      usage: 'the file to write, instead of standard output',
+      complete: 'files',
+    },
+    {
+      name: 'check',
+      type: 'string',
+      value: 'CMD',
+      usage: 'a shell command that validates the staged file, whose path is in TSETCD_FILE',
+    },
+    { name: 'reload', type: 'string', value: 'CMD', usage: 'a shell command to run after the file has changed' },
+    {
+      name: 'timeout',
+      type: 'duration',
+      default: '30s',
+      usage: 'a check or reload that takes longer is killed, and fails',
+    },
+    { name: 'watch', type: 'bool', usage: 'keep the file up to date until interrupted' },
+    ...prefixFlags,
+    ...decodeFlags,
+  ],
+  required: ['template-file'],
+  async run(inv) {
+    const { flags } = inv;
+    const { env } = inv.program;
+    const prefix = inv.onlyArg('render takes one prefix');
+    const source = new PrefixSource(inv, prefix);
+    const timeoutMs = requirePositive('timeout', flags.duration('timeout'));
+    const [templateFile, to] = [flags.string('template-file'), flags.string('to')];
+    const decode = await valueDecoderFromFlags(flags);
+    const render = compileFileTemplate(decodeTextWithBom(readFileSync(templateFile)), { prefix, decode, env });
+    if (!flags.given('to')) {
+      for (const name of ['check', 'reload', 'watch'] as const)
+        if (flags.given(name)) throw badArgsError(`--${name} requires --to`);
+      const text = render(await source.readOnce());
+      return inv.printResult({ text }, text);
+    }
+    const target = resolveTarget(to);
+    if (statSync(templateFile).isFile() && target === realpathSync(templateFile))
+      throw badArgsError('--to would overwrite the template');
+
+    const reporter = createReporter(inv);
+    const createUpdater = (signal: AbortSignal): ((snapshot: RangeResponse) => Promise<boolean>) => {
+      const [check, reload] = [flags.string('check'), flags.string('reload')].map((line) =>
+        line === ''
+          ? undefined
+          : (path: string) => runHook(line, { env: { ...env, TSETCD_FILE: path }, timeoutMs, signal }),
+      );
+      const file = new ManagedFile({ check, reload, reporter, isRetried: flags.bool('watch') });
+      return (snapshot) => file.update(resolveTarget(to), Buffer.from(render(snapshot)));
+    };
+    if (!flags.bool('watch')) {
+      const snapshot = await source.readOnce();
+      const changed = await createUpdater(createStopSignal())(snapshot);
+      const result = { file: to, changed, revision: snapshot.header?.revision, keys: snapshot.count };
+      return inv.printResult(result, `${to} is ${changed ? 'updated' : 'unchanged'}\n`);
+    }
+    return runUnattended(inv, reporter, (client) => {
+      const signal = createStopSignal();
+      const update = createUpdater(signal);
+      let wasCurrent = false;
+      return source.follow({ client, reporter, signal }, async (latest) => {
+        try {
+          const snapshot = latest();
+          if ((await update(snapshot)) || !wasCurrent)
+            reporter.info(`${to} is up to date with revision ${snapshot.header?.revision}`);
+          wasCurrent = true;
+          return 'done';
+        } catch (error) {
+          reporter.warn(`cannot update ${to}`, error);
+          wasCurrent = false;
+          return 'retry';
+        }
+      });
+    });
+  },
+});

@@ -1,0 +1,57 @@
+/** What `register`, `render` and `exec` share as long-running processes. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { escapeTextForTerminal } from '../../base/text/quote.ts';
+import type { Client } from '../../client/client.ts';
+import type { BackgroundRetry } from '../../client/diagnostics.ts';
+import { clientClock } from '../../client/timers.ts';
+import { Reporter } from '../../sidecar/reporter.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import type { FlagSpec } from '../cli/spec.ts';
+import { connectDespiteOutage } from '../cli/wait-limit.ts';
+import { badArgsError } from '../process/exit.ts';
+import { writeStderr } from '../process/output.ts';
+
+export const sidecarGroup = 'Service commands';
+
+export const killAfterFlag = {
+  name: 'kill-after',
+  type: 'duration',
+  default: '10s',
+  usage: 'how long the command may take to stop before it is killed',
+} as const satisfies FlagSpec;
+
+export function createReporter({ path }: CommandInvocation): Reporter {
+  return new Reporter((line) => writeStderr(`tsetcd ${path.spec.name}: ${escapeTextForTerminal(line)}\n`), clientClock);
+}
+
+/** Connects even if the cluster is down, and logs the client's retries while `work` runs. */
+export async function runUnattended<T>(
+  inv: CommandInvocation,
+  reporter: Reporter,
+  work: (client: Client) => Promise<T>,
+): Promise<T> {
+  const client = await connectDespiteOutage(inv, new AbortController().signal);
+  const { collectGarbageOnGrowthOnly, limitHeapGrowth } = await import('../../host/heap.ts');
+  limitHeapGrowth();
+  collectGarbageOnGrowthOnly();
+  const report = (retry: unknown): void =>
+    reporter.warn(`retrying a failed request to ${client.endpoints.join()}`, (retry as BackgroundRetry).error);
+  subscribe('tsetcd.retry', report);
+  return work(client).finally(() => unsubscribe('tsetcd.retry', report));
+}
+
+/** Splits the arguments at `--`. */
+export function splitAtDash({ args, flags }: CommandInvocation): { own: readonly string[]; words: readonly string[] } {
+  const at = flags.argsBeforeDash < 0 ? args.length : flags.argsBeforeDash;
+  return { own: args.slice(0, at), words: args.slice(at) };
+}
+
+export function requirePositive(flag: string, value: number): number {
+  if (value <= 0) throw badArgsError(`--${flag} must be greater than 0`);
+  return value;
+}
+
+export function requireNonNegative(flag: string, value: number): number {
+  if (value < 0) throw badArgsError(`--${flag} must not be negative`);
+  return value;
+}

@@ -1,0 +1,197 @@
+import { spawnSync } from 'node:child_process';
+import { chmodSync, lstatSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { commandLine } from '../../../support/command-line.ts';
+import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { connect, op, type Client } from '../../../../src/client/index.ts';
+import { atEnd } from '../../../support/at-end.ts';
+import { command, oneMember, type MemberProcess } from '../../../support/member.ts';
+import { Workspace } from '../../../support/sidecar/workspace.ts';
+import { until } from '../../../support/wait.mjs';
+
+let member: MemberProcess;
+let client: Client;
+let work: Workspace;
+beforeAll(async () => {
+  member = await oneMember();
+  client = connect(member.endpoint);
+  atEnd(() => client.close());
+});
+beforeEach(async () => {
+  work = new Workspace(member.endpoint);
+  await until('the member', () => client.delete('a/', { prefix: true }).catch(() => undefined));
+});
+const hasKeys = (count: number): Promise<unknown> =>
+  until(`${count} keys`, async () => (await client.list('a/')).length === count);
+
+const fileIs = (name: string, text: string): Promise<void> =>
+  expect.poll(() => work.read(name), { timeout: 30_000 }).toBe(text);
+const render = 'render a/ --template-file tmpl --to out';
+beforeEach(() => work.write('tmpl', '{{range .kvs}}{{base .key}}={{.value}};{{end}}'));
+
+it.each([
+  'lock a --on-lost halt',
+  'lock a --limit 0',
+  'register a',
+  'register a host',
+  'register a h:1 --as consul',
+  'register a h:1 --as dns=',
+  'register a h:1 --put x',
+  'register a h:1 --check h:1',
+  'register a h:1 --fall 0',
+  'exec a/ env',
+  'exec a/ --settle 2s:1s -- env',
+  'render a/ --template-file tmpl --watch',
+  'render a/ --template-file tmpl --to tmpl',
+  'render a/ --template-file tmpl --to .',
+])('rejects `%s`', async (line) => {
+  expect(await commandLine(line.split(' '), { cwd: work.dir, env: work.env })).toMatchObject({ code: 128 });
+});
+
+describe('register', () => {
+  it('keeps all keys with one lease, only while the check passes', async () => {
+    const job = work.tsetcd('register a h:1 --interval 20ms --put a/x={"b":1,"c":"="} --check-command', 'test -e up');
+    await job.prints('the health check fails');
+    expect(await client.list('a/')).toEqual([]);
+    work.write('up');
+    await hasKeys(2);
+    const [first, second] = (await client.get('a/', { prefix: true })).kvs;
+    expect(second).toMatchObject({ lease: first!.lease, modRevision: first!.modRevision });
+    expect(String(second!.value)).toBe('{"b":1,"c":"="}');
+    await client.delete('a/x');
+    await hasKeys(2);
+    rmSync(work.path('up'));
+    await hasKeys(0);
+  });
+
+  it('kills a hung check with its descendants', async () => {
+    const job = work.tsetcd('register a h:1 --fall 1 --check-timeout 100ms --check-command', 'sleep 200; true');
+    await job.prints('was killed after 100ms');
+    expect(await job.stop()).toBe(0);
+  });
+
+  it('fails a check that gets an HTTP error', async () => {
+    await work.tsetcd(`register a h:1 --fall 1 --check ${member.url}/missing`).prints('HTTP status 404');
+    expect(await client.list('a/')).toEqual([]);
+  });
+
+  it("leaves its successor's key alone", async () => {
+    const old = work.tsetcd('register a h:1');
+    await old.prints('registered');
+    await work.tsetcd(`register a h:1 --check tcp://${member.endpoint}`).prints('registered');
+    const before = await client.getOne('a/h:1');
+    expect(await old.stop()).toBe(0);
+    expect(await client.getOne('a/h:1')).toEqual(before);
+  });
+
+  it('fails if the first registration is rejected', async () => {
+    expect(await work.tsetcd('register a h:1 --ttl 9999999999 -- sleep 200').exit).toBe(1);
+  });
+});
+
+describe('render', () => {
+  it('keeps mode and links, and reloads only for different output', async () => {
+    await client.put('a/x', '');
+    work.write('real', 'old');
+    chmodSync(work.path('real'), 0o640);
+    symlinkSync('real', work.path('out'));
+    for (const changed of [true, false]) {
+      const job = work.tsetcd(`${render} -w json --check`, 'grep -q x= "$TSETCD_FILE"', '--reload', 'cat out >>log');
+      expect(await job.exit).toBe(0);
+      expect(JSON.parse(job.output())).toMatchObject({ changed, keys: 1 });
+    }
+    expect(work.read('log')).toBe('x=;');
+    expect(lstatSync(work.path('out')).isSymbolicLink()).toBe(true);
+    expect(statSync(work.path('real')).mode & 0o777).toBe(0o640);
+  });
+
+  it.each([
+    ['exited with status 1', ['--check=false']],
+    ['exited with status 2', ['--reload=exit 2']],
+    ['was killed', ['--reload=sleep 200; true', '--timeout=50ms']],
+    ['--min-keys is 2', ['--min-keys=2']],
+    ['cannot decode the value of "a/x"', ['--decode=json']],
+    ['there is no field .typo', ['--template-file=bad']],
+  ])('keeps the old file after the error: %s', async (message, flags) => {
+    await client.put('a/x', '{');
+    work.write('out', 'old');
+    work.write('bad', '{{.typo}}');
+    const job = work.tsetcd(render, ...flags);
+    expect(await job.exit).toBe(1);
+    expect(job.output()).toContain(message);
+    expect(work.read('out')).toBe('old');
+    expect(readdirSync(work.dir).sort()).toEqual(['bad', 'out', 'tmpl']);
+  });
+
+  it('retries a failed reload, and reloads once for a transaction', async () => {
+    work.write('tmpl', '{{.count}};');
+    const job = work.tsetcd(`${render} --watch --reload`, 'test -e up && cat out >>log');
+    await job.prints('cannot update out');
+    work.write('up');
+    await fileIs('log', '0;');
+    await client
+      .txn()
+      .then(...Array.from({ length: 50 }, (_, i) => op.put(`a/${i}`, '')))
+      .commit();
+    await fileIs('log', '0;50;');
+    await client.delete('a/0');
+    await fileIs('log', '0;50;49;');
+    expect(await job.stop()).toBe(0);
+  });
+
+  it('neither waits for nor kills a daemon that the reload starts', async () => {
+    const job = work.tsetcd(`${render} --reload`, 'sleep 200 & echo $! >pid');
+    await until('render to exit', () => job.child.exitCode === 0);
+    expect(process.kill(Number(work.read('pid')))).toBe(true);
+  });
+
+  it.skipIf(spawnSync('unshare', ['-rm', 'true']).status !== 0)('writes a bind-mounted file', async () => {
+    await client.put('a/x', '1');
+    for (const name of ['real', 'out']) work.write(name, 'longer than the result');
+    const job = work.start('unshare', '-rm', 'sh', '-c', `mount --bind real out && "$@" ${render}`, 'sh', ...command);
+    expect(await job.exit, job.output()).toBe(0);
+    expect(work.read('real')).toBe('x=1;');
+  });
+});
+
+describe('exec', () => {
+  it('passes values unchanged', async () => {
+    const value = '$(echo x) `y` "\'\né';
+    await client.put('a/db/pass-word', value);
+    const job = work.tsetcd('exec a/ -- printenv DB_PASS_WORD');
+    expect(await job.exit).toBe(0);
+    expect(job.output()).toBe(`${value}\n`);
+  });
+
+  it('restarts without overlap, and only for valid changes', async () => {
+    await client.put('a/x', '1');
+    const script = `trap 'sleep 0.2; echo stop $X >>log; exit' TERM; sleep 200 & echo start $X >>log; wait`;
+    const job = work.tsetcd('exec a/ --restart --splay 10ms --settle 0s -- sh -c', script);
+    await fileIs('log', 'start 1\n');
+    await client.put('a/ld/preload', 'x');
+    await job.prints('may not set LD_PRELOAD');
+    await client.put('a/x', '\0');
+    await job.prints('keeps its old variables');
+    await client.put('a/x', '2');
+    await fileIs('log', 'start 1\nstop 1\nstart 2\n');
+  });
+});
+
+it('commands report an outage, can start and stop during it, and continue afterwards', async () => {
+  await client.put('a/x', '1');
+  work.env['ETCDCTL_COMMAND_TIMEOUT'] = '1s';
+  const leaving = work.tsetcd('register b h:1 --drain 0s -- sleep 200');
+  const renderer = work.tsetcd(`${render} --watch`);
+  await leaving.prints('registered');
+  await fileIs('out', 'x=1;');
+  await member.stop('SIGKILL');
+  const arriving = work.tsetcd('register c h:1 -- sh -c', 'echo ready; sleep 200');
+  const program = work.tsetcd('exec a/ --restart -- printenv X');
+  expect(await leaving.stop()).toBe(143);
+  await arriving.prints('ready');
+  for (const job of [renderer, arriving, program]) await job.prints('retrying a failed request');
+  expect(work.read('out')).toBe('x=1;');
+  await member.start();
+  await arriving.prints('registered');
+  await renderer.prints('reconnected');
+  expect(await program.exit).toBe(0);
+});

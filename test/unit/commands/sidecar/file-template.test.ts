@@ -1,0 +1,35 @@
+import { expect, it } from 'vitest';
+import { compileFileTemplate } from '../../../../src/commands/sidecar/file-template.ts';
+
+const kv = {
+  key: Buffer.from('p/k'),
+  value: Buffer.from('a,b,c'),
+  createRevision: 2,
+  modRevision: 3,
+  version: 2,
+  lease: 0n,
+};
+const render = (text: string): string =>
+  compileFileTemplate(text, { prefix: 'p/', decode: undefined, env: { A: 'x' } })({
+    header: undefined,
+    kvs: [kv],
+    more: false,
+    count: 1,
+  });
+
+it.each([
+  ['{{range .kvs}}{{base .key}} {{.mod_revision}} {{.lease}}{{end}}', 'k 3 0'],
+  ['{{getv "p/k"}} {{getv "none" "default"}}', 'a,b,c default'],
+  ['{{join (split (getv "k") ",") "+"}}', 'a+b+c'],
+  ['{{replace (getv "k") "," "$&" 1}} {{replace "a.b.c" "." "" -1}}', 'a$&b,c abc'],
+  ['{{getenv "A"}}{{getenv "B"}}{{getenv "toString" "y"}}', 'xy'],
+  ['{{and (exists . "none") .none}} {{or .count .none}}', 'false 1'],
+])('renders %s', (text, expected) => expect(render(text)).toBe(expected));
+
+it.each([
+  '{{if .none}}{{end}}',
+  '{{getv "none"}}',
+  '{{index . "none"}}',
+  '{{print (index . "none")}}',
+  '{{split 1 ","}}',
+])('fails for the missing value in %s', (text) => expect(() => render(text)).toThrow(/there is no|missing/));
