@@ -133,7 +133,7 @@ async function runHoldingLock(
   const options = { stdin, killAfterMs: flags.duration('kill-after'), hangup: 'stop' } as const;
   try {
     return await (flags.string('on-lost') === 'stop'
-      ? runUntilLoss({ ...options, words, env }, { name, session, ttlSeconds: flags.int('ttl'), lost: mutex.lost })
+      ? runUntilLoss({ ...options, words, env }, { name, session, lost: mutex.lost })
       : runSupervised(words, env, options).finally(reportWhenLost(mutex, name)));
   } finally {
     onEnded();

@@ -14,6 +14,8 @@ const expiryMarginMs = 300;
  * 40 % of it for a leader election that does not disturb the command.
  */
 const graceTtlFraction = 0.25;
+/** How long to wait for the renewal that precedes the command. */
+const firstRenewalSecondsMax = 10;
 
 export interface LockedCommand extends SupervisorOptions {
   readonly words: readonly string[];
@@ -23,7 +25,6 @@ export interface LockedCommand extends SupervisorOptions {
 export interface HeldLock {
   readonly name: string;
   readonly session: Session;
-  readonly ttlSeconds: number;
   readonly lost: AbortSignal;
 }
 
@@ -31,10 +32,10 @@ export interface HeldLock {
  * Runs the command, and ends it before the lease can expire, or as soon as the lock's key is deleted.
  * @throws CommandError with the status `LockLost` in these cases
  */
-export function runUntilLoss(job: LockedCommand, { name, session, ttlSeconds, lost }: HeldLock): Promise<number> {
+export function runUntilLoss(job: LockedCommand, { name, session, lost }: HeldLock): Promise<number> {
   const lostError = (what: string): CommandError =>
     new CommandError(ExitCode.LockLost, `the lock ${quote(name)} ${what}`, { reason: 'lockLost' });
-  const lease = session.client.keepLease(session.lease, Math.max(ttlSeconds, 2));
+  const lease = session.client.keepLease(session.lease, firstRenewalSecondsMax);
   return supervise(job, async ({ start, stop, shutdown }) => {
     // Only a renewal gives a reliable deadline, and the TTL that the cluster has really granted.
     const grantedSeconds = await Promise.race([
@@ -44,7 +45,8 @@ export function runUntilLoss(job: LockedCommand, { name, session, ttlSeconds, lo
       waitForAbort(lost),
     ]);
     if (shutdown.aborted) throw new CommandError(ExitCode.Error, 'context canceled');
-    if (grantedSeconds === undefined || lost.aborted) throw lostError('was lost before the command could start');
+    if (grantedSeconds === undefined || lost.aborted)
+      throw lostError('was lost or could not be renewed, so the command was not started');
     const graceMs = Math.min(job.killAfterMs, grantedSeconds * 1000 * graceTtlFraction);
     const safeMs = (): number => lease.deadline - expiryMarginMs - clientClock.mono();
 

@@ -260,7 +260,7 @@ describe('help', () => {
       ['Unknown help topic [`lease` `nope`]', 'Usage: tsetcd [command]'],
     ]);
     const codes = (await commandLine(['help', 'exit-codes'])).stdout.split('\n');
-    expect([codes.length, codes[9]]).toEqual([13, '  130, 143  terminated by SIGINT or SIGTERM']);
+    expect([codes.length, codes[10]]).toEqual([14, '  130, 143  terminated by SIGINT or SIGTERM']);
     expect((await commandLine(['help', 'exit-codes'], { program: 'etcdctl' })).stderr).toContain('Unknown help topic');
   });
 });

@@ -4,6 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { type Client, rpc, Session } from '../../../src/client/index.ts';
+import { allowManyAbortListeners } from '../../../src/client/signals.ts';
 import { waitAtMost } from '../../../src/client/timers.ts';
 import { command } from '../member.ts';
 import { sleep, until } from '../wait.mjs';
@@ -84,6 +85,7 @@ export async function runColumn(
   });
   const losses: readonly Loss[] = needsAuth && target.losesLeasesWithAuth ? [...injected, 'session'] : injected;
   const ended = new AbortController();
+  allowManyAbortListeners(ended.signal);
   const admin = target.connectDirectly(root);
   const clients = [admin];
   const failing = new Set<Client>();

@@ -35,6 +35,7 @@ beforeAll(async () => {
     ['user', 'grant-role', evil, evil],
   ])
     await desk.ok(words);
+  writeFileSync(join(dir, 'template'), '{{range .kvs}}{{.value}}{{end}}');
   writeFileSync(join(dir, 'file.json'), JSON.stringify({ [`new/${evil}`]: evil, [key]: 'other' }));
   expect((await desk.run(['backup', 'run', `--to=${backups}`])).code).toBe(0);
 });
@@ -136,6 +137,7 @@ describe('on a terminal', () => {
     ['txn'],
     ['find', 'evil/'],
     ['tree'],
+    ['render', 'evil/', `--template-file=${join(dir, 'template')}`],
     ['du', 'evil/'],
     ['history', key],
     ['diff', 'evil/', 'none/'],
@@ -160,6 +162,7 @@ describe('on a terminal', () => {
     ['undelete', `none/${evil}`],
     ['elect', `election/${evil}`, evil],
     ['lock', `lock/${evil}`],
+    ['exec', 'evil/', '--', 'true'],
     ['compaction', '1', '--dry-run'],
     ['lease grant', '60'],
     ['lease keep-alive', 'LEASE', '--once'],
@@ -241,6 +244,7 @@ describe('on a terminal', () => {
       'server',
       'gateway start',
       'grpc-proxy start',
+      'register',
       'ui',
       'dev',
     ],
