@@ -101,7 +101,8 @@ export class PodCluster {
   /** Undefined if DNS says that the pod does not exist. */
   async #probe(ordinal: number): Promise<PodReport | undefined> {
     const { names } = this;
-    const resolving = lookup(names.host(ordinal)).then(
+    // The final dot skips the node's search domains, where a wildcard or a timeout would make absent pods look silent.
+    const resolving = lookup(names.host(ordinal).replace(/\.?$/, '.')).then(
       () => 'found',
       (error: NodeJS.ErrnoException) => error.code,
     );
