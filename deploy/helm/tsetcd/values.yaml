@@ -11,8 +11,8 @@ image:
 # Number of members. Change it with `helm upgrade`, not with `kubectl scale`. 0 stops the cluster and keeps its members.
 replicas: 3
 
-# When pods may bootstrap a new cluster. `auto`: when every pod reports an empty volume. `true`: when most pods do and the
-# others do not answer. `false`: never.
+# When pods may bootstrap a new cluster. `auto`: when every pod reports an empty volume. `true`: when most pods do,
+# including pod 0, and the others do not answer. `false`: never.
 bootstrap: auto
 
 # Pods that start while this is true run no member, so that their volumes can be repaired.

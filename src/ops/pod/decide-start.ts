@@ -98,7 +98,9 @@ function decideWithoutCluster({
   const unknown = [...new Set([...wanted, ...others.map((pod) => pod.ordinal)])].filter(
     (i) => i !== ordinal && !empty.includes(i),
   );
-  const isForced = bootstrap === 'true' && hasMajority(wanted.filter((i) => !unknown.includes(i)).length, replicas);
+  const known = wanted.filter((i) => !unknown.includes(i));
+  // The new pods of a scale-up can be a majority, but pod 0 is never one of them.
+  const isForced = bootstrap === 'true' && known.includes(0) && hasMajority(known.length, replicas);
   if (unknown.length > 0 && !isForced)
     return wait(
       `no answer from pod ${unknown.join(', ')}, which may hold the cluster's data: waiting for it. If replicas is no longer ${replicas}, delete this pod`,

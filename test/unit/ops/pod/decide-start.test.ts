@@ -50,6 +50,11 @@ describe('decideStart', () => {
     ['wait', 'bootstrap is false', { bootstrap: 'false', others: [empty(1), empty(2)] }],
     ['wait', 'bootstrap is true but a pod has data', { bootstrap: 'true', others: [empty(1), used(2)] }],
     ['wait', 'bootstrap is true but it is alone', { bootstrap: 'true' }],
+    [
+      'wait',
+      'bootstrap is true but pod 0 is away during a scale-up',
+      { bootstrap: 'true', ordinal: 1, others: [empty(2)] },
+    ],
     ['wait', 'a pod beyond replicas does not answer', { replicas: 1, others: [silent(1)] }],
     ['wait', 'a lower pod is empty too', { ordinal: 1, others: [empty(0), empty(2)] }],
   ])('lets a pod %s if %s', (action, _, facts) => {
