@@ -32,7 +32,7 @@ class Release {
   ctl = (...words: string[]): Promise<string> => this.#kubelet.exec(this.podName(0), 'tsetcd', ...words);
 
   async deploy(replicas: number, values: object = {}): Promise<Member[]> {
-    await plane.deployChart(this.#name, { ...this.#values, replicas, ...values });
+    await plane.deployChart(this.#name, { minReadySeconds: 1, ...this.#values, replicas, ...values });
     return this.waitFor(replicas);
   }
 

@@ -112,12 +112,14 @@ export class Kubelet {
     let isReady = phase === 'Running';
     for (const probe of probes) if (isReady && probe !== undefined) isReady = await passesProbe(host, container, probe);
     running.isReady = isReady;
-    const status = { phase, conditions: [{ type: 'Ready', status: isReady ? 'True' : 'False' }] };
+    const ready = { type: 'Ready', status: isReady ? 'True' : 'False' };
+    const status = { phase, ready };
     if (running.reported === JSON.stringify(status)) return;
     await this.#plane
       .request('PATCH', `${namespace}/pods/${pod.metadata.name}/status`, {
         metadata: { uid: pod.metadata.uid },
-        status,
+        // `minReadySeconds` counts from this time.
+        status: { phase, conditions: [{ ...ready, lastTransitionTime: new Date().toISOString() }] },
       })
       .then(
         () => (running.reported = JSON.stringify(status)),
