@@ -48,12 +48,17 @@ export function planVariables(
   const variables: Record<string, string> = {};
   const ignored: string[] = [];
   const keysByName = new Map<string, Uint8Array>();
+  // The prefix `shop` must not pass on the secrets of `shop-admin/`.
+  const prefixText = asBuffer(prefix).toString();
+  const lacksSeparator = /[\p{L}\d]$/u.test(prefixText);
   let totalBytes = 0;
   for (const { key, value } of kvs) {
     const invalid = (what: string): OperationError =>
       new OperationError('invalidInput', `the key ${quote(key)} ${what}`, { reason: 'invalidVariable' });
-    const name = asBuffer(key).toString('utf8', prefix.length).replace(/^\//, '').replace(/\W/g, '_').toUpperCase();
-    const obstacle = describeObstacle(name, inherited);
+    const rest = asBuffer(key).toString('utf8', prefix.length);
+    const name = rest.replace(/^\//, '').replace(/\W/g, '_').toUpperCase();
+    const isNeighbour = lacksSeparator && !rest.startsWith('/');
+    const obstacle = isNeighbour ? `it is not below ${quote(`${prefixText}/`)}` : describeObstacle(name, inherited);
     if (obstacle !== undefined) {
       ignored.push(`the key ${quote(key)} is ignored: ${obstacle}`);
       continue;

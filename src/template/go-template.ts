@@ -13,6 +13,7 @@ import {
   type TemplateFunctions,
   type TemplateValue,
 } from './template-functions.ts';
+import { checkArguments, missingFieldError } from './strict-checks.ts';
 import type { OutputTemplate } from './output-template.ts';
 import { OperationError } from '../base/operation-error.ts';
 
@@ -38,14 +39,11 @@ interface Action extends Pipeline {
 type Node = string | Action;
 
 export interface TemplateOptions {
-  /** Makes it an error to read a missing field or to print a missing value, instead of printing `<no value>`. */
+  /** Makes it an error to read a missing field, to print a missing value, or to compare values of different types. */
   readonly strict: boolean;
   /** Functions besides the usual ones. */
   readonly functions: TemplateFunctions;
 }
-
-/** Functions that would turn a missing value into text. */
-const printingFunctions = new Set(['print', 'println', 'printf', 'base64decode']);
 
 /** Longest template in characters, and deepest nesting of blocks and parentheses. */
 const lengthMax = 64 * 1024;
@@ -261,12 +259,12 @@ class Evaluation {
       args.push(value);
     }
     args.push(...piped);
-    if (printingFunctions.has(name)) for (const value of args) this.#requirePrintable(value);
+    if (this.#options.strict) checkArguments(name, args);
     return this.#options.functions[name]?.(args);
   }
 
   #requirePrintable(value: TemplateValue): TemplateValue {
-    if (this.#options.strict && (value ?? null) === null) throw templateError('a value to print is missing or null');
+    if (this.#options.strict) checkArguments('print', [value]);
     return value;
   }
 
@@ -277,9 +275,9 @@ class Evaluation {
     else if ('call' in of) value = this.#call(of.call, [], [], dot);
     else value = of.name === '.' ? dot : this.#variable(of.name).value;
     for (const name of fields) {
-      const hint = typeof value === 'string' ? ' in a string; pass --decode to read the fields of values' : '';
+      const parent = value;
       value = value instanceof Map ? (value as ReadonlyMap<string, JsonTree>).get(name) : undefined;
-      if (value === undefined && this.#options.strict) throw templateError(`there is no field .${name}${hint}`);
+      if (value === undefined && this.#options.strict) throw missingFieldError(parent, name);
     }
     return value;
   }

@@ -61,8 +61,8 @@ export class SupervisedCommand {
   /** Asks all processes to exit, and kills them after `graceMs`. Another call can shorten that time, but not extend it. */
   stop(signal: NodeJS.Signals = 'SIGTERM', graceMs = this.#killAfterMs): void {
     this.#killAtMs = Math.min(this.#killAtMs, clientClock.mono() + graceMs);
-    // Many programs skip their cleanup if they get a signal twice.
-    const isFromTerminal = this.#tree.sharesTerminal && (signal === 'SIGINT' || signal === 'SIGQUIT');
+    // Many programs skip their cleanup if they get Ctrl-C twice. SIGQUIT more often comes from a container runtime.
+    const isFromTerminal = this.#tree.sharesTerminal && signal === 'SIGINT';
     if (!isFromTerminal && !this.#sent.has(signal)) this.#tree.signal(signal);
     this.#sent.add(signal);
     this.#stopping.abort();

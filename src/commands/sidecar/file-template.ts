@@ -38,13 +38,18 @@ export function compileFileTemplate(
     }
   };
 
+  const directory = prefix.replace(/\/?$/, '/');
   let kvs: readonly Fields[] = [];
   let valuesByKey: Map<unknown, JsonTree | undefined> | undefined;
   const functions: TemplateFunctions = {
     getv([name, fallback]) {
       const key = formatTemplateValue(name);
       valuesByKey ??= new Map(kvs.map((kv) => [kv.get('key'), kv.get('value')]));
-      const value = valuesByKey.get(key) ?? valuesByKey.get(prefix + key) ?? fallback;
+      const value =
+        valuesByKey.get(key) ??
+        valuesByKey.get(prefix + key) ??
+        valuesByKey.get(directory + key.replace(/^\//, '')) ??
+        fallback;
       if (value === undefined) throw templateError(`there is no key ${quote(key)} in the prefix ${quote(prefix)}`);
       return value;
     },

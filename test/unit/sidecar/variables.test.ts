@@ -31,3 +31,12 @@ it.each([
 ])('rejects keys with the error: %s', (message, values) => {
   expect(() => plan(values)).toThrow(message);
 });
+
+it('ignores the keys of a neighbour when the prefix lacks its slash', () => {
+  const kvs = ['shop/port', 'shop-admin/password'].map((key) => ({ key: Buffer.from(key), value: Buffer.from('x') }));
+  expect(planVariables(kvs, Buffer.from('shop'), {})).toEqual({
+    variables: { PORT: 'x' },
+    ignored: [expect.stringContaining('not below "shop/"')],
+  });
+  expect(planVariables(kvs.slice(1), Buffer.from('shop-'), {}).variables).toEqual({ ADMIN_PASSWORD: 'x' });
+});

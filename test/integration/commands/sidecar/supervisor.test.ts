@@ -79,6 +79,11 @@ describe.each(['lock a --on-lost stop --stdin', 'register a h:1 --drain 0s', 'ex
     expect(work.read('orphan')).toBe('ended\n');
   });
 
+  it('passes on SIGQUIT from another process while on a terminal', async () => {
+    const script = `trap 'exit 9' QUIT; sleep 200 & kill -QUIT $PPID; wait`;
+    expect(await new Terminal(words(script), { env: work.env, cwd: work.dir }).exit).toBe(9);
+  });
+
   it.skipIf(!canBeInit)('lets the command shut down gracefully as PID 1', async () => {
     const job = work.start('unshare', ...asInit, ...words(`trap 'exit 9' TERM; echo ready; read x`));
     await job.prints('ready');

@@ -9,8 +9,8 @@ const kv = {
   version: 2,
   lease: 0n,
 };
-const render = (text: string): string =>
-  compileFileTemplate(text, { prefix: 'p/', decode: undefined, env: { A: 'x' } })({
+const render = (text: string, prefix = 'p/'): string =>
+  compileFileTemplate(text, { prefix, decode: undefined, env: { A: 'x' } })({
     header: undefined,
     kvs: [kv],
     more: false,
@@ -24,6 +24,7 @@ it.each([
   ['{{replace (getv "k") "," "$&" 1}} {{replace "a.b.c" "." "" -1}}', 'a$&b,c abc'],
   ['{{getenv "A"}}{{getenv "B"}}{{getenv "toString" "y"}}', 'xy'],
   ['{{and (exists . "none") .none}} {{or .count .none}}', 'false 1'],
+  ['{{gt .count 0}} {{eq (getv "k") "a"}} {{ne .count nil}} {{printf "%d%%" 5}}', 'true false true 5%'],
 ])('renders %s', (text, expected) => expect(render(text)).toBe(expected));
 
 it.each([
@@ -31,5 +32,14 @@ it.each([
   '{{getv "none"}}',
   '{{index . "none"}}',
   '{{print (index . "none")}}',
+  '{{printf "%s:%s" "host"}}',
   '{{split 1 ","}}',
 ])('fails for the missing value in %s', (text) => expect(() => render(text)).toThrow(/there is no|missing/));
+
+it.each(['p', 'p/'])('getv finds a key below the prefix %s, with or without a leading slash', (prefix) => {
+  expect(render('{{getv "k" "default"}} {{getv "/k" "default"}}', prefix)).toBe('a,b,c a,b,c');
+});
+
+it.each(['{{gt (getv "k") 10}}', '{{getv "k" | eq true}}'])('fails for the mixed types in %s', (text) => {
+  expect(() => render(text)).toThrow('cannot compare');
+});

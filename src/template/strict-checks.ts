@@ -1,0 +1,25 @@
+/** The mistakes for which a strict template fails, where another prints `<no value>` or takes the wrong branch. */
+import { templateError, type TemplateValue } from './template-functions.ts';
+
+/** Functions that would turn a missing value into text. */
+const printingFunctions = new Set(['print', 'println', 'printf', 'base64decode']);
+const comparingFunctions = new Set(['eq', 'ne', 'lt', 'le', 'gt', 'ge']);
+
+/** @throws OperationError */
+export function checkArguments(name: string, args: readonly TemplateValue[]): void {
+  const present = args.filter((value) => value !== undefined && value !== null);
+  const placeholders = name === 'printf' ? String(args[0]).replaceAll('%%', '').split('%').length - 1 : 0;
+  if (printingFunctions.has(name) && (present.length < args.length || args.slice(1).length < placeholders))
+    throw templateError('a value to print is missing or null');
+  if (!comparingFunctions.has(name)) return;
+  const types = new Set(present.map((value) => (typeof value === 'bigint' ? 'number' : typeof value)));
+  if (types.size > 1)
+    throw templateError(
+      `${name} cannot compare ${[...types].join(' with ')}; without --decode, all values are strings`,
+    );
+}
+
+export function missingFieldError(parent: TemplateValue, name: string): Error {
+  const hint = typeof parent === 'string' ? ' in a string; pass --decode to read the fields of values' : '';
+  return templateError(`there is no field .${name}${hint}`);
+}
