@@ -14,17 +14,19 @@ export function rankClients(
   reports: readonly { readonly member: string; readonly usage: UsageResponse | undefined }[],
   scoreMin = 0,
 ): ClientLoad[] {
-  const all = reports.flatMap(({ member, usage: { clients, periodMs } = { clients: [], periodMs: 0 } }) =>
-    clients.map((client) => {
-      const { calls, bytes, keysScanned, ...rest } = client;
-      const rate = (count: number): number => Math.round((count * 10_000) / periodMs) / 10;
-      const rates = {
-        callsPerSecond: rate(calls),
-        bytesPerSecond: rate(bytes),
-        keysScannedPerSecond: rate(keysScanned),
-      };
-      return { score: clientLoadScore(client, periodMs), load: { member, ...rest, ...rates } };
-    }),
+  const all = reports.flatMap(
+    ({ member, usage }) =>
+      usage?.clients.map((client) => {
+        const { periodMs } = usage;
+        const { calls, bytes, keysScanned, ...rest } = client;
+        const rate = (count: number): number => Math.round((count * 10_000) / periodMs) / 10;
+        const rates = {
+          callsPerSecond: rate(calls),
+          bytesPerSecond: rate(bytes),
+          keysScannedPerSecond: rate(keysScanned),
+        };
+        return { score: clientLoadScore(client, periodMs), load: { member, ...rest, ...rates } };
+      }) ?? [],
   );
   const busy = all.filter(({ score }) => score >= scoreMin).sort((a, b) => b.score - a.score);
   return busy.slice(0, listedMax).map(({ load }) => load);
