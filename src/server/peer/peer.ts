@@ -7,6 +7,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
+import { entriesPayloadBytes } from '../../raft/message.ts';
 import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
 import type { HttpResponse } from '../../wire/http.ts';
 import type { PeerReachability } from '../consensus/peer-transport.ts';
@@ -21,6 +22,8 @@ import { type PeerStreamKind, peerStreamLogNames, PeerStreamWriter } from './str
 
 /** A chunk of this size, a little less than a packet, holds more than heartbeats. */
 const longChunkBytes = 1024;
+/** Larger forwarded proposals are sent by POST. On a slow link, they would hold up the stream's heartbeats and votes. */
+const streamedProposalBytesMax = 256 * 1024;
 
 export interface PeerOptions {
   readonly id: MemberId;
@@ -180,10 +183,11 @@ export class Peer implements RaftMessageTarget {
    */
   send(m: Message): void {
     const { msgapp, message } = this.#writers;
+    const isBulky = m.type === MessageType.MsgProp && entriesPayloadBytes(m.entries) > streamedProposalBytesMax;
     const sent =
       m.type === MessageType.MsgApp && msgapp.attached
         ? msgapp.send(m)
-        : message.attached
+        : message.attached && !isBulky
           ? message.send(m)
           : this.#pipeline.send(m);
     if (sent) return;

@@ -22,6 +22,8 @@ const removedRedialMs = 1000;
  * soon, or the network drops all inbound traffic and no stream works.
  */
 const silentMaxMs = 60_000;
+/** How often a stream is checked within its read timeout. An outage lasts up to one such interval longer. */
+const checksPerTimeout = 20;
 /** Maximum number of bytes read from the body of an error response. */
 const refusalBytesMax = 1024;
 
@@ -132,7 +134,7 @@ export class PeerStreamReader {
      * ones (its TestIssue20271 relies on that). In tsetcd, the stream's stale messages would always be read first.
      */
     const stoodStill = (): boolean => clock.mono() - checkedMs > this.#options.readTimeoutMs;
-    this.#watch = clock.every(this.#options.readTimeoutMs / 4, () => {
+    this.#watch = clock.every(this.#options.readTimeoutMs / checksPerTimeout, () => {
       const still = stoodStill();
       checkedMs = clock.mono();
       if (!hasSocket || checkedMs - heardMs <= this.#options.readTimeoutMs) return;

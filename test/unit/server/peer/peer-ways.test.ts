@@ -179,3 +179,15 @@ it('a remote has posts alone, and ends with them', () => {
   remote.stop();
   expect([posts[0]?.cancelled, closed]).toEqual([true, 1]);
 });
+
+it('sends a large forwarded proposal by POST, so that it does not delay heartbeats', () => {
+  const peer = new Peer(options);
+  const stream = new Stream('message');
+  peer.attach('message', stream as unknown as HttpResponse);
+  for (const bytes of [100, 500_000]) {
+    const entries = [{ Type: 0, Term: 0, Index: 0, Data: new Uint8Array(bytes) }];
+    peer.send({ ...newRaftMessage(MessageType.MsgProp, 2n), from: 1n, index: bytes, entries });
+  }
+  peer.flush();
+  expect({ streamed: stream.got, posted: posts.length }).toEqual({ streamed: [100], posted: 1 });
+});

@@ -243,9 +243,9 @@ describe('a stream that fell silent', () => {
 
   it('is given up after a minute', () => {
     const first = dials[0] as Dial;
-    runTo(61_249);
+    runTo(60_249);
     expect(first.destroyed).toBe(false);
-    runTo(61_250);
+    runTo(60_250);
     expect(first.destroyed).toBe(true);
   });
 
