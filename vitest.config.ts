@@ -1,4 +1,4 @@
-// How test files are run. `scripts/test.mjs` defines the tiers and their number of workers; a `maxWorkers` here would override it.
+// How test files are run. `scripts/test/tiers.mjs` defines the tiers and their number of workers; a `maxWorkers` here would override it.
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';

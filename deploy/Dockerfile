@@ -23,7 +23,7 @@ RUN case "$TARGETARCH" in \
       arm64) arch=arm64 ;; \
       *) echo "no image for the architecture '$TARGETARCH': use amd64 or arm64" >&2; exit 1 ;; \
     esac \
- && node scripts/package.mjs --only-file --arch "$arch" \
+ && node scripts/package/package.mjs --only-file --arch "$arch" \
  && install -D -m 0755 "packages/tsetcd-linux-$arch" /out/program/bin/tsetcd \
  && for name in etcd etcdctl etcdutl; do ln -s tsetcd "/out/program/bin/$name"; done \
  && install -D -m 0644 -t /out/program/share/doc/tsetcd LICENSE dist/LICENSES.txt \

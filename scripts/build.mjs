@@ -17,7 +17,7 @@ import {
 } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { pagePlugin, pageText } from './build-page.mjs';
+import { pagePlugin, pageText } from './build/page.mjs';
 import { withPlainMembers } from './plain-members.mjs';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '..');

@@ -91,7 +91,7 @@ function debianEtcd() {
 
 async function etcdTests() {
   if (!has('go', ['version'])) return undefined;
-  const { prepare } = await import('./etcd-tests.mjs');
+  const { prepare } = await import('./test/etcd-tests.mjs');
   // The other suites are slow, so they are only run manually.
   prepare(['e2e']);
   return undefined;

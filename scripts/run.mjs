@@ -42,10 +42,10 @@ if (process.env.npm_lifecycle_event !== undefined) {
 
 const [face, ...rest] = process.argv.slice(2);
 if (face === 'test') {
-  const { runTests } = await import('./test.mjs');
+  const { runTests } = await import('./test/tiers.mjs');
   await runTests(rest);
 } else if (face === 'check') {
-  const { runCheck } = await import('./check.mjs');
+  const { runCheck } = await import('./test/check.mjs');
   await runCheck();
 } else {
   // npm runs scripts in the package's directory, but the data directory belongs in the user's working directory.

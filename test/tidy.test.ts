@@ -354,13 +354,13 @@ describe('tidy', () => {
       'client/index.ts',
       'server/embed.ts',
       'testing/index.ts',
-      // Bundled by scripts/build-page.mjs.
+      // Bundled by scripts/build/page.mjs.
       'console/page/first.ts',
       'console/page/main.tsx',
       'console/page/plotter.ts',
       'console/page/editor.ts',
       'console/page/yaml-worker.ts',
-      // Read by scripts/man-pages.mjs.
+      // Read by scripts/generate/man-pages.mjs.
       'commands/man.ts',
       ...files.filter((f) => f.startsWith('host/workers/') || f.startsWith('workers/')),
     ]);

@@ -1,7 +1,7 @@
 // Extra build steps for the Windows executable.
 import { writeFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasWine, runUnderWine, windowsPath, withoutVirtualAlloc2 } from '../wine.mjs';
+import { hasWine, runUnderWine, windowsPath, withoutVirtualAlloc2 } from '../lib/wine.mjs';
 
 /**
  * Removes the Authenticode signature of a 64-bit PE file. It would be invalid for the modified file, and an invalid

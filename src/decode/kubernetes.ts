@@ -1,7 +1,7 @@
 /**
  * Decodes objects as Kubernetes stores them: the four bytes `k8s\0`, an envelope with `apiVersion`
  * and `kind`, and in it the object as protobuf. The field names are in `kubernetes-schema.json`,
- * made by `scripts/kubernetes-schema.mjs`.
+ * made by `scripts/generate/kubernetes-schema.mjs`.
  */
 import { ProtoDecodeError, ProtoReader } from '../api/proto-io.ts';
 import { asBuffer, utf8Text } from '../base/bytes.ts';

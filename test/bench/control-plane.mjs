@@ -119,7 +119,7 @@ class ControlPlane {
 
 async function schedulePods(members, pods) {
   if (!existsSync(programs))
-    throw new Error('no Kubernetes: run node scripts/test-containers.mjs --no-build --no-tests');
+    throw new Error('no Kubernetes: run node scripts/test/containers.mjs --no-build --no-tests');
   const [port] = await freePorts(1);
   const plane = new ControlPlane(members, port);
   try {

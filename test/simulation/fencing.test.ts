@@ -5,7 +5,7 @@ import { run, top } from '../support/member.ts';
 
 // In the bundle, since a start loads some modules only when it needs them, which takes real time here.
 it('each accident passes, and each row of the decision table is needed', async () => {
-  const args = [join(top, 'scripts/sim.mjs'), '--fencing', '--rows'];
+  const args = [join(top, 'scripts/test/sim.mjs'), '--fencing', '--rows'];
   const { code, stdout } = await run(process.execPath, args, { timeoutMs: 500_000 });
   expect(code, stdout).toBe(0);
 }, 600_000);

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { fileURLToPath } from 'node:url';
 
 const cache = fileURLToPath(new URL('../../node_modules/.cache/tsetcd-stripped/', import.meta.url));
-/** The build makes the console's page (`scripts/build-page.mjs`). Tests of what serves it use this one. */
+/** The build makes the console's page (`scripts/build/page.mjs`). Tests of what serves it use this one. */
 export const pageModule = `export default '<title>console</title>'`;
 
 export function resolve(specifier, context, next) {

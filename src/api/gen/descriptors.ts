@@ -1,4 +1,4 @@
-// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
+// Generated from proto/ by scripts/generate/api.mjs. Do not edit: change the .proto and run `npm run generate`.
 /** FileDescriptorProto of each .proto that reflection shows, by the file's name, in base64. */
 export const fileDescriptors: Readonly<Record<string, string>> = {
   'authpb/auth.proto':

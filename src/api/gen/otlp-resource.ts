@@ -1,4 +1,4 @@
-// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
+// Generated from proto/ by scripts/generate/api.mjs. Do not edit: change the .proto and run `npm run generate`.
 import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';
 import { KeyValue } from './otlp-common.ts';
 

@@ -1,4 +1,4 @@
-// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.
+// Generated from proto/ by scripts/generate/api.mjs. Do not edit: change the .proto and run `npm run generate`.
 /** A field for JSON and text output: [number, wire name, TypeScript name, kind, type name or '', 1 when repeated, oneof name or '']. */
 export type FieldRow = readonly [number, string, string, FieldKind, string, 0 | 1, string];
 export type FieldKind =

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { loadRoot } from '../../../scripts/generate-api.mjs';
+import { loadRoot } from '../../../scripts/generate/api.mjs';
 import { enumValues, messageFields, type FieldRow } from '../../../src/api/gen/schema.ts';
 import { ProtoDecodeError, type ProtoCodec } from '../../../src/api/proto-io.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
@@ -110,7 +110,7 @@ function plain(name: string, message: AnyMessage, wireNames: boolean): AnyMessag
 
 describe('generated codecs', () => {
   it('are what the generator makes of proto/', () => {
-    execFileSync(process.execPath, [join(import.meta.dirname, '../../../scripts/generate-api.mjs'), '--check']);
+    execFileSync(process.execPath, [join(import.meta.dirname, '../../../scripts/generate/api.mjs'), '--check']);
   });
 
   it('cover every message of the schema', () => {

@@ -3,10 +3,10 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { manPages } from '../../../scripts/man-pages.mjs';
+import { manPages } from '../../../scripts/generate/man-pages.mjs';
 import { top } from '../../support/member.ts';
 
-it('man/ is up to date (node scripts/man-pages.mjs)', async () => {
+it('man/ is up to date (node scripts/generate/man-pages.mjs)', async () => {
   const dir = join(top, 'man');
   const there = new Map(readdirSync(dir).map((f) => [f, readFileSync(join(dir, f), 'utf8')]));
   const wanted = await manPages();

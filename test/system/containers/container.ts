@@ -1,4 +1,4 @@
-/** Runs the images that `scripts/test-containers.mjs` has built, with the rules of `docker run`. */
+/** Runs the images that `scripts/test/containers.mjs` has built, with the rules of `docker run`. */
 import { execFileSync } from 'node:child_process';
 import { chownSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// The two images, as `scripts/test-containers.mjs` builds them from the Dockerfile.
+// The two images, as `scripts/test/containers.mjs` builds them from the Dockerfile.
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

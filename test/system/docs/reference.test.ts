@@ -7,7 +7,7 @@ import { top } from '../../support/member.ts';
 it('nothing that the package exports lacks a sentence', () => {
   let said = '';
   try {
-    execFileSync(process.execPath, [join(top, 'scripts/api-reference.mjs'), '--check'], { encoding: 'utf8' });
+    execFileSync(process.execPath, [join(top, 'scripts/generate/api-reference.mjs'), '--check'], { encoding: 'utf8' });
   } catch (error) {
     said = (error as { stderr: string }).stderr;
   }

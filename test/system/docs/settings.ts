@@ -9,7 +9,7 @@ export interface Setting {
 }
 
 const packages = 'test/system/package/package.test.ts';
-const installs = 'scripts/check-install.mjs';
+const installs = 'scripts/test/install.mjs';
 const backups = 'test/integration/commands/backup/commands.test.ts';
 const images = 'test/system/containers/images.test.ts';
 const chart = 'test/system/kubernetes/chart.test.ts';
@@ -67,7 +67,7 @@ export const settings: Readonly<Record<string, Setting>> = {
   'docs/guides/locks.md': { here: { '/opt/shop/scheduler': 'true' } },
   'docs/guides/docker.md': {
     elsewhere: {
-      'docker build': ['scripts/test-containers.mjs', '--tag=localhost/tsetcd'],
+      'docker build': ['scripts/test/containers.mjs', '--tag=localhost/tsetcd'],
       'docker run': [images, 'startHealthy('],
       'docker exec': [images, 'execIn('],
       'docker compose': ['test/system/containers/compose.test.ts', 'three-members.yaml'],
@@ -75,7 +75,7 @@ export const settings: Readonly<Record<string, Setting>> = {
   },
   'docs/guides/kubernetes.md': {
     elsewhere: {
-      'docker build': ['scripts/test-containers.mjs', '--target=etcd'],
+      'docker build': ['scripts/test/containers.mjs', '--target=etcd'],
       helm: [chart, 'plane.deployChart('],
       'kubectl delete pods': ['test/system/kubernetes/scenarios/main.ts', 'release.deletePods('],
       'kubectl exec': ['test/system/kubernetes/scenarios/main.ts', "'cluster', 'rescue'"],
@@ -115,7 +115,7 @@ export const settings: Readonly<Record<string, Setting>> = {
   },
   'docs/guides/installing.md': {
     elsewhere: {
-      'npm run package': ['scripts/check-package.mjs', 'package.mjs'],
+      'npm run package': ['scripts/test/executable.mjs', 'package.mjs'],
       'npm pack': [packages, "'pack'"],
       'npm install': [installs, "'install'"],
       npx: [installs, "'npx'"],

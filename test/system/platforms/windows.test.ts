@@ -1,7 +1,7 @@
 // Node for Windows under Wine. Wine lets some things pass that Windows refuses: `test/support/windows-disk.ts` covers those.
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { hasWine, runUnderWine, windowsPath } from '../../../scripts/wine.mjs';
+import { hasWine, runUnderWine, windowsPath } from '../../../scripts/lib/wine.mjs';
 
 const isRequired = process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && process.arch === 'x64';
 

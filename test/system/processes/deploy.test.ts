@@ -115,7 +115,7 @@ it.each([
   expect(deploy('Dockerfile')).toMatch(/^ARG TARGETARCH$/m);
   const [, script = ''] = /^RUN (case [^]*?[^\\])$/m.exec(deploy('Dockerfile')) ?? [];
   const cwd = join(place.dir, architecture);
-  // What scripts/package.mjs leaves.
+  // What scripts/package/package.mjs leaves.
   for (const dir of ['packages', 'dist']) mkdirSync(join(cwd, dir), { recursive: true });
   for (const file of ['packages/tsetcd-linux-x64', 'packages/tsetcd-linux-arm64', 'LICENSE', 'dist/LICENSES.txt'])
     writeFileSync(join(cwd, file), file);

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
-import { loadRoot } from '../../../scripts/generate-api.mjs';
+import { loadRoot } from '../../../scripts/generate/api.mjs';
 
 const recorded = protobuf.Root.fromJSON(
   JSON.parse(readFileSync(join(import.meta.dirname, '../../data/wire/etcd-3.7.1.json'), 'utf8')),

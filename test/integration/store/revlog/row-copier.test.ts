@@ -19,7 +19,7 @@ function enter(at: number, main: number, tombstone: boolean, kv: Uint8Array): nu
 }
 
 it('the module is made from its text', () => {
-  execFileSync(process.execPath, [join(top, 'scripts/generate-wasm.mjs'), '--check']);
+  execFileSync(process.execPath, [join(top, 'scripts/generate/wasm.mjs'), '--check']);
 });
 
 it('copies rows of every length from every offset', () => {

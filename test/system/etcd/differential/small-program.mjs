@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
-import { withoutPage } from '../../../../scripts/without-page.mjs';
+import { withoutPage } from '../../../../scripts/build/without-page.mjs';
 
 const top = join(import.meta.dirname, '../../../..');
 

@@ -1,11 +1,11 @@
-// `node scripts/wine.mjs ARGUMENT…`: runs Node for Windows under Wine with these arguments, in an empty directory on drive C:. Needs Linux on x64
+// `node scripts/lib/wine.mjs ARGUMENT…`: runs Node for Windows under Wine with these arguments, in an empty directory on drive C:. Needs Linux on x64
 // and Debian's packages wine and wine64. Wine's prefix (0.7 GB) and Node stay in the user's cache directory, in tsetcd-windows.
 import { spawnSync } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { unpackNode } from './package/node-binaries.mjs';
+import { unpackNode } from '../package/node-binaries.mjs';
 
 /** Wine 8 cannot start newer Node versions unless they are patched; see `withoutVirtualAlloc2`. */
 const node = {

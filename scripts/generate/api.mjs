@@ -1,5 +1,5 @@
 // Generates src/api/gen from proto/: one file of codecs per package, the method table, and the field tables for JSON.
-// `node scripts/generate-api.mjs --check` writes nothing and fails when the files on disk differ.
+// `node scripts/generate/api.mjs --check` writes nothing and fails when the files on disk differ.
 import { readFileSync, readdirSync, writeFileSync, mkdirSync, existsSync } from 'node:fs';
 import { join, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,7 +7,7 @@ import protobuf from 'protobufjs';
 import descriptor from 'protobufjs/ext/descriptor.js';
 import { formatTypeScript } from './format.mjs';
 
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
+const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const outDir = join(top, 'src/api/gen');
 
 /** Every .proto of the project in one protobufjs root. */
@@ -317,7 +317,7 @@ function emitPackage(root, pkg) {
     }
   });
   let head =
-    '// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.\n';
+    '// Generated from proto/ by scripts/generate/api.mjs. Do not edit: change the .proto and run `npm run generate`.\n';
   head += `import { createProtoCodec, type ProtoCodec } from '../proto-io.ts';\n`;
   for (const p of [...packages, ...sideFiles.keys()]) {
     const values = valueImports.get(p) ?? new Set();
@@ -367,7 +367,7 @@ function emitService(service, use) {
 
 function emitMethods(root) {
   let out =
-    '// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run `npm run generate`.\n';
+    '// Generated from proto/ by scripts/generate/api.mjs. Do not edit: change the .proto and run `npm run generate`.\n';
   out += "import type { ProtoCodec } from '../proto-io.ts';\n";
   const used = new Map();
   let body = `/** One RPC: its gRPC path, codecs, which sides stream, and its JSON gateway path ('' where it has none). */
@@ -402,7 +402,7 @@ export interface MethodDef<Req = unknown, Res = unknown> {
 }
 
 function emitSchema(root) {
-  let out = `// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run \`npm run generate\`.
+  let out = `// Generated from proto/ by scripts/generate/api.mjs. Do not edit: change the .proto and run \`npm run generate\`.
 /** A field for JSON and text output: [number, wire name, TypeScript name, kind, type name or '', 1 when repeated, oneof name or '']. */
 export type FieldRow = readonly [number, string, string, FieldKind, string, 0 | 1, string];
 export type FieldKind = 'enum' | 'message' | 'bigInt64' | 'bigUint64' | 'int64' | 'uint64' | 'uint32' | 'int32' | 'bool' | 'string' | 'bytes';
@@ -517,7 +517,7 @@ function emitDescriptors() {
     });
     return `'${f.name}': '${Buffer.from(descriptor.FileDescriptorProto.encode(message).finish()).toString('base64')}'`;
   });
-  return `// Generated from proto/ by scripts/generate-api.mjs. Do not edit: change the .proto and run \`npm run generate\`.
+  return `// Generated from proto/ by scripts/generate/api.mjs. Do not edit: change the .proto and run \`npm run generate\`.
 /** FileDescriptorProto of each .proto that reflection shows, by the file's name, in base64. */
 export const fileDescriptors: Readonly<Record<string, string>> = {\n${rows.join(',\n')}\n};\n`;
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import ts from 'typescript';
 import { anchor, cell, code, commentOf, isHidden, isInternal, markdown, partComment, typeText } from './text.mjs';
 
-const contentsFile = 'scripts/api-reference/contents.mjs';
+const contentsFile = 'scripts/generate/api-reference/contents.mjs';
 const fullType = ts.TypeFormatFlags.NoTruncation | ts.TypeFormatFlags.UseSingleQuotesForStringLiteralType;
 const keepAliases = ts.TypeFormatFlags.UseAliasDefinedOutsideCurrentScope;
 

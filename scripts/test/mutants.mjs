@@ -16,11 +16,11 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { flagsOf, misuse } from './flags.mjs';
+import { flagsOf, misuse } from '../lib/flags.mjs';
 import { Compiler, mistakesIn } from './mutants/mistakes.mjs';
 import { findModuleByName, findModuleByFile, modules } from './mutants/modules.mjs';
 
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
+const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 /** A wave of tests that takes longer than this, and than three times what it takes without a mistake, hangs: the mistake was noticed. */
 const waveMsMax = { near: 45_000, wide: 60_000, built: 240_000 };
 
@@ -101,7 +101,7 @@ function testsFor(file, wave) {
 }
 
 /** Mistakes that change nothing that anybody could see: known by file, line and change, wherever the line has moved. */
-const equivalent = JSON.parse(readFileSync(join(top, 'scripts/mutants/equivalent.json'), 'utf8'));
+const equivalent = JSON.parse(readFileSync(join(top, 'scripts/test/mutants/equivalent.json'), 'utf8'));
 
 /** Draws `count` mistakes of a module that compile, no two on one line. */
 function draw(module, count, random, compiler) {

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { format } from 'oxfmt';
 
-const options = JSON.parse(readFileSync(new URL('../.oxfmtrc.json', import.meta.url), 'utf8'));
+const options = JSON.parse(readFileSync(new URL('../../.oxfmtrc.json', import.meta.url), 'utf8'));
 
 export async function formatTypeScript(source) {
   const { code, errors } = await format('generated.ts', source, options);

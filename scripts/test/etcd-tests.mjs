@@ -1,6 +1,6 @@
 // Runs etcd's own end-to-end tests (go.etcd.io/etcd/tests/v3) with tsetcd in place of etcd, etcdctl and etcdutl.
 //
-//     node scripts/etcd-tests.mjs [--suite e2e|common] [--run RE] [--last-release PATH] [--bin DIR] [--timeout SECONDS] [--list]
+//     node scripts/test/etcd-tests.mjs [--suite e2e|common] [--run RE] [--last-release PATH] [--bin DIR] [--timeout SECONDS] [--list]
 //
 // Fetches the module with the go command and compiles both suites into .cache/reference. Each test runs in its own
 // process, one at a time, since they all use the ports from 20000 up.
@@ -22,7 +22,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { flagsOf } from './flags.mjs';
+import { flagsOf } from '../lib/flags.mjs';
 
 /** The newest version of etcd's tests that module proxies serve. */
 const version = 'v3.7.4';
@@ -30,7 +30,7 @@ const version = 'v3.7.4';
 const expectedVersion = '3.7.5';
 /** The newest version of etcd's root module that module proxies serve. Only its sample configuration file is used. */
 const exampleVersion = 'v3.7.1';
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
+const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const cache = join(top, '.cache/reference');
 const module = join(cache, `etcd-tests-${version}`);
 export const suites = ['e2e', 'common'];

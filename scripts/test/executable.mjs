@@ -6,9 +6,9 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freePorts } from '../test/support/free-ports.mjs';
+import { freePorts } from '../../test/support/free-ports.mjs';
 
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
+const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const scratch = mkdtempSync(join(tmpdir(), 'tsetcd-single-'));
 // Use an empty environment: no Node on the PATH, and no settings.
 const options = { cwd: scratch, env: {}, encoding: 'utf8' };
@@ -20,7 +20,7 @@ function build(name) {
   const out = join(scratch, name);
   execFileSync(
     process.execPath,
-    [join(top, 'scripts/package.mjs'), '--arch', process.arch, '--only-file', '--out', out],
+    [join(top, 'scripts/package/package.mjs'), '--arch', process.arch, '--only-file', '--out', out],
     {
       stdio: 'ignore',
     },

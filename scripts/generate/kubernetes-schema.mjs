@@ -10,7 +10,7 @@ import protobuf from 'protobufjs';
 
 const version = 'v0.37.2';
 const modules = ['api', 'apimachinery', 'apiextensions-apiserver', 'kube-aggregator'];
-const out = join(dirname(fileURLToPath(import.meta.url)), '../src/decode/kubernetes-schema.json');
+const out = join(dirname(fileURLToPath(import.meta.url)), '../../src/decode/kubernetes-schema.json');
 
 const work = mkdtempSync(join(tmpdir(), 'tsetcd-schema-'));
 writeFileSync(join(work, 'go.mod'), 'module schema\n');

@@ -4,7 +4,7 @@ import { build } from 'esbuild';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const folder = join(dirname(fileURLToPath(import.meta.url)), '../src/console/page');
+const folder = join(dirname(fileURLToPath(import.meta.url)), '../../src/console/page');
 
 let page;
 

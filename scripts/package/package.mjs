@@ -20,16 +20,16 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { buildAll, isBuilt } from './build.mjs';
-import { flagsOf, misuse } from './flags.mjs';
-import { tarGz } from './package/archives.mjs';
-import { debianPackage } from './package/debian.mjs';
-import { strip, withoutLibatomic } from './package/elf.mjs';
-import { nodeFor, unpackNode } from './package/node-binaries.mjs';
-import { integrity, windowsNode } from './package/node-version.mjs';
-import { checkUnderWine, withoutSignature } from './package/windows.mjs';
+import { buildAll, isBuilt } from '../build.mjs';
+import { flagsOf, misuse } from '../lib/flags.mjs';
+import { tarGz } from './archives.mjs';
+import { debianPackage } from './debian.mjs';
+import { strip, withoutLibatomic } from './elf.mjs';
+import { nodeFor, unpackNode } from './node-binaries.mjs';
+import { integrity, windowsNode } from './node-version.mjs';
+import { checkUnderWine, withoutSignature } from './windows.mjs';
 
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
+const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const flags = flagsOf(fileURLToPath(import.meta.url), {
   arch: { type: 'string', multiple: true },
   'only-file': { type: 'boolean' },

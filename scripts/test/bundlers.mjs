@@ -1,15 +1,15 @@
 // Tests the packed library with bundlers, runtimes and test runners from the npm registry, and prints the table for
 // docs/guides/installing.md. Takes several minutes, mostly in npm.
 //
-//     node scripts/check-bundlers.mjs                 all tools
-//     node scripts/check-bundlers.mjs webpack vite    only the named ones
+//     node scripts/test/bundlers.mjs                 all tools
+//     node scripts/test/bundlers.mjs webpack vite    only the named ones
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
+const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const scratch = mkdtempSync(join(tmpdir(), 'tsetcd-bundlers-'));
 
 /** The test program. It uses a network client, a watch, and a member with a data directory and worker threads. */

@@ -14,7 +14,7 @@ const matrix = process.argv.includes('--matrix');
 /** The Node versions to test, as in `--matrix 22 26`. */
 const versions = process.argv.filter((word) => /^\d/.test(word));
 if (versions.length === 0) versions.push('20.19.0', '22', '24', '26');
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
+const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const scratch = mkdtempSync(join(tmpdir(), 'tsetcd-install-'));
 // Drop the variables that npm sets for its scripts, since they would point child processes at this project.
 const env = Object.fromEntries(

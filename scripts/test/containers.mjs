@@ -1,4 +1,4 @@
-// `node scripts/test-containers.mjs [--long] [--only PART] [--no-build | --no-tests]`: builds both images from the Dockerfile with
+// `node scripts/test/containers.mjs [--long] [--only PART] [--no-build | --no-tests]`: builds both images from the Dockerfile with
 // buildah, then runs the tests of test/system/containers and test/system/kubernetes on them. Needs root on Debian, with
 // buildah, iproute2, curl and micromamba; keeps tools and images in .cache/containers. On a machine that lacks these, or
 // that forbids namespaces or mounts, it says so and reports one skipped test.
@@ -20,11 +20,11 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { buildahFlags, buildFlags, containersCache as cache } from '../test/system/containers/buildah.mjs';
-import { flagsOf } from './flags.mjs';
-import { runTests } from './test.mjs';
+import { buildahFlags, buildFlags, containersCache as cache } from '../../test/system/containers/buildah.mjs';
+import { flagsOf } from '../lib/flags.mjs';
+import { runTests } from './tiers.mjs';
 
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
+const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const flags = flagsOf(fileURLToPath(import.meta.url), {
   long: { type: 'boolean' },
   only: { type: 'string', multiple: true },

@@ -1,13 +1,13 @@
 // Assembles the WebAssembly text files under src/ into TypeScript modules: NAME.wat → NAME-wasm.ts in the same
 // directory.
-// `node scripts/generate-wasm.mjs --check` writes nothing and fails if the files on disk differ.
+// `node scripts/generate/wasm.mjs --check` writes nothing and fails if the files on disk differ.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { formatTypeScript } from './format.mjs';
 import wabtOf from 'wabt';
 
-const top = join(fileURLToPath(import.meta.url), '../..');
+const top = join(fileURLToPath(import.meta.url), '../../..');
 const src = join(top, 'src');
 const wabt = await wabtOf();
 
@@ -18,7 +18,7 @@ async function moduleOf(file) {
   text.destroy();
   const name = basename(file, '.wat').replace(/-(.)/g, (_, c) => c.toUpperCase());
   const code =
-    `/** Made by scripts/generate-wasm.mjs from ${basename(file)}: do not edit. */\n` +
+    `/** Made by scripts/generate/wasm.mjs from ${basename(file)}: do not edit. */\n` +
     `export const ${name}Wasm = '${Buffer.from(buffer).toString('base64')}';\n`;
   return formatTypeScript(code);
 }

@@ -3,10 +3,10 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
-import { headOf } from './flags.mjs';
-import { withoutPage } from './without-page.mjs';
+import { headOf } from '../lib/flags.mjs';
+import { withoutPage } from '../build/without-page.mjs';
 
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
+const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 if (process.argv.includes('--help')) {
   console.log(headOf(join(top, 'test/simulation/main.ts')));
   process.exit(0);

@@ -1,4 +1,4 @@
-// `node scripts/man-pages.mjs`: generates man/*.1 from the command tree, which is also the source of `--help`. Also
+// `node scripts/generate/man-pages.mjs`: generates man/*.1 from the command tree, which is also the source of `--help`. Also
 // lists the pages in package.json, since npm installs only listed pages.
 import { build } from 'esbuild';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
+const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 
 /** Page name → text. */
 export async function manPages() {

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { contents } from './api-reference/contents.mjs';
 import { Reference } from './api-reference/reference.mjs';
 
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
+const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const reference = new Reference(top, contents);
 const check = process.argv.includes('--check');
 const wrong = [];
