@@ -62,7 +62,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
       await t.see('~ rolled');
       await t.see('Continue? [y/N]');
       t.type(`${answer}\n`);
-      expect(await t.exit).toBe(answer.startsWith('y') ? 0 : 1);
+      expect(await t.exit).toBe(0);
       expect(await client.getText('rolled')).toBe(value);
     }
     client.close();

@@ -27,10 +27,10 @@ const troubles: Readonly<Record<string, readonly [series: string, value: number]
   DiskStalled: ['tsetcd_disk_stalled', 1],
   SlowDisk: ['etcd_disk_wal_fsync_duration_seconds_bucket', NaN],
   LeaderChanges: ['etcd_server_leader_changes_seen_total', 9],
-  MirrorNotReady: ['tsetcd_mirror_ready', 0],
   BackupJobDown: ['up', 0],
   BackupStalled: ['tsetcd_backup_ready', 0],
   BackupFailures: ['tsetcd_backup_failures_total', 50],
+  MirrorNotReady: ['tsetcd_mirror_ready', 0],
 };
 
 const table = new SeriesTable();
