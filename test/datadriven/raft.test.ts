@@ -54,18 +54,21 @@ const verbs: ReadonlyMap<string, Verb> = new Map<string, Verb>([
 
 const folder = fileURLToPath(new URL('testdata/', import.meta.url));
 
-test.each(readdirSync(folder).filter((name) => name.endsWith('.txt')))('%s', (name) => {
-  const stage = new Stage();
-  const { recorded, played } = playTranscript(folder + name, (command) => {
-    const verb = verbs.get(command.verb);
-    if (verb === undefined) throw new RangeError(`${name}: no verb ${command.verb}`);
-    try {
-      verb(stage, command);
-    } catch (error) {
-      if (!(error instanceof RaftStateError)) throw error;
-      stage.say(`refused: ${error.message}`);
-    }
-    return stage.takeLines().join('\n');
-  });
-  expect(played).toBe(recorded);
-});
+test.each(readdirSync(folder).filter((name) => name.endsWith('.txt')))(
+  'raft reproduces the recorded transcript %s',
+  (name) => {
+    const stage = new Stage();
+    const { recorded, played } = playTranscript(folder + name, (command) => {
+      const verb = verbs.get(command.verb);
+      if (verb === undefined) throw new RangeError(`${name}: no verb ${command.verb}`);
+      try {
+        verb(stage, command);
+      } catch (error) {
+        if (!(error instanceof RaftStateError)) throw error;
+        stage.say(`refused: ${error.message}`);
+      }
+      return stage.takeLines().join('\n');
+    });
+    expect(played).toBe(recorded);
+  },
+);

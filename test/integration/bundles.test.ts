@@ -17,7 +17,7 @@ describe('the bundles', () => {
   // Another Node than the one that built keeps what it compiles by itself.
   const built = existsSync(join(top, 'dist', `cli-${process.version}-${process.arch}.cache`));
   it.runIf(built).each(['cli.cjs', 'frequent.cjs', 'member.cjs'])(
-    'come with compiled code that V8 takes: %s',
+    'ship with a code cache that V8 accepts: %s',
     (name) => {
       const file = JSON.stringify(join(top, 'dist', name));
       const check = `const { cacheFile, compile } = require('./bin/load.cjs');
@@ -31,7 +31,7 @@ process.stdout.write(String(compile(${file}, require('node:fs').readFileSync(cac
     toolFor: (program: string, args: readonly string[]) => string;
   };
 
-  it('have the frequent commands in one of their own', () => {
+  it('include a separate bundle with exactly the frequently used commands', () => {
     expect(frequentRootCommand.commands?.map((c) => c.name)).toEqual(frequent);
     expect(clientRootCommand.commands).toEqual(expect.arrayContaining([...(frequentRootCommand.commands ?? [])]));
   });
@@ -46,11 +46,11 @@ process.stdout.write(String(compile(${file}, require('node:fs').readFileSync(cac
     ['cli.cjs', 'tsetcd', 'version'],
     ['cli.cjs', 'tsetcd', ''],
     ['cli.cjs', 'etcdutl', 'get'],
-  ])('are chosen by the first word: %s for %s %s', (bundle, program, line) => {
+  ])('are selected by the command name: %s for %s %s', (bundle, program, line) => {
     expect(toolFor(program, line.split(' ').filter(Boolean))).toBe(bundle);
   });
 
-  it('read letters beyond ASCII', () => {
+  it('accept non-ASCII arguments such as 1µs', () => {
     const args = ['server', '--check-config', '--warning-unary-request-duration=1µs'];
     expect(execFileSync(process.execPath, [join(top, 'bin/tsetcd'), ...args], { encoding: 'utf8' })).toContain(
       'warning-unary-request-duration',
@@ -59,8 +59,8 @@ process.stdout.write(String(compile(${file}, require('node:fs').readFileSync(cac
 });
 
 // Whoever requires the package, or has it in a bundle of their own: without the files beside it.
-describe('the library', () => {
-  it('shares no variable that is assigned by destructuring, which Next.js hands on before it has its value', () => {
+describe('the built library', () => {
+  it('has no destructuring assignments in shared chunks, which break under Next.js', () => {
     const chunks = join(top, 'dist/chunks');
     // Chunks of earlier builds stay for a day.
     const former = readFileSync(join(top, 'dist/.npmignore'), 'utf8').split('\n');
@@ -77,7 +77,7 @@ describe('the library', () => {
   };
   const run = (file: string): string => execFileSync(process.execPath, [file], { encoding: 'utf8', cwd: top });
 
-  it('has one copy of each class for both entries, when it is required', () => {
+  it('shares error classes between the CommonJS client and server entry points', () => {
     const file = program(
       'both.cjs',
       `const { EtcdError, LeaseExpiredError, Mutex, Session } = require(${JSON.stringify(join(top, 'dist/client.cjs'))});
@@ -98,20 +98,23 @@ startMember().then(async (member) => {
     ['esm', 'mjs', 'server.js'],
     ['cjs', 'cjs', 'server.js'],
     ['cjs', 'cjs', 'server.cjs'],
-  ] as const)('has the threads of a member in a bundle (%s.%s of %s)', async (format, extension, entry) => {
-    const source = program(
-      'member.mjs',
-      `import { startMember } from ${JSON.stringify(join(top, 'dist', entry))};
+  ] as const)(
+    "runs a member's worker threads when bundled into an application (%s.%s of %s)",
+    async (format, extension, entry) => {
+      const source = program(
+        'member.mjs',
+        `import { startMember } from ${JSON.stringify(join(top, 'dist', entry))};
 startMember({ dataDir: ${JSON.stringify(join(place.dir, `data-${format}-${entry}`))} }).then(async ({ client, close }) => {
   await client.call(rpc.Auth.userAdd, { name: 'root', password: 'x' });
   console.log('added');
   await close();
 });
 import { rpc } from ${JSON.stringify(join(top, 'dist/client.js'))};`,
-    );
-    const outfile = join(place.dir, `bundle.${extension}`);
-    await build({ entryPoints: [source], bundle: true, platform: 'node', format, outfile, logLevel: 'error' });
-    // Elsewhere: nothing of this project is beside it but what it is run in.
-    expect(run(outfile)).toBe('added\n');
-  });
+      );
+      const outfile = join(place.dir, `bundle.${extension}`);
+      await build({ entryPoints: [source], bundle: true, platform: 'node', format, outfile, logLevel: 'error' });
+      // Elsewhere: nothing of this project is beside it but what it is run in.
+      expect(run(outfile)).toBe('added\n');
+    },
+  );
 });

@@ -69,7 +69,7 @@ afterAll(() => {
 for (const { area, scenarios } of areas()) {
   const some = scenarios.filter(oneAtATime).map((s) => [s.name, s] as const);
   if (some.length > 0)
-    it.each(some)(`${area}: %s`, async (_name, scenario) => {
+    it.each(some)(`the CLI matches etcd's recorded output for ${area}: %s`, async (_name, scenario) => {
       for (const merged of [true, false]) {
         const run = new ScenarioRun(programs(merged), scenario, { settleMs: 0, certificates: () => ({}) });
         expect(await run.run(), merged ? 'as tsetcd' : 'as etcdctl').toEqual([]);

@@ -21,9 +21,9 @@ function asGiven(row: Readonly<Record<string, string>>): string {
 const alike = (a: string, b: string): boolean =>
   a === b || (parseDuration(a) !== undefined && parseDuration(a) === parseDuration(b));
 
-describe('flags of a member', () => {
+describe('server flags', () => {
   it.each(rows.filter((r) => r['program'] === 'etcd').map((r) => [(r['name'] ?? '').replace(/^--/, ''), r] as const))(
-    '%s',
+    "--%s matches etcd's definition",
     (name, row) => {
       const flag = serverFlagTable.find((f) => f.name === name);
       expect(flag).toBeDefined();
@@ -43,7 +43,7 @@ describe('flags of a member', () => {
   );
 
   it.each(rows.filter((r) => r['program'] === 'feature-gate').map((r) => [r['name'] ?? '', r] as const))(
-    'gate %s',
+    "feature gate %s has etcd's default and stage",
     (name, row) => {
       const gate = featureGates.find((g) => g.name === name);
       expect(gate).toMatchObject({ value: row['default'] === 'true', stage: row['status'] });
@@ -53,7 +53,7 @@ describe('flags of a member', () => {
 
 describe.each(['gateway start', 'grpc-proxy start'])('flags of %s', (command) => {
   const own = rows.filter((r) => r['program'] === `etcd ${command}`);
-  it(`has all ${own.length}`, async () => {
+  it(`--help lists all ${own.length} of etcd's flags`, async () => {
     expect(own.length).toBeGreaterThan(5);
     const { stdout, stderr } = await run(process.execPath, [program, ...command.split(' '), '--help']);
     expect(own.map((r) => r['name'] ?? '').filter((name) => !`${stdout}${stderr}`.includes(name))).toEqual([]);

@@ -76,7 +76,7 @@ describe('HTTP paths', () => {
   const rows = surfaceTable('http').map(
     (r) => [`${r['listener']} ${r['method']} ${r['path']} ${r['query_or_request_headers']} ${r['status']}`, r] as const,
   );
-  it.each(rows)('%s', async (_, row) => {
+  it.each(rows)('%s responds as in etcd', async (_, row) => {
     if (elsewhere.some(([is]) => is(row))) return;
     const listeners = (row['listener'] ?? '').split(',');
     const method = /^(\*|non-GET)$/.test(row['method'] ?? '')
@@ -121,14 +121,14 @@ describe('HTTP paths', () => {
     }
   });
 
-  it('changes the level of the log while it runs', async () => {
+  it('/debug/log/level reads and changes the log level at run time', async () => {
     expect((await ask(member.url, 'GET', '/debug/log/level')).body).toBe('{"level":"info"}\n');
     expect((await ask(member.url, 'PUT', '/debug/log/level', '{"level":"debug"}')).body).toBe('{"level":"debug"}\n');
     expect((await ask(member.url, 'PUT', '/debug/log/level', '{"level":"loud"}')).status).toBe(400);
     expect((await ask(member.url, 'PUT', '/debug/log/level', '{"level":"info"}')).status).toBe(200);
   });
 
-  it('takes profiles of V8', async () => {
+  it('/debug/pprof returns V8 CPU and heap profiles', async () => {
     const cpu = JSON.parse((await ask(member.url, 'GET', '/debug/pprof/profile?seconds=1')).body) as {
       nodes: unknown[];
     };

@@ -110,32 +110,35 @@ describe('metrics', () => {
     );
   }, 180_000);
 
-  it.each(rows.map((r) => [r['name'] ?? '', r] as const))('%s', (name, row) => {
-    const reason = reasonOf(name);
-    const scrape = scrapes[0];
-    const shown = scrape?.types.get(name);
-    if (reason !== undefined && shown === undefined) return;
-    const known = declared.get(name);
-    expect(shown ?? known?.kind, 'neither shown nor declared').toBe(row['type']);
-    const wanted = (row['labels'] ?? '').split(',').filter((l) => l !== '');
-    const buckets = (row['buckets_or_quantiles'] ?? '').split(' ').filter((b) => b !== '' && b !== '+Inf');
-    if (known !== undefined) {
-      expect([...known.labels].sort()).toEqual([...wanted].sort());
-      if (row['type'] === 'histogram') expect(known.bounds).toEqual(buckets.map(Number));
-    }
-    const samples =
-      scrape?.samples.filter((s) => s.name === name || s.name.replace(/_(bucket|sum|count)$/, '') === name) ?? [];
-    for (const s of samples)
-      expect(
-        Object.keys(s.labels)
-          .filter((l) => l !== 'le' && l !== 'quantile')
-          .sort(),
-        name,
-      ).toEqual([...wanted].sort());
-    const bounds = new Set(samples.filter((s) => s.name === `${name}_bucket`).map((s) => s.labels['le'] ?? ''));
-    if (bounds.size > 0) expect([...bounds].filter((b) => b !== '+Inf').map(Number)).toEqual(buckets.map(Number));
-    if (row['presence'] === 'fresh') expect(shown, 'there from the start').toBeDefined();
-  });
+  it.each(rows.map((r) => [r['name'] ?? '', r] as const))(
+    "%s has etcd's type, labels and buckets, or a reason to be absent",
+    (name, row) => {
+      const reason = reasonOf(name);
+      const scrape = scrapes[0];
+      const shown = scrape?.types.get(name);
+      if (reason !== undefined && shown === undefined) return;
+      const known = declared.get(name);
+      expect(shown ?? known?.kind, 'neither shown nor declared').toBe(row['type']);
+      const wanted = (row['labels'] ?? '').split(',').filter((l) => l !== '');
+      const buckets = (row['buckets_or_quantiles'] ?? '').split(' ').filter((b) => b !== '' && b !== '+Inf');
+      if (known !== undefined) {
+        expect([...known.labels].sort()).toEqual([...wanted].sort());
+        if (row['type'] === 'histogram') expect(known.bounds).toEqual(buckets.map(Number));
+      }
+      const samples =
+        scrape?.samples.filter((s) => s.name === name || s.name.replace(/_(bucket|sum|count)$/, '') === name) ?? [];
+      for (const s of samples)
+        expect(
+          Object.keys(s.labels)
+            .filter((l) => l !== 'le' && l !== 'quantile')
+            .sort(),
+          name,
+        ).toEqual([...wanted].sort());
+      const bounds = new Set(samples.filter((s) => s.name === `${name}_bucket`).map((s) => s.labels['le'] ?? ''));
+      if (bounds.size > 0) expect([...bounds].filter((b) => b !== '+Inf').map(Number)).toEqual(buckets.map(Number));
+      if (row['presence'] === 'fresh') expect(shown, 'there from the start').toBeDefined();
+    },
+  );
 
   describe('alert rules and dashboards', () => {
     let table: SeriesTable;
@@ -185,7 +188,7 @@ describe('metrics', () => {
       );
     }, 150_000);
 
-    it.each(expressions)('$kind $name: each metric it names is there: $text', ({ text }) => {
+    it.each(expressions)('$kind $name selects only exported metrics: $text', ({ text }) => {
       for (const selector of selectorsOf(text)) {
         // Shown once something could not be sent.
         if (selector.startsWith('etcd_network_peer_sent_failures_total')) continue;
@@ -195,47 +198,53 @@ describe('metrics', () => {
       }
     });
 
-    it.each(expressions.filter((e) => e.kind === 'panel'))('panel: $text', ({ text }) => {
-      const found = evaluate(text, table, now);
-      // One value, or one of each member, or of each pair of them.
-      const each = /^(sum|histogram_quantile\(0\.99, sum)/.test(text) ? /by \(instance/.test(text) : true;
-      expect(found.length).toBe(each ? 3 : 1);
-      for (const { value } of found) expect(value).toBeGreaterThanOrEqual(0);
-      const busy = /started_total\{.*unary|has_leader|_bytes|resident|_duration_|round_trip|committed|applied/.test(
-        text,
-      );
-      if (busy) for (const { value } of found) expect(value).toBeGreaterThan(0);
-    });
+    it.each(expressions.filter((e) => e.kind === 'panel'))(
+      'a dashboard panel evaluates to plausible values: $text',
+      ({ text }) => {
+        const found = evaluate(text, table, now);
+        // One value, or one of each member, or of each pair of them.
+        const each = /^(sum|histogram_quantile\(0\.99, sum)/.test(text) ? /by \(instance/.test(text) : true;
+        expect(found.length).toBe(each ? 3 : 1);
+        for (const { value } of found) expect(value).toBeGreaterThanOrEqual(0);
+        const busy = /started_total\{.*unary|has_leader|_bytes|resident|_duration_|round_trip|committed|applied/.test(
+          text,
+        );
+        if (busy) for (const { value } of found) expect(value).toBeGreaterThan(0);
+      },
+    );
 
-    it.each(expressions.filter((e) => e.kind === 'alert'))('alert $name: $text', ({ name, text }) => {
-      // What it compares has values; and the alert is quiet, if that does not hang on the machine's speed.
-      const measured = evaluate(text.replace(/( < 0\.5 and .*| (>=|>|<|==) [^()<>]*)$/, ''), table, now);
-      if (!/^sum\(up/.test(text))
-        expect(measured.length).toBeGreaterThan(name === 'etcdHighNumberOfFailedGRPCRequests' ? -1 : 0);
-      // NaN: of what nobody asked for in that time.
-      for (const { value } of measured) expect(value < 0).toBe(false);
-      if (!timed.has(name)) expect(evaluate(text, table, now)).toEqual([]);
-    });
+    it.each(expressions.filter((e) => e.kind === 'alert'))(
+      'alert $name evaluates on a healthy cluster: $text',
+      ({ name, text }) => {
+        // What it compares has values; and the alert is quiet, if that does not hang on the machine's speed.
+        const measured = evaluate(text.replace(/( < 0\.5 and .*| (>=|>|<|==) [^()<>]*)$/, ''), table, now);
+        if (!/^sum\(up/.test(text))
+          expect(measured.length).toBeGreaterThan(name === 'etcdHighNumberOfFailedGRPCRequests' ? -1 : 0);
+        // NaN: of what nobody asked for in that time.
+        for (const { value } of measured) expect(value < 0).toBe(false);
+        if (!timed.has(name)) expect(evaluate(text, table, now)).toEqual([]);
+      },
+    );
 
-    it.each(Object.entries(troubles))('alert %s sees trouble', (name, change) => {
+    it.each(Object.entries(troubles))('alert %s fires on a simulated failure', (name, change) => {
       const trouble = table.changed(change);
       const fires = expressions.filter((e) => e.name === name).map((e) => evaluate(e.text, trouble, now).length > 0);
       expect(fires.length).toBeGreaterThan(0);
       expect(fires).not.toContain(false);
     });
 
-    it('every alert has its trouble', () => {
+    it('every alert has a simulated failure to test it', () => {
       const names = expressions.filter((e) => e.kind === 'alert').map((e) => e.name);
       expect(Object.keys(troubles).sort()).toEqual([...new Set(names)].sort());
     });
   });
 
-  it('shows Node’s own figures', () => {
+  it("include Node's event loop, GC and heap metrics", () => {
     for (const name of ['nodejs_eventloop_delay_seconds', 'nodejs_gc_duration_seconds', 'nodejs_heap_size_used_bytes'])
       expect(scrapes[0]?.types.has(name), name).toBe(true);
   });
 
-  it('tells how long each kind of work held the event loop since the last reading', async () => {
+  it('report the longest event loop block per kind of work since the last scrape', async () => {
     const [member] = cluster.members;
     if (member === undefined) throw new Error('the cluster has members');
     const longest = async (): Promise<Map<string | undefined, number>> => {

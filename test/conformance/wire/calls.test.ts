@@ -52,25 +52,25 @@ describe.each(channels)('%s channel', (kind) => {
     expect(server.grpc.wheel.armed).toBe(0);
   });
 
-  it('answers unary calls', async () => {
+  it('returns the response of a unary call', async () => {
     expect((await channel.unary(KV.range, range('abc'))).count).toBe(3);
     expect((await channel.unary(KV.range, range('later'))).count).toBe(5);
     const put = await channel.unary(KV.put, { key: utf8Bytes('k'), value: new Uint8Array(300) });
     expect(put.header).toEqual({ clusterId: 1n, memberId: 2n, revision: 300, raftTerm: 3 });
   });
 
-  it('answers many calls at once, in any order', async () => {
+  it('matches 500 concurrent calls to their out-of-order responses', async () => {
     const keys = Array.from({ length: 500 }, (_, i) => (i % 3 === 0 ? `later:${'x'.repeat(i)}` : 'y'.repeat(i + 1)));
     const counts = await Promise.all(keys.map(async (k) => (await channel.unary(KV.range, range(k))).count));
     expect(counts).toEqual(keys.map((k) => k.length));
   });
 
-  it('takes only the first answer', async () => {
+  it('returns only the first response when a handler replies twice', async () => {
     expect((await channel.unary(KV.range, range('twice'))).count).toBe(1);
   });
 
   it.each([0, 1, 100, 16_370, 16_384, 65_535, 70_000, 1_000_000, 5_000_000])(
-    'S-021: carries answers of %i bytes',
+    'S-021: delivers a response of %i bytes',
     async (n) => {
       for (const verb of ['big', 'parts']) {
         const response = await channel.unary(KV.range, range(`${verb}:${n}`));
@@ -81,7 +81,7 @@ describe.each(channels)('%s channel', (kind) => {
   );
 
   it.each([0, 1, 9_990, 16_384, 65_535, 70_000, 5_000_000, 30_000_000])(
-    'carries answers of %i bytes that leave while they are made',
+    'delivers an incrementally written response of %i bytes',
     async (n) => {
       const answers = await Promise.all([1, 2, 3].map(() => channel.unary(KV.range, range(`flow:${n}`))));
       for (const answer of answers) {
@@ -94,7 +94,7 @@ describe.each(channels)('%s channel', (kind) => {
     },
   );
 
-  it('breaks off an answer in the middle', async () => {
+  it('fails a call that is aborted mid-response, and stays usable', async () => {
     for (const n of [20_000, 3_000_000]) {
       expect((await failure(channel.unary(KV.range, range(`broken:${n}`)))).code).not.toBe(0);
       expect((await failure(channel.unary(KV.range, range(`replaced:${n}`)))).code, 'clients ask again').toBe(14);
@@ -107,7 +107,7 @@ describe.each(channels)('%s channel', (kind) => {
     expect((await channel.unary(KV.range, range('abc'))).count).toBe(3);
   });
 
-  it('refuses to announce more than a message may hold', async () => {
+  it('fails with ResourceExhausted when a handler announces a 2 GiB response', async () => {
     const refused = await failure(channel.unary(KV.range, range('announce:2147483648')));
     expect(refused).toEqual({
       code: 8,
@@ -115,12 +115,12 @@ describe.each(channels)('%s channel', (kind) => {
     });
   });
 
-  it.each([0, 1, 16_370, 16_384, 65_536, 1_000_000, 2_000_000])('carries requests of %i bytes', async (n) => {
+  it.each([0, 1, 16_370, 16_384, 65_536, 1_000_000, 2_000_000])('delivers a request of %i bytes', async (n) => {
     const response = await channel.unary(KV.put, { key: utf8Bytes('k'), value: new Uint8Array(n).fill(1) });
     expect(response.header?.revision).toBe(n);
   });
 
-  it('carries statuses with any text', async () => {
+  it('preserves special and non-ASCII characters in status messages', async () => {
     const text = 'a % b "c" é 日本 \n\t~ 100%25';
     expect(await failure(channel.unary(KV.range, range(`fail:${text}`)))).toEqual({ code: 9, message: text });
     expect(await failure(channel.unary(KV.range, range('etcd')))).toEqual({
@@ -129,7 +129,7 @@ describe.each(channels)('%s channel', (kind) => {
     });
   });
 
-  it('carries metadata, binary too', async () => {
+  it('passes text and binary metadata to the handler', async () => {
     const response = await channel.unary(KV.range, range('meta'), {
       metadata: { token: 'abc.1', 'x-bin': '\x00\xff\x80a', hasleader: 'true' },
     });
@@ -140,14 +140,14 @@ describe.each(channels)('%s channel', (kind) => {
     expect(seen.has('te')).toBe(false);
   });
 
-  it('tells the handler its deadline', async () => {
+  it("passes the call's deadline to the handler", async () => {
     expect((await channel.unary(KV.range, range('deadline'))).count).toBe(0);
     const left = (await channel.unary(KV.range, range('deadline'), { timeoutMs: 30_000 })).count;
     expect(left).toBeGreaterThan(25_000);
     expect(left).toBeLessThanOrEqual(30_001);
   });
 
-  it('ends calls at their deadline', async () => {
+  it('fails calls and streams with DeadlineExceeded at their deadline', async () => {
     // Connected first: a deadline that passes before there is a connection never reaches the handler.
     await channel.unary(KV.range, range('warm'));
     expect(await failure(channel.unary(KV.range, range('hang:d'), { timeoutMs: 300 }))).toEqual({
@@ -162,7 +162,7 @@ describe.each(channels)('%s channel', (kind) => {
     await until(() => server.seen.cancels.length === 2);
   });
 
-  it('cancels unary calls', async () => {
+  it('cancels a unary call when its signal aborts', async () => {
     const abort = new AbortController();
     const pending = failure(channel.unary(KV.range, range('hang:c'), { signal: abort.signal }));
     await until(() => server.seen.calls.length === 1);
@@ -188,7 +188,7 @@ describe.each(channels)('%s channel', (kind) => {
     expect((await failure(channel.unary(KV.range, range('x')))).code).toBe(1);
   });
 
-  it('streams both ways', async () => {
+  it('exchanges messages on a bidirectional stream until it is cancelled', async () => {
     const stream = channel.stream(Watch.watch);
     const reader = new Reader(stream);
     for (let i = 0; i < 200; i++) stream.send(create(`key-${i}`, i));
@@ -206,7 +206,7 @@ describe.each(channels)('%s channel', (kind) => {
     expect(reader.ends).toBe(1);
   });
 
-  it('ends streams with what the handler says', async () => {
+  it('ends a stream with the status that the handler sets', async () => {
     for (const [key, status] of [
       ['end', { code: 0, message: '' }],
       ['fail', { code: 5, message: 'no such thing' }],
@@ -227,7 +227,7 @@ describe.each(channels)('%s channel', (kind) => {
     expect(reader.status).toEqual({ code: 14, message: 'at once' });
   });
 
-  it('answers Internal when a handler throws, and reports it', async () => {
+  it('fails with Internal and reports the error when a handler throws', async () => {
     const stream = channel.stream(Watch.watch);
     const reader = new Reader(stream);
     stream.send(create('throw'));
@@ -247,7 +247,7 @@ describe.each(channels)('%s channel', (kind) => {
     expect(reader.messages.map((m) => m.rangeResponse?.count)).toEqual(Array.from({ length: 300 }, (_, i) => 299 - i));
   });
 
-  it('holds a server back while the client does not read', async () => {
+  it('applies back-pressure to the server while the client is paused', async () => {
     const stream = channel.stream(KV.rangeStream);
     const reader = new Reader(stream);
     stream.pause();
@@ -266,7 +266,7 @@ describe.each(channels)('%s channel', (kind) => {
     expect(reader.status?.code).toBe(0);
   });
 
-  it('holds a client back while the handler does not read', async () => {
+  it('delivers no client messages while the handler is paused', async () => {
     const stream = channel.stream(Lease.leaseKeepAlive);
     const reader = new Reader(stream);
     for (let i = 1; i <= 50; i++) stream.send({ ID: BigInt(i) });
@@ -280,7 +280,7 @@ describe.each(channels)('%s channel', (kind) => {
     expect(reader.status?.code).toBe(0);
   });
 
-  it('refuses what has no handler', async () => {
+  it('fails with Unimplemented for an unknown method or service', async () => {
     expect(await failure(channel.unary(KV.compact, {}))).toEqual({
       code: 12,
       message: 'unknown method Compact for service etcdserverpb.KV',
@@ -311,7 +311,7 @@ describe.each(channels)('%s channel', (kind) => {
     expect((await channel.unary(KV.range, range('still'))).count).toBe(5);
   });
 
-  it('ends calls when the connection is lost, and connects again', async () => {
+  it('fails open calls when the connection is lost, then reconnects', async () => {
     if (local) return;
     const pending = failure(channel.unary(KV.range, range('hang:l')));
     const reader = new Reader(channel.stream(Watch.watch));
@@ -328,7 +328,7 @@ describe.each(channels)('%s channel', (kind) => {
     expect((await channel.unary(KV.range, range('again'))).count).toBe(5);
   });
 
-  it('says that nothing was sent when there is no connection', async () => {
+  it('marks the error as unsent when there is no connection', async () => {
     if (local) return;
     const quick = connect(kind, server, undefined, { connectTimeoutMs: 150 });
     const { port } = server;
@@ -342,7 +342,7 @@ describe.each(channels)('%s channel', (kind) => {
     server = await TestServer.start({ port });
   });
 
-  it('a channel that drains refuses new calls, unsent, and closes after the last', async () => {
+  it('rejects new calls as unsent while draining, and closes after the last open call', async () => {
     if (local) return;
     const other = connect(kind, server);
     const pending = other.unary(KV.range, range('hang:d'));
@@ -363,7 +363,7 @@ describe.each(channels)('%s channel', (kind) => {
     await until(() => drained);
   });
 
-  it('drains: open calls end in peace, new ones go elsewhere', async () => {
+  it('completes an open call while the server shuts down gracefully', async () => {
     if (local) return;
     const pending = channel.unary(KV.range, range('hang:g'));
     await until(() => server.seen.calls.length === 1);

@@ -80,7 +80,7 @@ describe.each([
   ['http2', connectHttp2],
   ['grpc-js', connectGrpcJs],
 ])('the %s channel', (_kind, open) => {
-  it('reads messages however DATA frames cut them, paused or not, and then the status', async () => {
+  it('reassembles messages split at random across DATA frames, then reads the status', async () => {
     const r = new SeededRandom(5);
     const address = await serve((stream) => {
       respond(stream, () => stream.sendTrailers({ 'grpc-status': '0' }));
@@ -98,7 +98,7 @@ describe.each([
     }
   });
 
-  it('reads what came before a reset', async () => {
+  it('delivers the messages received before a stream reset', async () => {
     const address = await serve((stream) => {
       respond(stream, () => {});
       stream.write(body, () => setTimeout(() => stream.close(constants.NGHTTP2_INTERNAL_ERROR), 20));
@@ -113,7 +113,7 @@ describe('a client over either channel', () => {
   it.each([
     ['http2', connectHttp2],
     ['grpc-js', connectGrpcJs],
-  ])('sends a write again that no server has looked at (%s)', async (_kind, open) => {
+  ])('retries a write that the server refused without processing it (%s)', async (_kind, open) => {
     let streams = 0;
     const address = await serve((stream) => {
       const n = streams++;
@@ -131,7 +131,7 @@ describe('a client over either channel', () => {
     client.close();
   });
 
-  it.each(['http_proxy', 'https_proxy'])('goes past %s to an address of this machine', async (name) => {
+  it.each(['http_proxy', 'https_proxy'])('bypasses %s for a loopback address', async (name) => {
     const address = await serve((stream) => {
       respond(stream, () => stream.sendTrailers({ 'grpc-status': '0' }));
       stream.end(message(new Uint8Array(0)));
@@ -151,7 +151,7 @@ describe('a client over either channel', () => {
 });
 
 describe('the http2 channel', () => {
-  it('says so when the last message is cut', async () => {
+  it('fails the call when the last message is truncated', async () => {
     const address = await serve((stream) => {
       respond(stream, () => stream.sendTrailers({ 'grpc-status': '0' }));
       stream.end(body.subarray(0, body.length - 1));

@@ -207,7 +207,7 @@ function mutate(r: SeededRandom, frames: readonly Buffer[]): Buffer {
   return Buffer.concat(list);
 }
 
-describe('fuzz', () => {
+describe('HTTP/2 server under fuzzing', () => {
   it(`survives ${cases} mutated frame sequences`, async () => {
     const testClock = new FakeClock({ startMs: 1000, defer: setImmediate });
     const errors: unknown[] = [];
@@ -377,10 +377,10 @@ function asWeSee(bytes: Buffer, r: SeededRandom): Request[] {
   return requests.map((q) => ({ ...q, body: Buffer.concat(q.body).toString('hex') }));
 }
 
-describe('differential', () => {
+describe('HTTP/2 server compared with node:http2', () => {
   const rounds = Math.min(2_000, Math.max(150, Math.floor(cases / 100)));
 
-  it(`sees the same requests as node:http2 in ${rounds} streams of bytes`, async () => {
+  it(`parses the same requests from ${rounds} random byte streams`, async () => {
     let requests = 0;
     for (let i = 0; i < rounds; i++) {
       const r = new SeededRandom(seed0 * 7_919 + i);

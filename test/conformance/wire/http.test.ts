@@ -126,7 +126,7 @@ describe('a client port', () => {
     session.destroy();
   });
 
-  it('tells a handler that its client went away', async () => {
+  it('notifies the HTTP handler when the client aborts its request', async () => {
     let aborts = 0;
     let asked = 0;
     await start({
@@ -149,7 +149,7 @@ describe('a client port', () => {
     session.destroy();
   });
 
-  it('holds back a body that nobody reads', async () => {
+  it('delivers no request body until the paused handler resumes', async () => {
     let resume: (() => void) | undefined;
     let got = 0;
     let done = false;
@@ -175,7 +175,7 @@ describe('a client port', () => {
     session.destroy();
   });
 
-  it('hands upgrades over', async () => {
+  it('passes the socket of a WebSocket upgrade to the upgrade handler', async () => {
     await start({
       upgrade: (request, socket) => {
         const accept = createHash('sha1')
@@ -264,7 +264,7 @@ describe('a client port', () => {
     }
   });
 
-  it('tells the name in a verified client certificate', async () => {
+  it('passes the common name of a verified client certificate to the handler', async () => {
     await start({
       tls: {
         options: { cert: ca.cert, key: ca.key, ca: clientCert.cert, requestCert: true, rejectUnauthorized: true },
@@ -284,7 +284,7 @@ describe('a client port', () => {
     nameless.close();
   });
 
-  it('takes new TLS material and refuses what `verify` refuses', async () => {
+  it('reloads its TLS certificate, and refuses connections that `verify` rejects', async () => {
     let refreshed = 0;
     const refusal = { text: undefined as string | undefined };
     await start({
@@ -314,7 +314,7 @@ describe('a client port', () => {
     channel.close();
   });
 
-  it('S-033: closes connections that say nothing, or not enough, in time', async () => {
+  it('S-033: closes connections that do not send a preface or headers in time', async () => {
     await start({ limits: { handshakeMs: 150, headersMs: 200 } });
     const lines = ['', 'PRI * HT', 'GET / HTTP/1.1\r\nHost:', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'];
     const sockets = lines.map((text) => {
@@ -348,21 +348,24 @@ describe('a client port', () => {
     channel.close();
   });
 
-  it.each([true, false])('keeps connections beyond the time of their handshake (unix: %s)', async (unix) => {
-    await start({ unix, tls: { options: { cert: ca.cert, key: ca.key } }, limits: { handshakeMs: 250 } });
-    const channel = connect('http2', server, { ca: Buffer.from(ca.cert) });
-    expect((await channel.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
-    const stream = channel.stream(Watch.watch);
-    let ended = false;
-    stream.onEnd = () => (ended = true);
-    await sleep(600);
-    expect(ended).toBe(false);
-    expect((await channel.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
-    expect(server.listener.connections).toBe(1);
-    channel.close();
-  });
+  it.each([true, false])(
+    'keeps an established TLS connection open past the handshake timeout (unix: %s)',
+    async (unix) => {
+      await start({ unix, tls: { options: { cert: ca.cert, key: ca.key } }, limits: { handshakeMs: 250 } });
+      const channel = connect('http2', server, { ca: Buffer.from(ca.cert) });
+      expect((await channel.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
+      const stream = channel.stream(Watch.watch);
+      let ended = false;
+      stream.onEnd = () => (ended = true);
+      await sleep(600);
+      expect(ended).toBe(false);
+      expect((await channel.unary(KV.range, { key: utf8Bytes('abc') })).count).toBe(3);
+      expect(server.listener.connections).toBe(1);
+      channel.close();
+    },
+  );
 
-  it('S-005, S-116: caps connections', async () => {
+  it('S-005, S-116: closes connections beyond connectionsMax', async () => {
     await start({ limits: { connectionsMax: 3 } });
     const sockets = Array.from({ length: 6 }, () => {
       const socket = connectTcp(server.port, '127.0.0.1');
@@ -387,7 +390,7 @@ describe('a client port', () => {
     session.destroy();
   });
 
-  it('S-033: refuses HTTP/1.1 headers without end', async () => {
+  it('S-033: rejects oversized HTTP/1.1 headers', async () => {
     await start();
     const answer = await new Promise<string>((resolve) => {
       const socket = connectTcp(server.port, '127.0.0.1', () =>

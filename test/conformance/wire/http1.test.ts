@@ -45,7 +45,7 @@ async function client(): Promise<{ socket: Socket; said: () => string; closed: (
 
 const get = (path: string, more = ''): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n${more}\r\n`;
 
-describe('HTTP/1.1', () => {
+describe('HTTP/1.1 server', () => {
   it('handles pipelined requests one after the other', async () => {
     const { socket, said } = await client();
     socket.write(get('/wait1') + get('/a') + get('/wait2') + get('/b'));
@@ -64,7 +64,7 @@ describe('HTTP/1.1', () => {
     ]);
   });
 
-  it('reads no further while many requests wait', async () => {
+  it('stops reading the socket while many pipelined requests are queued', async () => {
     const { socket, said } = await client();
     const more = 4_000;
     // Linux keeps up to 4 MiB that is to be sent and 32 MiB that nobody has read.
@@ -89,7 +89,7 @@ describe('HTTP/1.1', () => {
     expect(aborted).toEqual([]);
   });
 
-  it('ends a stream whose client has closed', async () => {
+  it('aborts a streaming response when the client closes the connection', async () => {
     const { socket, said } = await client();
     socket.write(get('/stream'));
     await until(() => said().includes('begun'));
@@ -97,7 +97,7 @@ describe('HTTP/1.1', () => {
     await until(() => aborted.length === 1);
   });
 
-  it('takes a target in absolute form', async () => {
+  it('accepts a request target in absolute form', async () => {
     const { socket } = await client();
     socket.write(get('http://member:2379/health?x=1') + get('HTTP://user@other') + get('http://third?y'));
     await until(() => seen.length === 3);
@@ -115,7 +115,7 @@ describe('HTTP/1.1', () => {
     expect(seen).toEqual([]);
   });
 
-  it('takes the headers of a service mesh', async () => {
+  it('accepts a request with a 20 KB cookie and 140 more headers', async () => {
     const { socket, said } = await client();
     socket.write(
       get('/a', `cookie: ${'a'.repeat(20_000)}\r\n${Array.from({ length: 140 }, (_, i) => `x${i}: 1\r\n`).join('')}`),
@@ -123,7 +123,7 @@ describe('HTTP/1.1', () => {
     await until(() => said().includes('answer to /a'));
   });
 
-  it('says the same length to HEAD as to GET', async () => {
+  it('sends the same Content-Length for HEAD as for GET', async () => {
     const { socket, said } = await client();
     socket.write(get('/a').replace('GET', 'HEAD') + get('/a'));
     await until(() => said().includes('answer to /a'));

@@ -30,7 +30,7 @@ const tooMany = grpcFields(
   Array.from({ length: defaultWireLimits.headerCountMax }, () => ['x', 'y'] as const),
 );
 
-describe('a connection', () => {
+describe('HTTP/2 server connection', () => {
   let seen: Seen;
   let clock: FakeClock;
   let grpc: GrpcServer;
@@ -76,7 +76,7 @@ describe('a connection', () => {
     expect(errors).toEqual([]);
   });
 
-  it('answers a call with three frames in one write', () => {
+  it('responds to a unary call with HEADERS, DATA and trailers, indexing repeated headers', () => {
     send(call(1, 'abc'));
     const frames = socket.take();
     expect(frames.map((f) => [f.type, f.flags, f.id])).toEqual([
@@ -89,7 +89,7 @@ describe('a connection', () => {
     expect(socket.take().map((f) => f.payload.length)).toEqual([2, 7, 1]);
   });
 
-  it('takes frames in any pieces', () => {
+  it('parses frames that arrive one byte at a time', () => {
     const bytes = Buffer.concat([
       call(1, 'abc'),
       call(3, 'later'),
@@ -103,7 +103,7 @@ describe('a connection', () => {
     ]);
   });
 
-  it('keeps a changed HPACK table small and says so', () => {
+  it('sends an HPACK size update and stops indexing when the client sets the table size to 0', () => {
     send(frame(SETTINGS, 0, 0, Buffer.concat([Buffer.from([0, 1]), u32(0)])), call(1, 'abc'), call(3, 'abc'));
     const blocks = socket.take().filter((f) => f.type === HEADERS);
     expect(blocks[0]?.payload[0]).toBe(0x20);
@@ -112,7 +112,7 @@ describe('a connection', () => {
     expect(blocks[2]?.payload.length).toBe(blocks[0]!.payload.length - 1);
   });
 
-  it('honours the windows of streams and connection', async () => {
+  it('honours the stream and connection flow-control windows', async () => {
     send(frame(SETTINGS, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(1_000)])));
     send(call(1, 'big:5000'), call(3, 'parts:5000'));
     await nextTurn();
@@ -139,7 +139,7 @@ describe('a connection', () => {
     expect(dataBytes(socket.take(), 5)).toBeGreaterThan(100_000);
   });
 
-  it('gives windows back as it reads, and not to what is paused', () => {
+  it('sends WINDOW_UPDATE frames as it reads a large request', () => {
     const put = grpcFields(KV.put.path);
     send(headers(1, END_HEADERS, put), frame(DATA, 0, 1, message(Buffer.alloc(100)).subarray(0, 105)));
     const big = message(KV.put.request.encode({ key: Buffer.from('k'), value: Buffer.alloc(1_400_000) }));
@@ -154,7 +154,7 @@ describe('a connection', () => {
     expect(seen.received).toBe(1_400_000);
   });
 
-  it('refuses DATA beyond the windows', () => {
+  it('resets a stream whose DATA exceeds its flow-control window', () => {
     open({ streamWindowBytes: 70_000 });
     send(headers(1, END_HEADERS, grpcFields(Watch.watch.path)));
     seen.streams[0]?.pause();
@@ -163,7 +163,7 @@ describe('a connection', () => {
     expect(seen.cancels).toEqual(['watch']);
   });
 
-  it('resets the stream that makes it hold too much', () => {
+  it('resets the stream whose partial request exceeds heldBytesMax', () => {
     open({ heldBytesMax: 100_000 });
     const put = grpcFields(KV.put.path);
     const part = message(Buffer.alloc(1_000_000)).subarray(0, 16_384);
@@ -173,7 +173,7 @@ describe('a connection', () => {
     expect(socket.take().length).toBe(3);
   });
 
-  it('S-063: copies a message in a million pieces together', () => {
+  it('S-063: reassembles messages from tiny DATA frames in bounded memory', () => {
     open({ controlFramesBurst: 1e9 });
     const put = grpcFields(KV.put.path);
     const body = message(KV.put.request.encode({ key: Buffer.from('k'), value: Buffer.alloc(200_000) }));
@@ -193,7 +193,7 @@ describe('a connection', () => {
     expect(seen.received).toBe(2_000_000);
   });
 
-  it('forgives what netty sends behind a cancellation', () => {
+  it('tolerates the frames that Netty sends on a cancelled stream', () => {
     send(
       headers(1, END_HEADERS),
       frame(RST, 0, 1, u32(8)),
@@ -220,7 +220,7 @@ describe('a connection', () => {
     expect(seen.calls.length).toBe(3);
   });
 
-  it('S-070: caps the streams of all connections, and leaves some to each', () => {
+  it('S-070: caps streams across connections, but allows a few on each', () => {
     open({ streamsMax: 6, concurrentStreamsWhenFull: 2 });
     const other = new FakeSocket();
     binding.accept(other.duplex, undefined, { address: 'y', commonName: undefined, viaGateway: false }, false);
@@ -244,7 +244,7 @@ describe('a connection', () => {
     expect(other.take().length).toBe(3);
   });
 
-  it('begins a call of one message with its body', async () => {
+  it('starts a unary call only when its body arrives, and resets it if none does', async () => {
     send(headers(1, END_HEADERS), headers(3, END_HEADERS));
     expect(grpc.openCalls).toBe(0);
     send(frame(DATA, END_STREAM, 1, ask('abc')), frame(DATA, END_STREAM, 3));
@@ -294,7 +294,7 @@ describe('a connection', () => {
     expect(socket.destroyed).toBe(true);
   });
 
-  it('forgives the end of many watches at once, and of many calls whose time was up', () => {
+  it('does not treat mass cancellation of watches or expired calls as a reset flood', () => {
     const count = 3_000;
     const ids = Array.from({ length: count }, (_, i) => i * 2 + 1);
     const create = message(Watch.watch.request.encode({ createRequest: { key: Buffer.from('k') } }));
@@ -327,7 +327,7 @@ describe('a connection', () => {
     expect(goaway(socket.take())).toBe(CALM);
   });
 
-  it('takes a value with space around it, and an encoding without a name', () => {
+  it('trims whitespace around a header value and accepts an empty grpc-encoding', () => {
     send(headers(1, END_HEADERS, grpcFields(KV.range.path, [['x', ' a b '], ['grpc-encoding', '']])), frame(DATA, END_STREAM, 1, ask('meta'))); // prettier-ignore
     const body = socket
       .take()
@@ -341,7 +341,7 @@ describe('a connection', () => {
     ).toBe('a b');
   });
 
-  it('S-062: ends a flood of empty DATA frames', () => {
+  it('S-062: sends GOAWAY on a flood of empty DATA frames', () => {
     send(headers(1, END_HEADERS, grpcFields(Watch.watch.path)));
     let frames: Frame[] = [];
     for (let i = 0; i < 5_000 && goaway(frames) === undefined; i++) {
@@ -352,7 +352,7 @@ describe('a connection', () => {
     expect(seen.cancels).toEqual(['watch']);
   });
 
-  it('ends a message that comes in tiny pieces', () => {
+  it('sends GOAWAY when a message arrives as a flood of one-byte DATA frames', () => {
     const pieces = (size: number, count: number): number => {
       open();
       send(headers(1, END_HEADERS), frame(DATA, 0, 1, Buffer.from([0, 0, 0, 255, 255])));
@@ -369,7 +369,7 @@ describe('a connection', () => {
     expect(pieces(8, 7_000)).toBe(7_000);
   });
 
-  it('leaves unread what comes behind a fatal error', () => {
+  it('stops reading 64 KiB after a connection error, then destroys the socket', () => {
     send(frame(DATA, 0, 0, Buffer.alloc(1)));
     expect(goaway(socket.take())).toBe(1);
     for (let i = 0; i < 4; i++) send(Buffer.alloc(16_384));
@@ -380,7 +380,7 @@ describe('a connection', () => {
     expect(socket.destroyed).toBe(true);
   });
 
-  it('lets others go first after bytes that took long', async () => {
+  it('pauses the socket for one event loop turn after input that was slow to process', async () => {
     const { mono } = clock;
     clock.mono = () => (clock.now += 2);
     send(call(1, 'abc'));
@@ -393,7 +393,7 @@ describe('a connection', () => {
     expect([socket.paused, socket.take().length]).toEqual([false, 3]);
   });
 
-  it('forgives the same at a slow rate', () => {
+  it('tolerates SETTINGS and RST_STREAM frames at a slow rate', () => {
     for (let i = 0; i < 3_000; i++) {
       send(frame(SETTINGS, 0, 0), call(i * 2 + 1, 'hang:s'), frame(RST, 0, i * 2 + 1, u32(8)));
       clock.advance(30);
@@ -401,7 +401,7 @@ describe('a connection', () => {
     }
   });
 
-  it('S-061: ends endless header blocks', () => {
+  it('S-061: sends GOAWAY on a CONTINUATION flood', () => {
     send(frame(HEADERS, END_STREAM, 1, block(range)));
     let frames: Frame[] = [];
     let i = 0;
@@ -418,7 +418,7 @@ describe('a connection', () => {
     expect(goaway(socket.take())).toBe(CALM);
   });
 
-  it('answers 431 to a list that is too large, and goes on', () => {
+  it('responds 431 to an oversized header list, and serves the next call', () => {
     const long = block(grpcFields(KV.range.path, [['x', 'y'.repeat(defaultWireLimits.headerListBytesMax)]]));
     const frames3 = [frame(HEADERS, END_STREAM, 3, long.subarray(0, 16_000))];
     for (let at = 16_000; at < long.length; at += 16_000)
@@ -432,7 +432,7 @@ describe('a connection', () => {
     expect(frames.filter((f) => f.id === 5).length).toBe(3);
   });
 
-  it('S-061: never unpacks a table bomb', () => {
+  it('S-061: keeps memory bounded under an HPACK bomb', () => {
     // One entry of 4 KB, named a thousand times in one block.
     const bomb = Buffer.concat([
       block(range),
@@ -450,7 +450,7 @@ describe('a connection', () => {
     expect(goaway(socket.take())).toBeUndefined();
   });
 
-  it('S-033: wants preface, headers and bodies in time', async () => {
+  it('S-033: times out an incomplete handshake, header block or request body', async () => {
     const quiet = new FakeSocket();
     binding.accept(quiet.duplex, undefined, { address: 'q', commonName: undefined, viaGateway: false }, false);
     quiet.emit('data', preface);
@@ -472,7 +472,7 @@ describe('a connection', () => {
     expect(seen.cancels).toEqual([]);
   });
 
-  it('gives a client that was answered time to end its side', async () => {
+  it('waits for the client to half-close after the response before resetting the stream', async () => {
     send(headers(1, END_HEADERS), frame(DATA, 0, 1, ask('abc')));
     expect(
       socket
@@ -489,7 +489,7 @@ describe('a connection', () => {
     expect(reset(socket.take(), 3)).toBe(0);
   });
 
-  it('S-073: polices pings as grpc-go does', () => {
+  it('S-073: sends GOAWAY too_many_pings on frequent pings, as grpc-go does', () => {
     const ping = frame(PING, 0, 0, Buffer.from('12345678'));
     send(ping);
     expect(socket.take()[0]).toMatchObject({ type: PING, flags: 1, payload: Buffer.from('12345678') });
@@ -514,12 +514,12 @@ describe('a connection', () => {
     ).toBe('too_many_pings');
   });
 
-  it('forgives pings around traffic', () => {
+  it('allows frequent pings between calls', () => {
     for (let i = 0; i < 100; i++) send(call(i * 2 + 1, 'abc'), frame(PING, 0, 0, Buffer.alloc(8)));
     expect(goaway(socket.take())).toBeUndefined();
   });
 
-  it('acknowledges a ping behind an answer with what comes next, or in five milliseconds', async () => {
+  it('delays a PING ack after a response until the next write, or by 5 ms at most', async () => {
     const ping = (text: string): Buffer => frame(PING, 0, 0, Buffer.from(text));
     const acknowledged = (): string[] =>
       socket
@@ -569,7 +569,7 @@ describe('a connection', () => {
     expect(clock.timers.size).toBeLessThanOrEqual(timers);
   });
 
-  it('S-073: pings a silent client and gives it up', async () => {
+  it('S-073: pings an idle client and disconnects it if no ack arrives', async () => {
     send(call(1, 'hang:k'));
     socket.take();
     clock.advance(7_201_000);
@@ -584,7 +584,7 @@ describe('a connection', () => {
     expect(seen.cancels).toEqual(['hang:k']);
   });
 
-  it('S-062: holds back output for a slow socket, then cuts it', async () => {
+  it('S-062: bounds output to a blocked socket, and destroys it after two minutes', async () => {
     send(
       frame(SETTINGS, 0, 0, Buffer.concat([Buffer.from([0, 4]), u32(2_000_000_000)])),
       frame(WINDOW, 0, 0, u32(2_000_000_000)),
@@ -619,7 +619,7 @@ describe('a connection', () => {
     expect(seen.cancels).toEqual(['rangeStream']);
   });
 
-  it('S-111: puts off calls while answers of the connection wait', async () => {
+  it('S-111: defers new calls while queued responses exceed the high-water mark', async () => {
     open({ connectionHighWaterBytes: 1_000_000 });
     send(call(1, 'big:2000000'), call(3, 'abc'), headers(5, END_HEADERS), frame(DATA, END_STREAM, 5, ask('abcd')));
     expect(seen.calls.length).toBe(1);
@@ -634,7 +634,7 @@ describe('a connection', () => {
     ).toEqual([HEADERS, DATA, HEADERS]);
   });
 
-  it('refuses calls beyond those that may wait', () => {
+  it('refuses calls beyond deferredCallsMax with REFUSED_STREAM', () => {
     open({ connectionHighWaterBytes: 1_000_000, deferredCallsMax: 2 });
     send(call(1, 'big:2000000'), call(3, 'abc'), call(5, 'abc'), call(7, 'abc'));
     const frames = socket.take();
@@ -642,7 +642,7 @@ describe('a connection', () => {
     expect(seen.calls.length).toBe(1);
   });
 
-  it('lowers the mark of each connection when all of them together hold too much', () => {
+  it('lowers its high-water mark when all connections together queue too many bytes', () => {
     open({ connectionHighWaterBytes: 4_000_000, queuedHighWaterBytes: 1_000_000 });
     send(call(1, 'big:500000'), call(3, 'abc'));
     expect(seen.calls.length).toBe(2);
@@ -655,7 +655,7 @@ describe('a connection', () => {
     expect(grpc.queuedBytes).toBe(0);
   });
 
-  it('puts off no call whose answer is short, and no stream', async () => {
+  it('does not defer streams or methods with small responses under back-pressure', async () => {
     open({ connectionHighWaterBytes: 1_000_000 });
     send(call(1, 'big:2000000'), call(3, 'abc'));
     const put = message(KV.put.request.encode({ key: Buffer.from('k'), value: Buffer.from('value') }));
@@ -673,7 +673,7 @@ describe('a connection', () => {
     expect(seen.calls.length).toBe(1);
   });
 
-  it('puts off no request whose answer is short, though others of its method may have large ones', () => {
+  it('defers a Txn under back-pressure only if its response may be large', () => {
     open({ connectionHighWaterBytes: 1_000_000 });
     send(call(1, 'big:2000000'));
     const txn = (id: number, request: Buffer): void =>
@@ -688,7 +688,7 @@ describe('a connection', () => {
     expect(seen.received).toBe(2);
   });
 
-  it('streams go on beside one that its client does not read', () => {
+  it('completes a stream while another one is blocked by flow control', () => {
     open({ connectionHighWaterBytes: 1_000_000 });
     const stream = (id: number, key: string, window: number): void => {
       const request = message(KV.rangeStream.request.encode({ key: Buffer.from(key) }));
@@ -704,7 +704,7 @@ describe('a connection', () => {
     expect(socket.take().some((f) => f.id === 3 && f.flags === (END_HEADERS | END_STREAM))).toBe(true);
   });
 
-  it('begins calls that waited when the client gives up what they waited for', async () => {
+  it('starts deferred calls when the client cancels the response that blocked them', async () => {
     open({ connectionHighWaterBytes: 1_000_000 });
     send(frame(WINDOW, 0, 0, u32(2 ** 30)), call(1, 'big:2000000'), call(3, 'abc'), call(5, 'abc'));
     await nextTurn();
@@ -713,7 +713,7 @@ describe('a connection', () => {
     expect(seen.calls.length).toBe(2);
   });
 
-  it('lets a client send the rest of a large request that waited', async () => {
+  it('reopens the stream window when a large deferred request is started', async () => {
     open({ connectionHighWaterBytes: 1_000_000, streamWindowBytes: 10_000 });
     const request = message(KV.txn.request.encode({ compare: [{ key: Buffer.alloc(15_000) }] }));
     send(
@@ -729,7 +729,7 @@ describe('a connection', () => {
     expect(seen.received).toBe(1);
   });
 
-  it('stops reading from a socket that takes nothing', () => {
+  it('stops reading from a socket whose writes are blocked', () => {
     send(headers(1, END_HEADERS, grpcFields(Watch.watch.path)));
     socket.blocked = true;
     for (let i = 0; i < 200_000 && !socket.paused && !socket.ended; i++) {
@@ -741,7 +741,7 @@ describe('a connection', () => {
     expect(socket.writableLength).toBeLessThan(2_000_000);
   });
 
-  it('drains in two steps and refuses what comes after', async () => {
+  it('drains with two GOAWAY frames, refusing later calls and finishing open ones', async () => {
     send(call(1, 'hang:d'));
     socket.take();
     binding.drain();
@@ -762,7 +762,7 @@ describe('a connection', () => {
     expect(socket.ended).toBe(true);
   });
 
-  it('S-068: cancels everything when the socket closes', () => {
+  it('S-068: cancels all calls and streams when the socket closes', () => {
     send(call(1, 'hang:x'), headers(3, END_HEADERS, grpcFields(Watch.watch.path)));
     socket.destroy();
     expect(seen.cancels).toEqual(['hang:x', 'watch']);

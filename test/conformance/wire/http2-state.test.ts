@@ -62,7 +62,7 @@ async function answered(id: number): Promise<number> {
     .reduce((n, f) => n + f.payload.length, 0);
 }
 
-it('the same header bytes are read anew when the table has moved on', async () => {
+it('the server decodes an identical header block again after the HPACK table changed', async () => {
   send(preface, frame(settings, 0, 0));
   const others = block(grpcFields(KV.range.path).filter(([name]) => !name.startsWith(':') || name === ':authority'));
   // POST and http by their static numbers, then the path.
@@ -77,7 +77,7 @@ it('the same header bytes are read anew when the table has moved on', async () =
   expect(await call(7, newest)).toBe(0);
 });
 
-it('trailers move the table as well', async () => {
+it("request trailers update the server's HPACK dynamic table", async () => {
   send(preface, frame(settings, 0, 0));
   const others = block(grpcFields(KV.range.path).filter(([name]) => !name.startsWith(':') || name === ':authority'));
   const withPath = (path: Buffer): Buffer => Buffer.concat([Buffer.from([0x83, 0x86]), path, others]);
@@ -92,7 +92,7 @@ it('trailers move the table as well', async () => {
   expect(await call(3, withPath(Buffer.from([0xbf])))).toBeGreaterThan(0);
 });
 
-it('an answer goes on when the peer opens its window by SETTINGS', async () => {
+it('a blocked response resumes when SETTINGS raises the initial window size', async () => {
   send(preface, initialWindow(0));
   expect(await call(1, block(grpcFields(KV.range.path)))).toBe(0);
   send(initialWindow(3));

@@ -27,8 +27,8 @@ function recorder(): { observer: GrpcCallObserver; log: string[] } {
   };
 }
 
-describe.each(['http2', 'in-process'] as const)('%s', (kind) => {
-  it('tells of every call once', async () => {
+describe.each(['http2', 'in-process'] as const)('call observer on the %s channel', (kind) => {
+  it("is notified once of each call's start, messages and status", async () => {
     const { observer, log } = recorder();
     const server = await TestServer.start({ observer });
     const channel =
@@ -61,7 +61,7 @@ describe.each(['http2', 'in-process'] as const)('%s', (kind) => {
 });
 
 describe('start-up', () => {
-  it('the lean channel loads neither grpc-js nor the server', () => {
+  it('the http2 channel imports neither grpc-js, zlib nor server code', () => {
     const file = new URL('../../../src/wire/http2-channel.ts', import.meta.url).pathname;
     const build =
       "import { build } from 'esbuild'; const r = await build({ entryPoints: [process.argv[1]], bundle: true, write: false, metafile: true, platform: 'node', format: 'esm', packages: 'external' }); console.log(Object.values(r.metafile.outputs)[0].imports.map((i) => i.path).concat(Object.keys(r.metafile.inputs)).join(' '));";

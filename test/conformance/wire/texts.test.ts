@@ -32,15 +32,15 @@ interface Case {
 }
 
 const cases: readonly Case[] = [
-  { name: 'a good call', body: key, code: 0 },
+  { name: 'a valid call', body: key, code: 0 },
   {
-    name: 'malformed body',
+    name: 'a malformed body',
     body: frame(Buffer.from('CgU=', 'base64')),
     code: 13,
     message: `grpc: error unmarshalling request: ${badWire}`,
   },
   {
-    name: 'malformed put',
+    name: 'a malformed Put',
     headers: { ':path': put },
     body: frame(Buffer.from('////', 'base64')),
     code: 13,
@@ -60,16 +60,16 @@ const cases: readonly Case[] = [
     code: 13,
     message: `grpc: failed to unmarshal the received message: ${badWire}`,
   },
-  { name: 'no request', code: 2, message: 'EOF' },
+  { name: 'a call without a request message', code: 2, message: 'EOF' },
   {
-    name: 'no request for a server stream',
+    name: 'a server stream without a request message',
     headers: { ':path': rangeStream },
     code: 13,
     message: 'cardinality violation: received no request message from non-client-streaming RPC',
   },
-  { name: 'two requests', body: Buffer.concat([key, key]), code: 0 },
+  { name: 'two messages in a unary call', body: Buffer.concat([key, key]), code: 0 },
   { name: 'a message cut short', body: Buffer.from([0, 0, 0, 0, 9, 1]), code: 2, message: 'unexpected EOF' },
-  { name: 'a prefix cut short', body: Buffer.from([0, 0, 0]), code: 2, message: 'EOF' },
+  { name: 'a truncated length prefix', body: Buffer.from([0, 0, 0]), code: 2, message: 'EOF' },
   {
     name: 'a stream message cut short',
     headers: { ':path': watch },
@@ -78,15 +78,15 @@ const cases: readonly Case[] = [
     message: 'unexpected EOF',
   },
   {
-    name: 'gzip',
+    name: 'a gzip request',
     headers: { 'grpc-encoding': 'gzip' },
     body: frame(gzipSync(Buffer.from([0x0a, 1, 0x61])), 1),
     code: 0,
   },
-  { name: 'gzip, not compressed', headers: { 'grpc-encoding': 'gzip' }, body: key, code: 0 },
-  { name: 'identity', headers: { 'grpc-encoding': 'identity' }, body: key, code: 0 },
+  { name: 'an uncompressed message with gzip encoding', headers: { 'grpc-encoding': 'gzip' }, body: key, code: 0 },
+  { name: 'identity encoding', headers: { 'grpc-encoding': 'identity' }, body: key, code: 0 },
   {
-    name: 'compressed without an encoding',
+    name: 'a compressed message without encoding',
     body: frame(gzipSync(Buffer.from([0x0a, 1, 0x61])), 1),
     code: 13,
     message: 'grpc: compressed flag set with identity or empty encoding',
@@ -100,20 +100,20 @@ const cases: readonly Case[] = [
     message: 'grpc: Decompressor is not installed for grpc-encoding "zstd"',
   },
   {
-    name: 'unknown flag',
+    name: 'an unknown compression flag',
     body: frame(Buffer.from([0x0a, 1, 0x61]), 2),
     code: 13,
     message: 'grpc: received unexpected payload format 2',
   },
   {
-    name: 'too large',
+    name: 'an oversized message',
     headers: { ':path': put },
     body: frame(Buffer.alloc(2_200_000)),
     code: 8,
     message: 'grpc: received message larger than max (2200000 vs. 2097152)',
   },
   {
-    name: 'declared 4 GiB',
+    name: 'a declared length of 4 GiB',
     headers: { ':path': put },
     body: Buffer.from([0, 255, 255, 255, 255]),
     open: true,
@@ -143,28 +143,34 @@ const cases: readonly Case[] = [
     message: 'grpc: received message after decompression larger than max 2097152',
   },
   {
-    name: 'no slash',
+    name: 'a path without a leading slash',
     headers: { ':path': 'etcdserverpb.KV/Range' },
     body: key,
     code: 12,
     message: 'malformed method name: "etcdserverpb.KV/Range"',
   },
   {
-    name: 'two slashes',
+    name: 'a path with a double slash',
     headers: { ':path': '//etcdserverpb.KV/Range' },
     body: key,
     code: 12,
     message: 'unknown service /etcdserverpb.KV',
   },
   {
-    name: 'a slash at the end',
+    name: 'a path with a trailing slash',
     headers: { ':path': `${range}/` },
     body: key,
     code: 12,
     message: 'unknown service etcdserverpb.KV/Range',
   },
-  { name: 'only a slash', headers: { ':path': '/' }, body: key, code: 12, message: 'malformed method name: "/"' },
-  { name: 'one segment', headers: { ':path': '/foo' }, body: key, code: 12, message: 'malformed method name: "/foo"' },
+  { name: 'the path /', headers: { ':path': '/' }, body: key, code: 12, message: 'malformed method name: "/"' },
+  {
+    name: 'a path with one segment',
+    headers: { ':path': '/foo' },
+    body: key,
+    code: 12,
+    message: 'malformed method name: "/foo"',
+  },
   {
     name: 'an escaped slash',
     headers: { ':path': '/etcdserverpb.KV%2fRange' },
@@ -173,7 +179,7 @@ const cases: readonly Case[] = [
     message: 'malformed method name: "/etcdserverpb.KV%2fRange"',
   },
   {
-    name: 'a query',
+    name: 'a path with a query string',
     headers: { ':path': `${range}?x=1` },
     body: key,
     code: 12,
@@ -187,7 +193,7 @@ const cases: readonly Case[] = [
     message: 'unknown service foo.Bar',
   },
   {
-    name: 'other case',
+    name: 'a path in the wrong case',
     headers: { ':path': '/etcdserverpb.KV/range' },
     body: key,
     code: 12,
@@ -226,7 +232,7 @@ const cases: readonly Case[] = [
     message: 'malformed grpc-timeout: transport: timeout string is too long: "999999999m"',
   },
   {
-    name: 'no time at all',
+    name: 'a zero timeout',
     headers: { 'grpc-timeout': '0m' },
     body: key,
     code: 4,
@@ -299,7 +305,7 @@ describe('a gRPC server', () => {
     });
   }
 
-  it.each(cases)('$name', async ({ headers, body, open, http, code, message }) => {
+  it.each(cases)('responds as etcd does to $name', async ({ headers, body, open, http, code, message }) => {
     const answer = await call(headers ?? {}, body, open ?? false);
     expect({ http: answer.http, code: answer.code, message: answer.message }).toEqual({
       http: http ?? 200,
@@ -308,7 +314,7 @@ describe('a gRPC server', () => {
     });
   });
 
-  it('answers a client that gzips with gzip, within reason', async () => {
+  it('gzips small responses to a gzip client, and leaves large ones uncompressed', async () => {
     const ask = (text: string): Promise<Answer> =>
       call({ 'grpc-encoding': 'gzip' }, frame(KV.range.request.encode({ key: Buffer.from(text) })), false);
     const small = await ask('abc');
@@ -322,7 +328,7 @@ describe('a gRPC server', () => {
     expect(KV.range.response.decode(large.body.subarray(5)).kvs[0]?.value.length).toBe(200_000);
   });
 
-  it('inflates messages of a stream in order, small and large', async () => {
+  it('decompresses small and large gzip requests', async () => {
     const bodies = [10, 300_000, 20, 500_000, 30].map((n, i) => {
       const plain = Buffer.concat([KV.put.request.encode({ key: Buffer.from('k'), value: Buffer.alloc(n, i) })]);
       return frame(gzipSync(plain), 1);
@@ -334,7 +340,7 @@ describe('a gRPC server', () => {
     expect(server.seen.received).toBeGreaterThanOrEqual(800_060);
   });
 
-  it('takes binary metadata with and without padding, and lists of it', async () => {
+  it('decodes padded, unpadded and comma-separated binary metadata', async () => {
     const answer = await call(
       { 'a-bin': 'AAE', 'b-bin': 'AAE=,/w' },
       frame(KV.range.request.encode({ key: Buffer.from('meta') })),
@@ -346,7 +352,7 @@ describe('a gRPC server', () => {
     expect(kvs).toEqual(expect.arrayContaining(['a-bin=0001', 'b-bin=0001', 'b-bin=ff']));
   });
 
-  it('S-064, S-065, S-066, S-067: stays up through all of it', async () => {
+  it('S-064, S-065, S-066, S-067: leaks no calls and still serves after malformed requests', async () => {
     await until(() => server.grpc.openCalls === 0);
     expect((await call({}, key, false)).code).toBe(0);
   });

@@ -342,8 +342,8 @@ function newServer() {
   return { clock, errors, grpc, binding, connect, seen };
 }
 
-describe('flow control', () => {
-  it('takes a negative window for what it is while an end is owed', async () => {
+describe('HTTP/2 flow control', () => {
+  it('finishes a response whose stream window became negative before END_STREAM', async () => {
     const { clock, grpc, binding, connect } = newServer();
     const client = await connect();
     const fields = grpcFields('/soon/19');
@@ -365,7 +365,7 @@ describe('flow control', () => {
     grpc.close();
   });
 
-  it('lets an end pass that needs no window, whatever waits in front of it', async () => {
+  it('sends an empty END_STREAM frame while other streams wait for window', async () => {
     const { binding, grpc, connect } = newServer();
     const client = await connect();
     const get = (id: number, path: string, flags: number): Buffer => {
@@ -383,7 +383,7 @@ describe('flow control', () => {
     grpc.close();
   });
 
-  it('ends well with a client that leaves off in the middle of a body that nobody wants', async () => {
+  it('ends the stream without a reset when the client cuts short an unneeded request body', async () => {
     const { clock, binding, grpc, connect } = newServer();
     const client = await connect();
     const fields = grpcFields('/soon/3');
@@ -400,7 +400,7 @@ describe('flow control', () => {
     grpc.close();
   });
 
-  it('resets a client that sends more of such a body than it announced', async () => {
+  it('resets the stream when an unneeded request body exceeds its content-length', async () => {
     const { binding, grpc, connect } = newServer();
     const client = await connect();
     const fields = grpcFields('/soon/3');
@@ -414,7 +414,7 @@ describe('flow control', () => {
     grpc.close();
   });
 
-  it('asks for the body of a request that waits for that', async () => {
+  it('sends 100 Continue to a request with Expect: 100-continue', async () => {
     const { binding, grpc, connect } = newServer();
     const client = await connect();
     const fields = grpcFields('/end/3');
@@ -430,7 +430,7 @@ describe('flow control', () => {
     grpc.close();
   });
 
-  it(`keeps to the windows of ${cases} random frame orders`, async () => {
+  it(`respects both windows in ${cases} random frame sequences`, async () => {
     const { clock, errors, grpc, binding, connect, seen } = newServer();
     let growth = 0;
     let whole = 0;

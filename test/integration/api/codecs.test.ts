@@ -109,7 +109,7 @@ function plain(name: string, message: AnyMessage, wireNames: boolean): AnyMessag
 }
 
 describe('generated codecs', () => {
-  it('are what the generator makes of proto/', () => {
+  it('are up to date with proto/', () => {
     execFileSync(process.execPath, [join(import.meta.dirname, '../../../scripts/generate/api.mjs'), '--check']);
   });
 
@@ -140,7 +140,7 @@ describe('generated codecs', () => {
     expect(etcdserverpb.CompactionRequest.decode(min).revision).toBe(-Number.MAX_SAFE_INTEGER);
   });
 
-  it('refuse malformed bodies with ProtoDecodeError and nothing else', () => {
+  it('throw only ProtoDecodeError on malformed input', () => {
     const random = new SeededRandom(11);
     let refused = 0;
     for (let i = 0; i < 20_000; i++) {
@@ -158,7 +158,7 @@ describe('generated codecs', () => {
     expect(refused).toBeGreaterThan(1000);
   });
 
-  it('S-082: bound the nesting depth', () => {
+  it('S-082: reject a txn nested 2,000 levels deep', () => {
     // A txn inside a txn inside a txn …: field 2 (success) holding field 4 (request_txn).
     let body: Buffer = Buffer.alloc(0);
     const wrap = (tag: number, b: Buffer): Buffer => {

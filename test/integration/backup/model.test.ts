@@ -13,7 +13,7 @@ const stepsEach = 250;
 const yearPace = 16;
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 
-it(`nothing is lost in ${steps} steps`, { timeout: 30_000 + steps * 50 }, async () => {
+it(`backups lose no restorable state in ${steps} random steps`, { timeout: 30_000 + steps * 50 }, async () => {
   const counts = {
     runs: 0,
     removed: 0,
@@ -44,21 +44,21 @@ it(`nothing is lost in ${steps} steps`, { timeout: 30_000 + steps * 50 }, async 
   expect(counts.continued).toBeGreaterThan(steps / 50);
 });
 
-it('records for a year without a restart, with new credentials each week', { timeout: 120_000 }, async () => {
+it('continuous backup runs for a simulated year with credentials rotated weekly', { timeout: 120_000 }, async () => {
   const backups = new BackupWorld(seed);
   await backups.recordUnattended(53);
   expect(backups.days).toBeGreaterThan(365);
   expect(backups.counts).toMatchObject({ passwordReloads: 53, keyReloads: 53, restores: 1 });
 });
 
-it("does not append another cluster's changes to a chain that has none yet", async () => {
+it("continuous backup does not append another cluster's changes to an empty chain", async () => {
   const backups = new BackupWorld(1);
   await backups.replaceIdleCluster();
   expect(backups.counts.restores).toBe(1);
 });
 
 it.each(['password', 'key'] as const)(
-  'finds that the %s is never reloaded',
+  'the backup model detects a %s that is never reloaded',
   { timeout: 120_000 },
   async (readsOnce) => {
     await expect(new BackupWorld(1, { readsOnce }).recordUnattended(2)).rejects.toBeInstanceOf(Lost);
@@ -67,7 +67,7 @@ it.each(['password', 'key'] as const)(
 
 /** Each of these has cost somebody's backups. */
 const faults: Readonly<Record<string, Faults>> = {
-  'the newest is the one with the latest time': {
+  'retention orders backups by timestamp only': {
     madeMayGo: true,
     functions: {
       expiredBackups: (all, rules) =>
@@ -80,7 +80,7 @@ const faults: Readonly<Record<string, Faults>> = {
         ),
     },
   },
-  'a cluster that was made anew is the same by its id': {
+  'retention confuses clusters with the same id': {
     functions: {
       expiredBackups: (all, rules) =>
         [...new Set(all.map((one) => one.clusterId))].flatMap((id) => {
@@ -100,7 +100,7 @@ const faults: Readonly<Record<string, Faults>> = {
         }),
     },
   },
-  'changes are as old as the last backup before them': {
+  'retention deletes change segments that are still needed': {
     functions: {
       planChainRetention: (entries, files, rules) => {
         const { bases } = planChainRetention(entries, files, rules);
@@ -112,8 +112,8 @@ const faults: Readonly<Record<string, Faults>> = {
       },
     },
   },
-  'a whole backup goes although others need it': { functions: { filterRemovableBackups: (gone) => [...gone] } },
-  'a backup without an entry was left by a killed run': {
+  'a full backup is pruned while differentials need it': { functions: { filterRemovableBackups: (gone) => [...gone] } },
+  'cleanup deletes a backup that lost its manifest': {
     clear: (place, nowMs) => {
       for (const [name, { changedMs }] of place.files) {
         const { backupId: stem = '', kind } = parseBackupFileName(name) ?? {};
@@ -122,7 +122,7 @@ const faults: Readonly<Record<string, Faults>> = {
       }
     },
   },
-  'one entry that cannot be read ends the list': {
+  'one unreadable manifest fails the whole listing': {
     functions: {
       readBackupCatalog: async (place, files) => {
         for (const { name } of await place.list()) if (name.endsWith('.json')) await place.read(name);
@@ -130,23 +130,27 @@ const faults: Readonly<Record<string, Faults>> = {
       },
     },
   },
-  'the one just made may go': {
+  'the newest backup is pruned': {
     madeMayGo: true,
     functions: { expiredBackups: (all) => sortNewestFirst(all).slice(0, 1) },
   },
 };
 
-it.each(Object.entries(faults))('finds that %s', { timeout: 120_000 }, async (_what, fault) => {
-  const found = async (): Promise<unknown> => {
-    for (let world = 1; world <= 20; world++) {
-      const backups = new BackupWorld(world, { ...fault, skipsRestores: true });
-      try {
-        for (let i = 0; i < stepsEach; i++) await backups.step();
-      } catch (error) {
-        return error;
+it.each(Object.entries(faults))(
+  'the backup model detects an injected bug: %s',
+  { timeout: 120_000 },
+  async (_what, fault) => {
+    const found = async (): Promise<unknown> => {
+      for (let world = 1; world <= 20; world++) {
+        const backups = new BackupWorld(world, { ...fault, skipsRestores: true });
+        try {
+          for (let i = 0; i < stepsEach; i++) await backups.step();
+        } catch (error) {
+          return error;
+        }
       }
-    }
-    return undefined;
-  };
-  expect(await found()).toBeInstanceOf(Lost);
-});
+      return undefined;
+    };
+    expect(await found()).toBeInstanceOf(Lost);
+  },
+);

@@ -97,7 +97,7 @@ async function takeSince(
   return { taken, written: got };
 }
 
-it('a follower that is up to date comes first, then the leader, then who is behind or learns', async () => {
+it('backup prefers an up-to-date follower, then the leader, then lagging members or learners', async () => {
   const learner = await member({ ...header(4), isLearner: true }, [], true);
   const behind = await member(header(5, 3999), [], true);
   const leader = await member(header(1), [], true);
@@ -115,7 +115,7 @@ it('a follower that is up to date comes first, then the leader, then who is behi
   ]);
 });
 
-it('a member that is cut off comes last, and is named when nobody else can give one', async () => {
+it('backup uses a leaderless member only as a last resort, with a warning', async () => {
   const alone = await member({ ...header(3), leader: 0n }, [whole]);
   const leader = await member(header(1, 4990), [whole]);
   expect((await take(alone, leader)).taken).toMatchObject({ memberId: '1' });
@@ -125,12 +125,9 @@ it('a member that is cut off comes last, and is named when nobody else can give 
 });
 
 it.each([
-  ['says so', errors.timeout],
-  [
-    'resets the stream, as an etcd does when the timeout is over',
-    { code: Code.Canceled, message: 'stream terminated by RST_STREAM' },
-  ],
-])('a member that names a leader and does not reach it comes last, too: it %s', async (_what, status) => {
+  ['returns a timeout error', errors.timeout],
+  ['resets the stream', { code: Code.Canceled, message: 'stream terminated by RST_STREAM' }],
+])('backup uses a member that cannot reach its leader as a last resort, when it %s', async (_what, status) => {
   const late = (await member(header(2), [whole])).on(KV.range, () => {
     throw new RpcError(status);
   });
@@ -141,7 +138,7 @@ it.each([
 });
 
 it.each(['memberID:2 alarm:CORRUPT', 'memberID:2  alarm:CORRUPT ', 'alarm:CORRUPT'])(
-  'a member that the alarm "%s" names comes last, and its backup is marked',
+  'backup uses a member with alarm "%s" as a last resort, and marks the backup corrupt',
   async (alarm) => {
     const corrupt = await member({ ...header(2), errors: [alarm] }, [whole]);
     const alone = await member(
@@ -171,7 +168,7 @@ it.each(['memberID:2 alarm:CORRUPT', 'memberID:2  alarm:CORRUPT ', 'alarm:CORRUP
   },
 );
 
-it('gives what is new since a whole backup, or all of it where that is not known', async () => {
+it('a differential backup falls back to a full snapshot if the member cannot send changes', async () => {
   const asked: number[] = [];
   const changes = (end: Status | undefined, ...blobs: readonly Uint8Array[]) => ({
     messages: [{ compacted: 9, kept: Buffer.from([5, 0, 3, 0]) }, ...blobs.map((blob) => ({ compacted: 9, blob }))],
@@ -202,7 +199,7 @@ it('gives what is new since a whole backup, or all of it where that is not known
   expect((await takeSince(since, broken, etcd)).written.slice(1)).toEqual(['100', 'again', '1056']);
 });
 
-it('what one member began another one ends, from the beginning', async () => {
+it('an interrupted snapshot download restarts from the beginning on another member', async () => {
   const first = await member(header(2), [whole.subarray(0, 600)], true);
   const leader = await member(header(1), [whole.subarray(0, 600), whole.subarray(600, 1040), whole.subarray(1040)]);
   expect(await take(leader, first)).toEqual({
@@ -214,15 +211,15 @@ it('what one member began another one ends, from the beginning', async () => {
 describe('a snapshot', () => {
   it.each([
     ['without its checksum', [content], 'sha256 checksum not found [bytes: 1024]'],
-    ['that was cut off', [whole.subarray(0, -512)], `expected sha256 [${'120 '.repeat(32).trim()}], got [`],
-    ['with another content', [Buffer.alloc(1024, 'y'), hash], `expected sha256 [${[...hash].join(' ')}], got [`],
+    ['that is truncated', [whole.subarray(0, -512)], `expected sha256 [${'120 '.repeat(32).trim()}], got [`],
+    ['with a checksum mismatch', [Buffer.alloc(1024, 'y'), hash], `expected sha256 [${[...hash].join(' ')}], got [`],
   ])('%s is refused', async (_what, pieces, why) => {
     const { taken } = await take(await member(header(1), pieces));
     expect(taken).toEqual([5, expect.stringContaining(why)]);
   });
 });
 
-it('endpoints of several clusters are a mistake, and away ones are told', async () => {
+it('backup rejects endpoints of different clusters, and skips a member whose Status fails', async () => {
   const [one, other] = [await member(header(1), [whole]), await member(header(1, 5000, 0xdn), [whole])];
   expect((await take(one, other)).taken).toEqual([1, 'multipleClusters']);
   one.on(Maintenance.status, () => {

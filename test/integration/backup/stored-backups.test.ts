@@ -22,20 +22,24 @@ it.each([
   ['phrase', ['--passphrase-file=passphrase'], 6],
   ['since', [], 7],
   ['since-sealed', ['--encryption-key-file=since.key'], 7],
-])('%s', { timeout: 30_000 }, async (folder, keys, revision) => {
-  const flags = [`--from=${at(folder)}`, ...keys.map((flag) => flag.replace(/=/, `=${place.dir}/`))];
-  const names = readdirSync(at(folder)).filter((file) => file.endsWith('.db'));
-  const [name = ''] = names.sort().reverse();
-  const sound = names.map((one) => `${one}: sound\n`).join('');
-  expect(await commandLine(['backup', 'verify', ...flags])).toMatchObject({ code: 0, stdout: sound });
-  const dir = at(`${folder}.etcd`);
-  expect(await commandLine(['backup', 'restore', ...flags, `--data-dir=${dir}`])).toMatchObject({
-    code: 0,
-    stdout: `${name} restored to ${dir}, revision ${revision}\n`,
-  });
-});
+])(
+  'restores the "%s" sample backup written by an earlier version',
+  { timeout: 30_000 },
+  async (folder, keys, revision) => {
+    const flags = [`--from=${at(folder)}`, ...keys.map((flag) => flag.replace(/=/, `=${place.dir}/`))];
+    const names = readdirSync(at(folder)).filter((file) => file.endsWith('.db'));
+    const [name = ''] = names.sort().reverse();
+    const sound = names.map((one) => `${one}: sound\n`).join('');
+    expect(await commandLine(['backup', 'verify', ...flags])).toMatchObject({ code: 0, stdout: sound });
+    const dir = at(`${folder}.etcd`);
+    expect(await commandLine(['backup', 'restore', ...flags, `--data-dir=${dir}`])).toMatchObject({
+      code: 0,
+      stdout: `${name} restored to ${dir}, revision ${revision}\n`,
+    });
+  },
+);
 
-it('a backup with what is new since a whole one', { timeout: 30_000 }, async () => {
+it('`backup show` reads a differential backup written by an earlier version', { timeout: 30_000 }, async () => {
   expect(await commandLine(['backup', 'show', 'app/', `--from=${at('since')}`])).toMatchObject({
     stdout: 'app/a\n2\napp/b\n1\napp/c\n1\n',
   });
@@ -46,12 +50,16 @@ it.each([
   [3, 'app/a\n2\n'],
   [4, 'app/a\n2\napp/b\nx\n'],
   [5, 'app/b\nx\n'],
-])('changes behind a backup lead to revision %i', { timeout: 30_000 }, async (revision, stdout) => {
-  for (const folder of ['continuous', 'parts'])
-    expect(
-      await commandLine(['backup', 'show', 'app/', `--from=${at(folder)}`, `--revision=${revision}`]),
-    ).toMatchObject({ stdout });
-});
+])(
+  '`backup show` replays change segments of an earlier version to revision %i',
+  { timeout: 30_000 },
+  async (revision, stdout) => {
+    for (const folder of ['continuous', 'parts'])
+      expect(
+        await commandLine(['backup', 'show', 'app/', `--from=${at(folder)}`, `--revision=${revision}`]),
+      ).toMatchObject({ stdout });
+  },
+);
 
 it.each([
   ['a segment', 5, 3],
@@ -74,11 +82,15 @@ it.each([
   },
 );
 
-it('a backup with compactions and a quota is sound, and keeps the compacted history', { timeout: 30_000 }, async () => {
-  const from = `--from=${at('compacted')}`;
-  const manifest = 'etcd-20261226T213742Z-d7271cec.json';
-  expect(parseManifest(manifest, readFileSync(at(`compacted/${manifest}`))).quotaBytes).toBe(4 * 2 ** 30);
-  expect(await commandLine(['backup', 'verify', from])).toMatchObject({ code: 0 });
-  expect(await commandLine(['backup', 'show', 'app/', from])).toMatchObject({ stdout: 'app/a\n4\napp/b\nx\n' });
-  expect(await commandLine(['backup', 'show', 'app/', from, '--revision=3'])).toMatchObject({ stdout: 'app/a\n2\n' });
-});
+it(
+  'a stored backup with compactions and a quota verifies, and keeps compacted history',
+  { timeout: 30_000 },
+  async () => {
+    const from = `--from=${at('compacted')}`;
+    const manifest = 'etcd-20261226T213742Z-d7271cec.json';
+    expect(parseManifest(manifest, readFileSync(at(`compacted/${manifest}`))).quotaBytes).toBe(4 * 2 ** 30);
+    expect(await commandLine(['backup', 'verify', from])).toMatchObject({ code: 0 });
+    expect(await commandLine(['backup', 'show', 'app/', from])).toMatchObject({ stdout: 'app/a\n4\napp/b\nx\n' });
+    expect(await commandLine(['backup', 'show', 'app/', from, '--revision=3'])).toMatchObject({ stdout: 'app/a\n2\n' });
+  },
+);

@@ -45,7 +45,7 @@ function options(place: BackupStorage, more: Partial<MakeBackupOptions> = {}): M
   };
 }
 
-it('names the file for which the disk had no room', async () => {
+it('DirectoryStorage names the file in an ENOSPC error', async () => {
   const { dir, storage: place } = newFolder();
   const full = Object.assign(new Error('ENOSPC: no space left on device, write'), { code: 'ENOSPC', syscall: 'write' });
   const restore = replace(fs, {
@@ -62,7 +62,7 @@ it('names the file for which the disk had no room', async () => {
   }
 });
 
-it('two machines can write the same file at the same moment', async () => {
+it('DirectoryStorage allows two concurrent writes of the same file', async () => {
   const { dir, storage: place } = newFolder();
   const { fsyncSync } = fs;
   let other: Promise<void> | undefined;
@@ -117,7 +117,7 @@ function anHourLater(place: BackupStorage, dir: string): BackupStorage {
   };
 }
 
-it('two backups of the same content have two marks, so that neither place revokes that of the other', async () => {
+it('two backups with identical content get different marker leases', async () => {
   const timeMs = Date.now();
   const left: bigint[] = [];
   const take: MakeBackupOptions['take'] = async (write, _restart, mark) => {
@@ -134,8 +134,8 @@ it('two backups of the same content have two marks, so that neither place revoke
   expect([one, other].map(({ entry }) => BigInt(`0x${entry.mark}`))).toEqual(left);
 });
 
-describe('a backup', () => {
-  it('is listed with what can be looked at', async () => {
+describe('makeBackup', () => {
+  it('writes a manifest with the member, revision, size and checksum', async () => {
     const { dir, storage: place } = newFolder();
     const { entry } = await makeBackup(options(place));
     expect(entry).toMatchObject({ ...member, revision: 7, bytes: text.length });
@@ -144,7 +144,7 @@ describe('a backup', () => {
     expect(readdirSync(dir)).toHaveLength(2);
   });
 
-  it('has the time of its snapshot, not that of the run', async () => {
+  it('records the time of the snapshot, not the start of the run', async () => {
     const timeMs = Date.UTC(2026, 0, 2);
     const take: MakeBackupOptions['take'] = async (write) => {
       await sleep(50);
@@ -156,7 +156,7 @@ describe('a backup', () => {
     expect(Date.parse(entry.time)).toBe(entry.timeMs);
   });
 
-  it('tells when the clock of this machine and that of the place differ', async () => {
+  it("warns when the local clock differs from the storage's clock", async () => {
     const { dir, storage: place } = newFolder();
     const timeMs = Date.now() - 3_600_000;
     const { notes } = await makeBackup(options(place, { timeMs }));
@@ -169,14 +169,14 @@ describe('a backup', () => {
     expect((await makeBackup(options(place))).notes).toEqual([]);
   });
 
-  it('that cannot be restored is not listed, and leaves nothing', async () => {
+  it('leaves no files when the snapshot fails verification', async () => {
     const { dir, storage: place } = newFolder();
     const check = (): Promise<never> => Promise.reject(new Error('damaged'));
     await expect(makeBackup(options(place, { check }))).rejects.toThrow('damaged');
     expect(readdirSync(dir)).toEqual([]);
   });
 
-  it('may come from another member after the first one failed', async () => {
+  it('completes an encrypted backup when the download restarts midway', async () => {
     const { storage: place } = newFolder();
     const key = new BackupSecretKey(Buffer.alloc(32, 1));
     const take: MakeBackupOptions['take'] = async (write, restart) => {
@@ -190,7 +190,7 @@ describe('a backup', () => {
     expect((await readBackupCatalog(place)).entries).toEqual([entry]);
   });
 
-  it('that is cut off anywhere is whole or not listed, and a later one clears what is left', async () => {
+  it('never lists a partial backup when killed at any step, and the next run cleans up', async () => {
     let finished = false;
     for (let changes = 0; !finished; changes++) {
       const { dir, storage: place } = newFolder();
@@ -217,7 +217,7 @@ describe('a backup', () => {
     }
   });
 
-  it('leaves alone what another one is still writing', async () => {
+  it('does not clean up files that a concurrent run is still writing', async () => {
     const { dir, storage: place } = newFolder();
     const silenceMs = 2000;
     let go = (): void => undefined;
@@ -241,7 +241,7 @@ describe('a backup', () => {
     expect(readdirSync(dir).filter((name) => !/\.(db|json)$/.test(name))).toEqual([]);
   });
 
-  it('is not listed by a run that slept so long that others may have cleared it', async () => {
+  it('fails and leaves no files when it stalls until its heartbeat expires', async () => {
     const { dir, storage: place } = newFolder();
     const silenceMs = 200;
     const check = async (): Promise<{ revision: number }> => {
@@ -253,7 +253,7 @@ describe('a backup', () => {
   });
 });
 
-describe('a backup that others may have seen in the list', () => {
+describe('makeBackup after writing the manifest', () => {
   /** Somebody removes what came before it at once; then the place does not answer any more, or the run is stopped. */
   const withFaults = (
     place: BackupStorage,
@@ -279,13 +279,13 @@ describe('a backup that others may have seen in the list', () => {
     };
   };
 
-  it.each(['stat', 'list'])('counts as made when no %s answers after that', async (which) => {
+  it.each(['stat', 'list'])("succeeds even if the storage's %s fails", async (which) => {
     const { storage: place } = newFolder();
     const { entry } = await makeBackup(options(withFaults(place, (call) => call === which)));
     expect((await readBackupCatalog(place)).entries).toEqual([entry]);
   });
 
-  it('stays when nothing says whether it is listed', async () => {
+  it('fails but keeps the backup when the storage stops responding', async () => {
     const { dir, storage: place } = newFolder();
     await expect(makeBackup(options(withFaults(place, () => true)))).rejects.toThrow('the place does not answer');
     const [made] = (await readBackupCatalog(place)).entries;
@@ -295,7 +295,7 @@ describe('a backup that others may have seen in the list', () => {
     expect(readdirSync(dir)).toHaveLength(4);
   });
 
-  it('goes when its data is gone', async () => {
+  it('fails and removes the manifest when another process deleted the data file', async () => {
     const { dir, storage: place } = newFolder();
     const seen = withFaults(place, () => false);
     const stat: BackupStorage['stat'] = async (name) => (name.endsWith('.db') ? undefined : place.stat(name));
@@ -304,13 +304,13 @@ describe('a backup that others may have seen in the list', () => {
   });
 });
 
-describe('the one that is restored', () => {
+describe('choosing the backup to restore', () => {
   const entry = (name: string, timeMs: number, clusterId = 'c1'): never =>
     ({ name, timeMs, clusterId, time: new Date(timeMs).toISOString() }) as never;
   const wanted = { atMs: undefined, clusterId: '', nowMs: Infinity };
   const of = (...entries: never[]): { entries: never[]; problems: never[] } => ({ entries, problems: [] });
 
-  it('is the newest that is not younger than asked for', () => {
+  it('selects the newest backup at or before the requested time', () => {
     const all = of(entry('c', 30), entry('b', 20), entry('a', 10));
     expect(choose(all, 'x', wanted).name).toBe('c');
     expect(choose(all, 'x', { ...wanted, atMs: 20 }).name).toBe('b');
@@ -319,7 +319,7 @@ describe('the one that is restored', () => {
     expect(() => choose(of(), 'x', wanted)).toThrow(withReason('noBackups', ' x'));
   });
 
-  it('is not always the one that goes furthest, when clocks differ', () => {
+  it('detects an older backup that has a higher revision', () => {
     const at = (name: string, timeMs: number, revision: number): never =>
       ({ ...(entry(name, timeMs) as object), revision }) as never;
     const all = of(at('d', 40, 5), at('c', 30, 9), at('b', 20, 8), at('a', 10, 1));
@@ -327,7 +327,7 @@ describe('the one that is restored', () => {
     expect(olderButFurther(all, all.entries[1] as never)).toBeUndefined();
   });
 
-  it('is asked for where there are several clusters', () => {
+  it('requires --cluster-id when the location holds backups of several clusters', () => {
     const all = of(entry('c', 30, 'c2'), entry('b', 20), entry('a', 10));
     expect(() => choose(all, 'x', wanted)).toThrow(withReason('ambiguousCluster', 2));
     expect(() => choose(all, 'x', wanted)).toThrow(/--cluster-id=c2 \(c .*--cluster-id=c1 \(b /);

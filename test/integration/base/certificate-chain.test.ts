@@ -32,8 +32,8 @@ function fault(
   return pool.verify(read(pair.cert), sent, { usage: how.usage ?? 'client', nowMs: how.nowMs ?? Date.now() });
 }
 
-describe('a chain', () => {
-  it('ends at any trusted certificate, a root or not', () => {
+describe('certificate chain verification', () => {
+  it('accepts a chain to any trusted certificate, root or not', () => {
     expect(fault(leaf, [low])).toBeUndefined();
     expect(fault(leaf, [middle])).toBe(unknown);
     expect(fault(leaf, [middle], { sent: [low] })).toBeUndefined();
@@ -45,14 +45,14 @@ describe('a chain', () => {
     expect(itself.verify(read(leaf.cert), [], { usage: 'server', nowMs: Date.now() })).toBeUndefined();
   });
 
-  it('is held by signatures, not by names', () => {
+  it('rejects an issuer with the right name but a different key', () => {
     const twin = new Authority(`${place.dir}/twin`, 'low');
     expect(fault(leaf, [twin])).toBe(unknown);
     expect(fault(leaf, [twin, low])).toBeUndefined();
     expect(fault(leaf, [root], { sent: [twin, middle] })).toBe(unknown);
   });
 
-  it('goes through authorities alone', () => {
+  it('rejects an issuer that is not a CA or may not sign certificates', () => {
     const plain = new Authority(`${place.dir}/plain`, 'plain', root, ['basicConstraints=CA:FALSE']);
     const sealed = new Authority(`${place.dir}/sealed`, 'sealed', root, [
       'basicConstraints=CA:TRUE',
@@ -65,14 +65,14 @@ describe('a chain', () => {
     }
   });
 
-  it('is no longer than its authorities allow', () => {
+  it("enforces a CA's path length constraint", () => {
     const last = new Authority(`${place.dir}/last`, 'last', root, ['basicConstraints=critical,CA:TRUE,pathlen:0']);
     const beyond = new Authority(`${place.dir}/beyond`, 'beyond', last);
     expect(fault(last.issue('x'), [root], { sent: [last] })).toBeUndefined();
     expect(fault(beyond.issue('x'), [root], { sent: [beyond, last] })).toBe(unknown);
   });
 
-  it('is over when one of its certificates is', () => {
+  it('rejects a chain with a certificate that is expired or not yet valid', () => {
     const day = 86_400_000;
     expect(fault(leaf, [low], { nowMs: Date.now() + 11 * day })).toMatch(
       /^x509: certificate has expired or is not yet valid: current time .* is after /,
@@ -82,7 +82,7 @@ describe('a chain', () => {
     expect(fault(long, [low], { nowMs: Date.now() + 50 * day })).toMatch(/ is after /);
   });
 
-  it('does not pass what is not understood', () => {
+  it('rejects name constraints and unknown critical extensions', () => {
     const bound = new Authority(`${place.dir}/bound`, 'bound', root, ['nameConstraints=permitted;DNS:.example']);
     const odd = new Authority(`${place.dir}/odd`, 'odd', root, ['1.2.3.4=critical,ASN1:UTF8String:x']);
     const harmless = new Authority(`${place.dir}/harmless`, 'harmless', root, ['1.2.3.4=DER:ff']);
@@ -92,8 +92,8 @@ describe('a chain', () => {
   });
 });
 
-describe('the use of a certificate', () => {
-  it('is told by the extended key usage alone, and any is any', () => {
+describe('certificate usage verification', () => {
+  it('checks only the extended key usage, and accepts anyExtendedKeyUsage', () => {
     const kubernetes = root.issue('kubernetes', { keyUsage: 'keyEncipherment,dataEncipherment' });
     const any = root.issue('any', { usage: 'anyExtendedKeyUsage' });
     const server = root.issue('server', { usage: 'serverAuth' });
@@ -103,7 +103,7 @@ describe('the use of a certificate', () => {
     expect(fault(server, [root], { usage: 'client' })).toBe(usage);
   });
 
-  it('is bounded by its authorities', () => {
+  it("rejects a usage that the issuing CA's extended key usage excludes", () => {
     const servers = new Authority(`${place.dir}/servers`, 'servers', root, ['extendedKeyUsage=serverAuth']);
     const pair = servers.issue('x');
     expect(fault(pair, [root], { sent: [servers], usage: 'server' })).toBeUndefined();
@@ -111,8 +111,8 @@ describe('the use of a certificate', () => {
   });
 });
 
-describe('names', () => {
-  it('are told apart', () => {
+describe('subject alternative names', () => {
+  it('are parsed into IP addresses and host names, respecting quotes', () => {
     expect(parseSubjectAltNames('DNS:a, IP Address:1.2.3.4, URI:x, DNS:*.b, DNS:"c, IP Address:6.6.6.6"')).toEqual({
       addresses: ['1.2.3.4'],
       hosts: ['a', '*.b', 'c, IP Address:6.6.6.6'],
@@ -120,7 +120,7 @@ describe('names', () => {
     expect(parseSubjectAltNames(undefined)).toEqual({ addresses: [], hosts: [] });
   });
 
-  it('are alternative names', () => {
+  it('are used for host name verification instead of the common name', () => {
     const address = { name: '127.0.0.1', isAddress: true };
     const host = { name: 'old', isAddress: false };
     const old = read(root.issue('old').cert);

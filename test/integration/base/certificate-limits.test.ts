@@ -19,7 +19,7 @@ function fault(leaf: string, trusted: readonly string[], sent: readonly string[]
   });
 }
 
-it('ten certificates may stand between the first and the trusted one', () => {
+it('chain verification allows at most ten intermediate certificates', () => {
   const chain: Authority[] = [];
   for (let i = 1; i <= 11; i++) chain.push(new Authority(`${place.dir}/${i}`, `authority ${i}`, chain.at(-1) ?? root));
   const sent = chain.map((authority) => authority.ca);
@@ -28,14 +28,14 @@ it('ten certificates may stand between the first and the trusted one', () => {
   expect(fault(eleventh, [chain[0]?.ca ?? ''], sent)).toBeUndefined();
 });
 
-it('thirty signatures are looked at for one certificate', () => {
+it('chain verification checks at most 30 signatures for one certificate', () => {
   const leaf = root.issue('leaf').cert;
   const twin = new Authority(`${place.dir}/twin`, 'root').ca;
   const twins = (n: number): string[] => Array<string>(n).fill(twin);
   expect([fault(leaf, [...twins(29), root.ca]), fault(leaf, [...twins(30), root.ca])]).toEqual([undefined, unknown]);
 });
 
-it('a signature by SHA-1 is none, and one by RSA-PSS counts by its hash', () => {
+it('chain verification rejects SHA-1 signatures, including RSA-PSS with SHA-1', () => {
   const openssl = (...args: readonly string[]): void =>
     void execFileSync('openssl', args, { cwd: place.dir, stdio: 'pipe' });
   const key = ['-newkey', 'rsa:2048', '-nodes', '-keyout'];

@@ -29,24 +29,24 @@ async function history(options: Partial<KeyHistoryOptions> = {}): Promise<unknow
   ];
 }
 
-it('is told from the oldest change on', async () => {
+it('readKeyHistory returns all changes of a key, oldest first', async () => {
   expect(await history()).toEqual(['3 0, 5 1, 7 2, 9 3, 11 4, 12 deleted, 13 new', 0, false]);
 });
 
-it('is told between revisions, both included', async () => {
+it('readKeyHistory treats fromRevision and toRevision as inclusive bounds', async () => {
   expect(await history({ fromRevision: 5, toRevision: 9 })).toEqual(['5 1, 7 2, 9 3', 0, false]);
   expect(await history({ fromRevision: 6, toRevision: 6 })).toEqual(['', 0, false]);
   expect(await history({ fromRevision: 13, toRevision: 99 })).toEqual(['13 new', 0, false]);
   expect(await history({ fromRevision: 14 })).toEqual(['', 0, false]);
 });
 
-it('may be the newest changes alone', async () => {
+it('readKeyHistory returns only the newest changes when given a limit', async () => {
   expect(await history({ limit: 2 })).toEqual(['12 deleted, 13 new', 0, true]);
   expect(await history({ limit: 6 })).toEqual(['5 1, 7 2, 9 3, 11 4, 12 deleted, 13 new', 0, true]);
   expect(await history({ limit: 7 })).toEqual(['3 0, 5 1, 7 2, 9 3, 11 4, 12 deleted, 13 new', 0, false]);
 });
 
-it('begins with the pair that a compaction has left', async () => {
+it('readKeyHistory starts with the version that survived a compaction', async () => {
   await client.call(rpc.KV.compact, { revision: 8 });
   const left = '7 2, 9 3, 11 4, 12 deleted, 13 new';
   expect(await history()).toEqual([left, 8, false]);
@@ -57,13 +57,13 @@ it('begins with the pair that a compaction has left', async () => {
   expect(await history({ toRevision: 7 })).toEqual(['', 8, false]);
 });
 
-it('is the pair alone when all is compacted', async () => {
+it('readKeyHistory returns only the current version when all history is compacted', async () => {
   await client.call(rpc.KV.compact, { revision: 13 });
   expect(await history()).toEqual(['13 new', 13, false]);
   expect(await history({ toRevision: 12 })).toEqual(['', 13, false]);
 });
 
-it('is whole for a key with more changes than a watch sends at once', async () => {
+it('readKeyHistory returns all changes when they span several watch responses', async () => {
   const often = Buffer.from('often');
   for (let i = 0; i < 1200; i++) {
     await client.put(often, String(i));
@@ -73,7 +73,7 @@ it('is whole for a key with more changes than a watch sends at once', async () =
   expect([changes.length, more, String(changes.at(-2)?.kv.value)]).toEqual([2400, false, '1199']);
 });
 
-it('holds nothing of messages whose values are too long', async () => {
+it('readKeyHistory omits values over valueBytesMax and does not retain their buffers', async () => {
   const long = Buffer.from('long');
   const size = 1_000_000;
   for (const letter of 'ab') await client.put(long, letter.repeat(size));
@@ -82,7 +82,7 @@ it('holds nothing of messages whose values are too long', async () => {
   for (const { kv } of changes) expect(kv.key.buffer.byteLength + kv.value.buffer.byteLength).toBeLessThan(size);
 });
 
-it('ends with the last write of a key that is there, also where nobody answers progress requests', async () => {
+it("readKeyHistory stops at a live key's last write without a progress notification", async () => {
   const script = new ScriptLayer<WatchRequest, WatchResponse>();
   const kv = { key, modRevision: 5 };
   script.answers.push({ header: { revision: 20 }, kvs: [kv] });

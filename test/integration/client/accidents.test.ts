@@ -35,7 +35,7 @@ describe('keys that share a create revision', () => {
     return sessions;
   }
 
-  it('give a lock one owner', async () => {
+  it('give a Mutex only one owner', async () => {
     const [a, b] = await restored();
     expect([await new Mutex(a, 'job').tryLock(), await new Mutex(b, 'job').tryLock()]).toEqual([false, true]);
   });
@@ -43,7 +43,7 @@ describe('keys that share a create revision', () => {
   it.each([
     ['an election', (session: Session) => new Election(session, 'job').campaign('')],
     ['the lock service', ({ lease }: Session) => client.call(Lock.lock, { name: Buffer.from('job'), lease })],
-  ])('give %s one owner', async (_, acquire) => {
+  ])('give %s only one owner', async (_, acquire) => {
     const [a, b] = await restored();
     const acquiring = acquire(a);
     await until(
@@ -55,7 +55,7 @@ describe('keys that share a create revision', () => {
     await acquiring;
   });
 
-  it('hide no owner behind the key of a nested lock', async () => {
+  it("do not let a nested lock's key hide the owner of a Mutex", async () => {
     const [a, b] = [await Session.create(client), await Session.create(client)];
     await client
       .txn()
@@ -64,7 +64,7 @@ describe('keys that share a create revision', () => {
     expect(await new Mutex(b, 'job').tryLock()).toBe(false);
   });
 
-  it('make a subscriber that restarts skip no message', async () => {
+  it('do not make a restarted Topic subscriber skip a message', async () => {
     const topic = new Topic(client, 't');
     await client.txn().then(op.put('t/messages/1', 'a'), op.put('t/messages/2', 'b')).commit();
     await topic.publish('c');
@@ -75,7 +75,7 @@ describe('keys that share a create revision', () => {
   });
 });
 
-it('a registration that was deleted is written again, until it is closed', async () => {
+it('registerService recreates its deleted key until the registration is closed', async () => {
   const registration = await registerService(client, 'web', 'a:1');
   for (let i = 0; i < 2; i++) {
     await client.delete('web/', { prefix: true });
@@ -85,7 +85,7 @@ it('a registration that was deleted is written again, until it is closed', async
   expect(await keys('web/')).toEqual([]);
 });
 
-describe('an outage', () => {
+describe('during a cluster outage', () => {
   /** Fails the next calls as a connection does that has reached no member. */
   class Outage extends PassThroughLayer {
     failures = 0;
@@ -95,7 +95,7 @@ describe('an outage', () => {
         : this.below.call(method, request, options);
   }
 
-  it('that ends the session of a waiting withLock makes it queue again', async () => {
+  it('a waiting withLock queues again if its session expires', async () => {
     const holder = new Mutex(await Session.create(client), 'job');
     await holder.lock();
     const outage = new Outage(client.connection);
@@ -109,12 +109,12 @@ describe('an outage', () => {
     expect(await result).toBe('done');
   });
 
-  it('before withLock has reached a member is an error', async () => {
+  it('withLock fails as unreachable if it has not yet reached a member', async () => {
     const outage = Object.assign(new Outage(client.connection), { failures: 1 });
     await expect(withLock(new Client(outage), 'job', () => 'done')).rejects.toMatchObject({ reason: 'unreachable' });
   });
 
-  it('ends neither a subscription nor the watch of a service', async () => {
+  it('Topic.subscribe and watchService keep running and deliver the next update', async () => {
     const outage = new Outage(client.connection);
     const remote = new Client(outage);
     const topic = new Topic(client, 't');

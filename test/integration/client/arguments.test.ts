@@ -18,7 +18,7 @@ const made = (...args: Parameters<typeof connect>): Client => {
 const nobody = async (): Promise<string> => `127.0.0.1:${(await freePorts(1))[0]}`;
 afterEach(() => clients.splice(0).forEach((c) => c.close()));
 
-it('endpoints get the usual port, and are the member of this machine when there are none', () => {
+it('connect defaults to port 2379 and 127.0.0.1, and rejects invalid endpoint options', () => {
   expect(made().endpoints).toEqual(['127.0.0.1:2379']);
   expect(made({ endpoints: ['localhost', 'https://a.example', '[::1]', 'b:1', 'unix:///x'] }).endpoints).toEqual([
     'localhost:2379',
@@ -32,7 +32,7 @@ it('endpoints get the usual port, and are the member of this machine when there 
   expect(() => connect({ endpoints: [1] } as never)).toThrow(TypeError);
 });
 
-it('a missing or wrong value is a TypeError', async () => {
+it('put and get throw a TypeError for a value or key that is neither string nor bytes', async () => {
   const client = made(await nobody());
   for (const wrong of [undefined, null, 5, {}, new Uint16Array(1)]) {
     await expect(client.put('n', wrong as never)).rejects.toThrow(typeError('value', 'string', 'bytes'));
@@ -40,7 +40,7 @@ it('a missing or wrong value is a TypeError', async () => {
   }
 });
 
-it('so is a wrong number, lease or part of a transaction', async () => {
+it('the client throws a TypeError for an invalid number, lease id or txn operation', async () => {
   const client = made(await nobody());
   await expect(client.compact('x' as never)).rejects.toThrow(typeError('revision', 'number'));
   await expect(client.get('a', { limit: 'x' as never })).rejects.toThrow(typeError('limit', 'number'));
@@ -54,13 +54,13 @@ it('so is a wrong number, lease or part of a transaction', async () => {
     expect(() => client.txn().then(wrong as never)).toThrow(typeError('compare', 'op'));
 });
 
-it('a call fails with host, port and reason when nobody is there', async () => {
+it('a call to an unreachable endpoint fails with the endpoint and the time waited', async () => {
   const endpoint = await nobody();
   const client = made({ endpoints: [endpoint], reachTimeoutMs: 200, connectTimeoutMs: 100 });
   await expect(client.put('a', 'b')).rejects.toThrow(withReason('unreachable', endpoint, '0.2 s'));
 });
 
-it('a watch ends with its signal', async () => {
+it('a watch ends when its signal aborts', async () => {
   const client = made(await nobody());
   const abort = new AbortController();
   const watcher = client.watch('a', { signal: abort.signal });
@@ -70,7 +70,7 @@ it('a watch ends with its signal', async () => {
   expect(client.watch('a', { signal: abort.signal }).ended).toBe(true);
 });
 
-it('a session in place of a client is refused by name, and a client in place of a session', async () => {
+it('recipes throw a TypeError when given a Session instead of a Client, or the reverse', async () => {
   const client = made(await nobody());
   const session = { client, lease: 5n, lost: new AbortController().signal } as never;
   const task = (): undefined => undefined;
@@ -106,7 +106,7 @@ it('a session in place of a client is refused by name, and a client in place of 
     await expect((async () => use())(), what).rejects.toThrow(typeError(what, 'Session.create(client)'));
 });
 
-it('every function refuses an option that it does not have', async () => {
+it('every client function and recipe throws a TypeError for an unknown option', async () => {
   const client = made(await nobody());
   const session = { client, lease: 5n, lost: new AbortController().signal } as never;
   const wrong = { nonsense: 1 } as never;

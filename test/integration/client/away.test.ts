@@ -52,21 +52,21 @@ interface Place {
 }
 const kinds: [string, (session: Session) => Place][] = [
   [
-    'a lock',
+    'Mutex',
     (s) => {
       const mutex = new Mutex(s, 'm');
       return { enter: (o) => mutex.lock(o), leave: (o) => mutex.unlock(o) };
     },
   ],
   [
-    'an election',
+    'Election',
     (s) => {
       const election = new Election(s, 'm');
       return { enter: (o) => election.campaign('me', o), leave: (o) => election.resign(o) };
     },
   ],
   [
-    'a lock for readers and writers',
+    'RWMutex',
     (s) => {
       const mutex = new RWMutex(s, 'm');
       return { enter: (o) => mutex.lock(o), leave: (o) => mutex.unlock(o) };
@@ -75,7 +75,7 @@ const kinds: [string, (session: Session) => Place][] = [
 ];
 
 describe.each(kinds)('%s', (_kind, placeOf) => {
-  it('that nobody waits for any more', async () => {
+  it('deletes its key after an outage during which the wait was aborted', async () => {
     const holder = placeOf(other);
     await holder.enter();
     const abort = new AbortController();
@@ -96,7 +96,7 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     expect(await keys()).toBe(0);
   });
 
-  it('that is given back', async () => {
+  it('passes to the next waiter after an outage during which the release failed', async () => {
     const place = placeOf(session);
     await place.enter();
     line.away = true;
@@ -108,7 +108,7 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     expect(await keys()).toBe(1);
   });
 
-  it('that a member gives long after nobody wanted it any more', async () => {
+  it('deletes its key when the acquiring write is applied after the caller timed out', async () => {
     const place = placeOf(session);
     line.hangs = true;
     await expect(place.enter({ signal: AbortSignal.timeout(20) })).rejects.toThrow('timeout');
@@ -119,7 +119,7 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     await next.leave();
   });
 
-  it('that a member takes back long after it was had again', async () => {
+  it('keeps a reacquired key when an earlier, timed-out release is applied late', async () => {
     const place = placeOf(session);
     await place.enter();
     line.hangs = true;
@@ -134,7 +134,7 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
     expect(await keys()).toBe(1);
   });
 
-  it('that is given back while one answer is lost', async () => {
+  it('retries the release during a brief outage', async () => {
     const place = placeOf(session);
     await place.enter();
     line.away = true;
@@ -146,7 +146,7 @@ describe.each(kinds)('%s', (_kind, placeOf) => {
   });
 });
 
-it('a periodic task waits until members answer, also when its calls have a time limit', async () => {
+it('runPeriodically continues after an outage in which its calls time out', async () => {
   line.status = errors.contextDeadlineExceeded;
   const stop = new AbortController();
   let runs = 0;
@@ -158,7 +158,7 @@ it('a periodic task waits until members answer, also when its calls have a time 
   expect(runs).toBe(2);
 });
 
-it('an observer can leave while no member answers', async () => {
+it("an election observer's iterator can be closed while no member responds", async () => {
   line.silent = true;
   const loop = observe(new Client(line), Buffer.from('m/'));
   const next = loop.next();

@@ -21,7 +21,7 @@ import { sleep, until } from '../../support/wait.mjs';
 import { typeError } from '../../unit/client/type-error.ts';
 import { withReason } from '../../support/error-reason.ts';
 
-describe('without a member', () => {
+describe('Client with an unreachable endpoint', () => {
   let client: Client;
   let endpoint: string;
   beforeEach(async () => {
@@ -32,10 +32,10 @@ describe('without a member', () => {
 
   it.each<[string, () => Promise<unknown>]>([
     ['a read', () => client.get('a')],
-    ['a renewal', () => client.keepLeaseOnce(1n)],
+    ['a lease keepalive', () => client.keepLeaseOnce(1n)],
     ['a session', () => Session.create(client)],
     ['a watch', () => client.watch('a')[Symbol.asyncIterator]().next()],
-  ])('%s ends with host, port and cause', async (_name, call) => {
+  ])('%s fails with the endpoint and the connection error', async (_name, call) => {
     const error = await call().then(
       () => undefined,
       (e: unknown) => e as Error,
@@ -44,7 +44,7 @@ describe('without a member', () => {
     expect(error).toEqual(withReason('unreachable', endpoint, '0.2 s', 'ECONNREFUSED'));
   });
 
-  it('a client that is closed while it looks for a member keeps no process alive', async () => {
+  it('leaves no timer running when closed while connecting', async () => {
     const slow = connect({ endpoints: [endpoint], connectTimeoutMs: 3_600_000 });
     const call = slow.get('a');
     await sleep(50);
@@ -53,7 +53,7 @@ describe('without a member', () => {
     await until('no timer of an hour', () => !process.getActiveResourcesInfo().includes('Timeout'));
   });
 
-  it('a short deadline has the cause too', async () => {
+  it('includes the connection error as the cause of a deadline error', async () => {
     const error = await client.get('a', { timeoutMs: 400 }).catch((e: unknown) => e as Error);
     expect(error).toMatchObject({ reason: 'contextDeadlineExceeded' });
     const causes: string[] = [];
@@ -61,7 +61,7 @@ describe('without a member', () => {
     expect(causes.join('\n')).toMatch(new RegExp(`no connection to ${endpoint} within \\d+ms: connect ECONNREFUSED`));
   });
 
-  it('a signal says whether time ran out or somebody cancelled', async () => {
+  it('maps a timeout signal to deadline exceeded, and an abort to canceled', async () => {
     await expect(client.get('a', { signal: AbortSignal.timeout(20) })).rejects.toMatchObject({
       reason: 'contextDeadlineExceeded',
       cause: { name: 'TimeoutError' },
@@ -74,7 +74,7 @@ describe('without a member', () => {
   });
 });
 
-describe('with a member', () => {
+describe('Client', () => {
   let member: EmbeddedMember;
   let client: Client;
   beforeEach(async () => {
@@ -86,7 +86,7 @@ describe('with a member', () => {
     await member.close();
   });
 
-  it('one signal serves many calls without a warning', async () => {
+  it('shares one AbortSignal among many calls without a process warning', async () => {
     const warnings: Error[] = [];
     const warn = (w: Error): number => warnings.push(w);
     process.on('warning', warn);
@@ -99,14 +99,14 @@ describe('with a member', () => {
     expect(warnings).toEqual([]);
   });
 
-  it('a loop that waits can be left from outside', async () => {
+  it('return() on a watch iterator resolves a pending next()', async () => {
     const loop = client.watch('quiet')[Symbol.asyncIterator]();
     const next = loop.next();
     expect(await loop.return()).toEqual({ done: true, value: undefined });
     expect(await next).toEqual({ done: true, value: undefined });
   });
 
-  it('so can one over an election, a service or a topic', async () => {
+  it('return() on an election, service or topic iterator resolves a pending next()', async () => {
     const loops = [
       observe(client, Buffer.from('e/')),
       watchService(client, 's'),
@@ -119,7 +119,7 @@ describe('with a member', () => {
     for (const next of waiting) expect(await next).toEqual({ done: true, value: undefined });
   });
 
-  it('calls of a closed client say so', async () => {
+  it('rejects calls after close() with "the client connection is closing"', async () => {
     client.close();
     await expect(client.get('a')).rejects.toMatchObject({
       name: 'EtcdError',
@@ -127,7 +127,7 @@ describe('with a member', () => {
     });
   });
 
-  it('two loops over one watch both end, and share its batches', async () => {
+  it('two iterators of one watch split its events, and both end on cancel', async () => {
     const watcher = client.watch('w');
     const seen: string[] = [];
     const read = async (): Promise<void> => {
@@ -143,7 +143,7 @@ describe('with a member', () => {
     expect(seen.sort()).toEqual(['put 1', 'put 2', 'put 3']);
   });
 
-  it('values are text, bytes or JSON by choice', async () => {
+  it('reads and writes values as bytes or JSON, and rejects invalid JSON', async () => {
     const bytes = Uint8Array.from([0xff, 0, 0xfe]);
     await client.put('b', bytes);
     expect(await client.getBytes('b')).toEqual(Buffer.from(bytes));
@@ -155,7 +155,7 @@ describe('with a member', () => {
     await expect(client.putJson('j', undefined)).rejects.toThrow(TypeError);
   });
 
-  it('bytes that are no text survive a transactional function that takes them for text', async () => {
+  it('stm preserves non-UTF-8 bytes copied as text, or throws if they are ambiguous', async () => {
     await client.put('b', Uint8Array.from([0xff, 1]));
     await client.put('c', Uint8Array.from([0xfe, 1]));
     await stm(client, async (view) => view.put('copy', (await view.get('b')) ?? ''));
@@ -168,7 +168,7 @@ describe('with a member', () => {
     await expect(both).rejects.toThrow(TypeError);
   });
 
-  it('a key with a ttl has a lease of its own, and none is left when the put fails', async () => {
+  it('put with ttl grants a lease, and revokes it if the put fails', async () => {
     await client.put('t', '1', { ttl: 60 });
     const kv = await client.getOne('t');
     expect((await client.leaseTimeToLive(kv?.lease ?? 0n)).grantedTTL).toBe(60);
@@ -181,7 +181,7 @@ describe('with a member', () => {
     expect(() => op.put('t', '1', { ttl: 1 })).toThrow(TypeError);
   });
 
-  it('wrong arguments of sessions, locks and elections are TypeErrors', async () => {
+  it('sessions, locks, elections and stm throw a TypeError for invalid arguments', async () => {
     await expect(Session.create(client, { ttlSeconds: '5' as never })).rejects.toThrow(TypeError);
     const session = await Session.create(client);
     expect(() => new Mutex(session, undefined as never)).toThrow(typeError('name', 'string', 'bytes'));
@@ -193,7 +193,7 @@ describe('with a member', () => {
     await session.close();
   });
 
-  it('a lost lock tells: its key deleted, its session lost, or given up', async () => {
+  it('Mutex.lost aborts when the lock key is deleted or the session is lost', async () => {
     const session = await Session.create(client, { ttlSeconds: 3 });
     const mutex = new Mutex(session, 'm');
     expect(mutex.lost.aborted).toBe(true);
@@ -212,7 +212,7 @@ describe('with a member', () => {
     await session.close();
   });
 
-  it('a leader whose key is gone is told', async () => {
+  it("Election.lost aborts when the leader's key is deleted", async () => {
     const session = await Session.create(client);
     const ballot = new Election(session, 'e');
     expect(ballot.lost.aborted).toBe(true);
@@ -224,14 +224,14 @@ describe('with a member', () => {
     await session.close();
   });
 
-  it('a lock that is not held guards nothing', async () => {
+  it('a txn guarded by Mutex.isOwner() fails when the lock is not held', async () => {
     const session = await Session.create(client);
     const { succeeded } = await client.txn().if(new Mutex(session, 'm').isOwner()).then(op.put('a', '1')).commit();
     expect(succeeded).toBe(false);
     await session.close();
   });
 
-  it('a lock given up while asking leaves no key behind, and says why', async () => {
+  it('an aborted Mutex.lock() rejects with the abort reason and leaves no key', async () => {
     const [one, two] = [await Session.create(client), await Session.create(client)];
     await new Mutex(one, 'm').lock();
     const why = new Error('enough');

@@ -35,14 +35,14 @@ it('update loses no concurrent change, and keeps the lease', async () => {
   expect((await client.getOne('n'))?.lease).toBe(lease);
 });
 
-it('update starts over when the key is deleted meanwhile, and writes nothing for a missing result', async () => {
+it('update retries when the key is deleted concurrently, and rejects an undefined result', async () => {
   await client.put('k', 'old');
   expect(await client.update('k', async (old) => (await client.delete('k'), `after ${old}`))).toBe('after undefined');
   await expect(client.update('k', () => undefined as never)).rejects.toThrow(TypeError);
   expect(await client.getText('k')).toBe('after undefined');
 });
 
-it('writes JSON in a transaction, and lists it', async () => {
+it('op.putJson writes JSON in a transaction, and listJson reads it back', async () => {
   await client
     .txn()
     .then(op.putJson('j/a', { n: 1 }), op.putJson('j/b', null))
@@ -53,7 +53,7 @@ it('writes JSON in a transaction, and lists it', async () => {
   await expect(client.listJson('j/')).rejects.toThrow('j/broken');
 });
 
-it('picks the endpoints of a service in turn', async () => {
+it('discoverService picks the registered endpoints round-robin', async () => {
   const web = await discoverService(client, 'web');
   expect(web.pick()).toBeUndefined();
   const [a] = await Promise.all(['a:1', 'b:1'].map((address) => registerService(client, 'web', address)));
@@ -64,7 +64,7 @@ it('picks the endpoints of a service in turn', async () => {
   expect(web.pick()?.address).toBe('b:1');
 });
 
-it('publishes calls, without the requests of the Auth service', async () => {
+it('the tracing channel publishes calls, omitting the requests of the Auth service', async () => {
   const calls: CallTrace[] = [];
   const ignore = (): void => {};
   const subscribers = {
@@ -89,7 +89,7 @@ it('publishes calls, without the requests of the Auth service', async () => {
   ]);
 });
 
-it('publishes connection changes, also of a client that only watches', async () => {
+it('the tsetcd.connection channel publishes state changes of a client that only watches', async () => {
   const states: string[] = [];
   const note = (change: unknown): unknown => states.push((change as ConnectionChange).state);
   subscribe('tsetcd.connection', note);
@@ -120,7 +120,7 @@ it('updateJson loses no concurrent change, and can skip the write or delete the 
   expect(await client.getOne('a')).toBeUndefined();
 });
 
-it('pages shows one revision although the prefix changes', async () => {
+it('pages() reads all pages at one revision while the prefix changes', async () => {
   for (const key of ['p/a', 'p/b', 'p/c', 'q']) await client.put(key, '');
   const seen: string[] = [];
   for await (const { kvs, header } of client.pages('p/', { pageSize: 2 })) {
@@ -141,7 +141,7 @@ it('a namespace with closeParent: false closes only itself', async () => {
   expect(await client.getText('n/a')).toBe('1');
 });
 
-it('background retries are published with their reasons', async () => {
+it('the tsetcd.retry channel publishes background retries with their reasons', async () => {
   const seen = new Set<string>();
   const record = (retry: unknown): unknown =>
     seen.add(`${(retry as BackgroundRetry).operation} ${(retry as BackgroundRetry).reason}`);
@@ -160,7 +160,7 @@ it('background retries are published with their reasons', async () => {
     );
 });
 
-it('a quiet watch resumes after a compaction, and does not deliver the progress that it asked for', async () => {
+it('an idle watch resumes after a compaction, and hides its internal progress notifications', async () => {
   const watcher = client.watch('quiet');
   await watcher.ready;
   await client.put('other', '1');

@@ -14,7 +14,7 @@ let member: EmbeddedMember;
 memberForEach((started) => (member = started));
 
 describe('examples', () => {
-  it('service registry: instances come, go, and are missed when their lease is lost', async () => {
+  it('the service registry tracks instances, and re-registers one whose lease is revoked', async () => {
     const { client } = member;
     const a = await register(client, 'web', { id: 'a', address: '10.0.0.1:80' });
     const stop = new AbortController();
@@ -33,7 +33,7 @@ describe('examples', () => {
     stop.abort();
   });
 
-  it('fenced lock: a former owner is refused', async () => {
+  it("the fenced lock rejects a write with a former owner's token", async () => {
     const { client } = member;
     const register = new FencedRegister();
     let old = 0;
@@ -49,7 +49,7 @@ describe('examples', () => {
     expect(register.value).toBe('second');
   });
 
-  it('leader election: one leads at a time, the next when it resigns', async () => {
+  it('the leader election has one leader at a time, and hands over on resign', async () => {
     const { client } = member;
     const stop = new AbortController();
     const led: string[] = [];
@@ -71,7 +71,7 @@ describe('examples', () => {
     await watching;
   });
 
-  it('ordered locks: no deadlock, no money made or lost', async () => {
+  it('ordered locks complete opposing transfers without deadlock or lost updates', async () => {
     const { client } = member;
     await client.put('accounts/x', '100');
     await client.put('accounts/y', '100');
@@ -83,7 +83,7 @@ describe('examples', () => {
     expect(await transfer(client, 'x', 'y', 1000)).toBe(false);
   });
 
-  it('a mutex that is waited for can be given up', async () => {
+  it('aborting a waiting Mutex.lock() removes its key from the queue', async () => {
     const { client } = member;
     const [one, two] = [await Session.create(client), await Session.create(client)];
     const held = new Mutex(one, 'm');

@@ -29,7 +29,7 @@ it('live configuration follows the new leader, and survives an invalid value', a
   expect(limit('uploads')).toBe(7);
 });
 
-it('the job moves to another process when its own is cut off, and back', async () => {
+it('the failover job moves to another process during a partition, and back afterwards', async () => {
   const sent: Record<string, number> = {};
   const run = (name: string, client = cluster.client): Promise<void> =>
     runReports(client, async (token) => void (sent[name] = token));
@@ -51,7 +51,7 @@ it('the job moves to another process when its own is cut off, and back', async (
   await Promise.all(running);
 });
 
-it('the balancing client drops an instance that is cut off with the leader', async () => {
+it('the balancing client drops an instance that is partitioned with the leader', async () => {
   const serve = async (name: string, client = cluster.client): Promise<void> => {
     const server = createServer((_, response) => response.setHeader('connection', 'close').end(name));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -76,7 +76,7 @@ it.each([
     file,
   ]),
   ...['vitest.test.mjs', 'jest.test.cjs', 'node.test.mjs'].map((file) => ['guides/test-cluster.md', `testing/${file}`]),
-])('%s shows %s as it is, in at most 15 lines', (page, file) => {
+])('%s includes the example %s verbatim, in at most 15 lines', (page, file) => {
   const example = readFileSync(join(top, 'examples', file), 'utf8');
   expect(readFileSync(join(top, 'docs', page), 'utf8')).toContain(example);
   expect(example.trimEnd().split('\n').length).toBeLessThanOrEqual(15);

@@ -10,7 +10,7 @@ const { connect, Session } = (await import(join(top, 'dist/client.js'))) as type
 
 afterEach(() => vi.useRealTimers());
 
-it('a member answers, by its own client and over the network, whatever is faked', async () => {
+it('an embedded member serves in-process and network clients under fake timers', async () => {
   const member = await startMember({ listen: true });
   const remote = connect({ endpoints: member.endpoints });
   await remote.get('a');

@@ -33,8 +33,8 @@ const turns = async (n: number): Promise<void> => {
 
 describe.each([
   ['@grpc/grpc-js', connectGrpcJs],
-  ['the lean channel', connectHttp2],
-])('over %s', (_name, connect) => {
+  ['the http2 channel', connectHttp2],
+])('cancellation over %s', (_name, connect) => {
   const made = (): Client => new Client({ endpoints: member.endpoints, connect });
 
   it.each<[string, (client: Client, session: Session, after: number) => Promise<unknown>]>([
@@ -47,7 +47,7 @@ describe.each([
       },
     ],
     [
-      'a renewed lease',
+      'a lease keepalive',
       async (client, session, after) => {
         const kept = client.keepLease(session.lease, 60);
         await turns(after);
@@ -69,7 +69,7 @@ describe.each([
       },
     ],
     [
-      'a stream of rows',
+      'a range stream',
       async (client, _s, after) => {
         const { stream } = await client.connection.stream(rpc.Maintenance.snapshot);
         stream.send({});
@@ -107,7 +107,7 @@ describe.each([
       },
     ],
     ['a session', async (client) => (await Session.create(client)).close()],
-  ])('%s leaves nothing open', async (_what, use) => {
+  ])('cancelling %s leaves no call open on the server', async (_what, use) => {
     const client = made();
     const holder = await Session.create(member.client);
     await new Mutex(holder, 'taken').lock();
@@ -123,7 +123,7 @@ describe.each([
     await until(`all calls are over: ${openCalls()}`, () => Promise.resolve(openCalls() === 0));
   });
 
-  it('a client that is closed while it connects dials no more', async () => {
+  it('a client closed while connecting stops dialing', async () => {
     // It takes connections and says nothing.
     const ports: (number | undefined)[] = [];
     const server = createServer((socket) => {
@@ -146,7 +146,7 @@ describe.each([
     server.close();
   });
 
-  it('a client that is closed in the turn of its calls ends them all', async () => {
+  it('closing a client right after starting calls ends them all', async () => {
     for (let after = 0; after < 12; after++) {
       const client = made();
       await client.get('k');

@@ -20,8 +20,8 @@ memberForEach((started) => (member = started));
 
 const keys = (kvs: readonly { readonly key: Uint8Array }[]): string[] => kvs.map((kv) => utf8Text(kv.key));
 
-describe('namespace', () => {
-  it('holds everything inside, from the first key to the last', async () => {
+describe('withNamespace', () => {
+  it('confines range reads and deletes to the prefix', async () => {
     const { client } = member;
     const inside = withNamespace(client, 'ns/');
     for (const k of ['ns', 'ns0', 'nr', 'zz']) await client.put(k, 'outside');
@@ -35,7 +35,7 @@ describe('namespace', () => {
     expect((await client.get('', { prefix: true })).count).toBe(4);
   });
 
-  it('maps transactions within transactions and ends with all bytes set', async () => {
+  it('prefixes keys in nested transactions, with a prefix that ends in 0xff', async () => {
     const prefix = Buffer.from([0x61, 0xff]);
     const inside = withNamespace(member.client, prefix);
     const done = await inside
@@ -48,7 +48,7 @@ describe('namespace', () => {
     expect((await member.client.getOne(Buffer.concat([prefix, Buffer.from('k')])))?.version).toBe(1);
   });
 
-  it('nests, and serves watches, sessions and locks', async () => {
+  it('supports watches, sessions and locks in nested namespaces', async () => {
     const inside = withNamespace(withNamespace(member.client, 'a/'), 'b/');
     const watcher = inside.watch('locks/', { prefix: true, prevKv: true });
     const seen: string[] = [];
@@ -76,7 +76,7 @@ describe('namespace', () => {
   });
 });
 
-describe('ordering', () => {
+describe('withOrdering', () => {
   /** A layer whose reads answer with these revisions, one after the other, the last for ever. */
   function scripted(revisions: number[]): { layer: OrderingLayer; calls: () => number } {
     let calls = 0;
@@ -91,7 +91,7 @@ describe('ordering', () => {
     return { layer: new OrderingLayer(below), calls: () => calls };
   }
 
-  it('asks again while an answer is older than one already seen', async () => {
+  it('retries a read whose revision is older than one already seen', async () => {
     const { layer, calls } = scripted([5, 3, 4, 5, 9]);
     const client = new Client(layer);
     await client.get('k', { serializable: true });
@@ -101,7 +101,7 @@ describe('ordering', () => {
     expect((await client.get('k', { serializable: true })).header?.revision).toBe(9);
   });
 
-  it('gives up after five rounds over the endpoints', async () => {
+  it('throws OrderViolationError after five rounds over the endpoints', async () => {
     const { layer, calls } = scripted([5, 3]);
     const client = new Client(layer);
     await client.get('k');
@@ -109,7 +109,7 @@ describe('ordering', () => {
     expect(calls()).toBe(1 + 10);
   });
 
-  it('reads its own writes from a member', async () => {
+  it("returns the client's own writes in serializable reads", async () => {
     const client = withOrdering(member.client);
     for (let i = 0; i < 10; i++) {
       await client.put('k', String(i));
@@ -118,7 +118,7 @@ describe('ordering', () => {
   });
 });
 
-describe('leasing', () => {
+describe('withLeasing', () => {
   it('answers reads of owned keys from memory', async () => {
     await member.client.put('k', '1');
     const { counting, calls } = counter(member.client);
@@ -140,7 +140,7 @@ describe('leasing', () => {
     expect((await member.client.get('leases/', { prefix: true })).count).toBe(0);
   });
 
-  it('gives a key up to a writer, who then sees it written and read by all', async () => {
+  it('releases a cached key when another client writes it, and both read the new value', async () => {
     const [a, b] = [withLeasing(member.client, 'leases/'), withLeasing(member.client, 'leases/')];
     await a.put('k', '1');
     expect(await a.getText('k')).toBe('1');
@@ -178,7 +178,7 @@ describe('leasing', () => {
     for (const client of clients) await client.connection.release();
   });
 
-  it('deletes a range whose keys belong to several clients, and nobody reads them again', async () => {
+  it("invalidates every client's cached keys on a range delete", async () => {
     const [a, b] = [withLeasing(member.client, 'leases/'), withLeasing(member.client, 'leases/')];
     for (const k of ['k/a', 'k/b', 'k/c']) await member.client.put(k, 'old');
     expect(await b.getText('k/a')).toBe('old');
@@ -190,7 +190,7 @@ describe('leasing', () => {
     await b.connection.release();
   });
 
-  it('a read ends in its own time while no member answers', async () => {
+  it("honours a read's timeout and signal while no member responds", async () => {
     class Silent extends PassThroughLayer {
       override call = (): Promise<never> => new Promise(() => undefined);
     }
@@ -199,14 +199,14 @@ describe('leasing', () => {
     await expect(client.get('k', { signal: AbortSignal.abort('enough') })).rejects.toMatchObject({ cause: 'enough' });
   });
 
-  it('a session over a connection that is closed below it is lost at once, and keeps no process alive', async () => {
+  it('a Session is lost when its underlying connection is closed', async () => {
     const session = await Session.create(new Client(member.client.connection), { ttlSeconds: 3600 });
     await until('a renewal', async () => (await member.client.leaseTimeToLive(session.lease)).TTL > 0);
     member.client.close();
     await until('the session to be lost', () => session.lost.aborted);
   });
 
-  it('leaves keys with a lease alone: they may go without a writer', async () => {
+  it('does not cache keys that are attached to a lease', async () => {
     const client = withLeasing(member.client, 'leases/');
     const lease = (await client.grantLease(60)).ID;
     await client.put('k', '1', { lease });
@@ -218,8 +218,8 @@ describe('leasing', () => {
   });
 });
 
-describe('mirror', () => {
-  it('brings the base in pages and every change behind it', async () => {
+describe('mirror Syncer', () => {
+  it('returns the initial keys in pages, then every later change', async () => {
     const { client } = member;
     for (let i = 0; i < 2300; i += 100)
       await client
@@ -250,7 +250,7 @@ describe('mirror', () => {
     expect(() => new Syncer(client).updates()).toThrow(typeError('snapshot', 'revision'));
   });
 
-  it('begins at a revision that is named', async () => {
+  it('starts at the given revision', async () => {
     const { client } = member;
     const revision = (await client.put('a', '1')).header?.revision ?? 0;
     await client.put('a', '2');
@@ -279,7 +279,7 @@ function counter(client: Client): { counting: Client; calls: () => number; seen:
   return { counting: new Client(new Counting(client.connection)), calls: () => seen.length, seen };
 }
 
-it('every call of a client goes through its layer', async () => {
+it("a connection layer sees all of a client's calls, including lease keepalives", async () => {
   const { counting: client, seen } = counter(member.client);
   await client.put('k', 'v');
   await client.txn().commit();

@@ -28,7 +28,7 @@ beforeAll(async () => {
 afterAll(() => member.close());
 
 describe('a watch', () => {
-  it('says when it stands, and why it does not', async () => {
+  it('resolves `ready` once created, and throws WatchCanceledError at a compacted revision', async () => {
     const watcher = client.watch('ready');
     await watcher.ready;
     await member.client.put('ready', '1');
@@ -52,7 +52,7 @@ describe('a watch', () => {
   });
 
   it.each(['put', 'delete', 'txn', 'get'] as const)(
-    'that is asked for late misses nothing behind a %s of its client',
+    "misses no event after the client's own %s when its stream opens late",
     async (call) => {
       // Streams that open late, as with a member that is far away; calls go at once.
       const channel = member.channel();
@@ -81,8 +81,8 @@ describe('a watch', () => {
   );
 });
 
-describe('one session', () => {
-  it('has each lock once: the second waits, gives up, or is refused, and frees nobody', async () => {
+describe('within one Session', () => {
+  it('a second Mutex of the same name cannot acquire or release the held lock', async () => {
     const session = await Session.create(client);
     const [a, b, c] = [1, 2, 3].map(() => new Mutex(session, 'shared')) as [Mutex, Mutex, Mutex];
     await a.lock();
@@ -103,7 +103,7 @@ describe('one session', () => {
     await session.close();
   });
 
-  it('leads once', async () => {
+  it('a second campaign waits until the first candidate resigns', async () => {
     const session = await Session.create(client);
     const [a, b] = [new Election(session, 'office'), new Election(session, 'office')];
     await a.campaign('a');
@@ -119,7 +119,7 @@ describe('one session', () => {
 });
 
 describe('withLock', () => {
-  it('runs one at a time, gives back what the work returns or throws, and leaves nothing', async () => {
+  it('runs callbacks one at a time, passes on their result or error, and leaves no key', async () => {
     let inside = 0;
     const done = await Promise.all(
       [1, 2, 3, 4].map((n) =>
@@ -136,7 +136,7 @@ describe('withLock', () => {
     expect((await client.get('work/', { prefix: true })).count).toBe(0);
   });
 
-  it('tells when the lock was lost meanwhile', async () => {
+  it('rejects with LeaseExpiredError when the lock is lost during the callback', async () => {
     const lost = withLock(client, 'work', async (lock) => {
       await client.delete(lock.key);
       await until('it to be told', () => lock.lost.aborted);
@@ -144,7 +144,7 @@ describe('withLock', () => {
     await expect(lost).rejects.toBeInstanceOf(LeaseExpiredError);
   });
 
-  it('ends no good run by the listener for a lost lock', async () => {
+  it('does not fire `lost` listeners on a normal release', async () => {
     const fired: string[] = [];
     await withLock(client, 'work', (lock) => lock.lost.addEventListener('abort', () => fired.push('withLock')));
     const session = await Session.create(client);
@@ -162,74 +162,86 @@ describe('withLock', () => {
   });
 });
 
-it('lists a prefix as bytes or as text', async () => {
+it("list and listText return a prefix's values as bytes and as text", async () => {
   await client.put('list/a', 'ä');
   await client.put('list/b', Uint8Array.of(255));
   expect((await client.list('list/')).map((kv) => kv.value)).toEqual([Buffer.from('ä'), Buffer.of(255)]);
   expect(await client.listText('list/', { limit: 1 })).toEqual(new Map([['list/a', 'ä']]));
 });
 
-describe('mistakes', () => {
+describe('client arguments', () => {
   it.each<[string, () => unknown, string]>([
     [
       'a misspelt option',
       () => client.get('a', { prefx: true } as never),
       'get has no option "prefx": did you mean prefix?',
     ],
-    ['one of another library', () => connect({ hosts: 'a' } as never), 'hosts is called endpoints here'],
-    ['a user', () => connect({ user: 'a' } as never), 'user is called username here'],
-    ['a certificate', () => connect({ ca: 'a' } as never), 'ca is called tls: { ca } here'],
+    ['`hosts` instead of `endpoints`', () => connect({ hosts: 'a' } as never), 'hosts is called endpoints here'],
+    ['`user` instead of `username`', () => connect({ user: 'a' } as never), 'user is called username here'],
+    ['`ca` outside `tls`', () => connect({ ca: 'a' } as never), 'ca is called tls: { ca } here'],
     [
-      'an unknown one of TLS',
+      'an unknown TLS option',
       () => connect({ tls: { rejectUnauthorized: false } } as never),
       'tls has no option "rejectUnauthorized"',
     ],
-    ['a timeout', () => connect({ timeout: 5 } as never), 'timeout is called requestTimeoutMs here'],
-    ['a timeout of a put', () => client.put('a', 'b', { timeout: 5 } as never), 'timeout is called timeoutMs here'],
-    ['a lease of a session', () => Session.create(client, { ttl: 5 } as never), 'ttl is called ttlSeconds here'],
     [
-      'a client for a session',
+      '`timeout` instead of `requestTimeoutMs`',
+      () => connect({ timeout: 5 } as never),
+      'timeout is called requestTimeoutMs here',
+    ],
+    [
+      '`timeout` instead of `timeoutMs`',
+      () => client.put('a', 'b', { timeout: 5 } as never),
+      'timeout is called timeoutMs here',
+    ],
+    [
+      '`ttl` instead of `ttlSeconds`',
+      () => Session.create(client, { ttl: 5 } as never),
+      'ttl is called ttlSeconds here',
+    ],
+    [
+      'a Client instead of a Session',
       () => new Mutex(client as never, 'x'),
       'a Mutex needs a session: const session = await Session.create(client)',
     ],
     [
-      'a session without create',
+      'new Session()',
       () => new (Session as never as new (c: Client) => Session)(client),
       'await Session.create(client)',
     ],
-    ['no client', () => Session.create(undefined as never), 'a Session needs a client'],
+    ['Session.create() without a client', () => Session.create(undefined as never), 'a Session needs a client'],
     [
-      'a timeout in words',
+      'a string as timeoutMs',
       () => client.get('a', { timeoutMs: '5s' as never }),
       'the timeoutMs must be a number, not string',
     ],
     [
-      'one for all calls',
+      'a string as requestTimeoutMs',
       () => connect({ requestTimeoutMs: '5s' as never }),
       'the requestTimeoutMs must be a number, not string',
     ],
     [
-      'one of a call that takes no others',
+      'a string as timeoutMs of members()',
       () => client.members({ timeoutMs: '5s' as never }),
       'the timeoutMs must be a number, not string',
     ],
     [
-      'a controller for its signal',
+      'an AbortController as signal',
       () => client.get('a', { signal: new AbortController() as never }),
       'the signal must be an AbortSignal',
     ],
     [
-      'a text for true',
+      'a string instead of a boolean',
       () => client.get('a', { prefix: 'true' as never }),
       'the prefix must be true or false, not string',
     ],
     [
-      'a word for options',
+      'a string instead of an options object',
       () => client.get('a', 'prefix' as never),
       'the options of get must be an object, not a string',
     ],
     [
-      'an unknown order',
+      'a string as sort option',
       () => client.get('a', { sort: 'ASCEND' as never }),
       "sort must be an object such as { by: 'KEY'",
     ],
@@ -238,21 +250,25 @@ describe('mistakes', () => {
       () => compare.value('a', '==' as never, 'b'),
       'the comparison operator must be one of = != > <, not "=="',
     ],
-    ['a port for endpoints', () => connect(2379 as never), 'connect takes endpoints or options, not a number'],
     [
-      'an unknown balance',
+      'a port number instead of endpoints',
+      () => connect(2379 as never),
+      'connect takes endpoints or options, not a number',
+    ],
+    [
+      'an unknown balancing policy',
       () => connect({ balance: 'best' as never }),
       'balance must be one of round-robin, random, least-pending',
     ],
-    ['a file for a certificate', () => connect({ tls: { ca: '/etc/ca.crt' } }), 'to give a file name, use tls.caFile'],
-    ['a client of nothing', () => new Client('a' as never), 'create a client with connect({ endpoints })'],
-  ])('%s is a TypeError with advice', async (_what, make, text) => {
+    ['a file name as tls.ca', () => connect({ tls: { ca: '/etc/ca.crt' } }), 'to give a file name, use tls.caFile'],
+    ['new Client() with a string', () => new Client('a' as never), 'create a client with connect({ endpoints })'],
+  ])('throws a TypeError with advice for %s', async (_what, make, text) => {
     const error = await (async () => make())().catch((e: unknown) => e);
     expect(error).toBeInstanceOf(TypeError);
     expect((error as Error).message).toContain(text);
   });
 
-  it('what JavaScript leaves out, or hands on besides, is no mistake', async () => {
+  it('accepts null or undefined options, and the extra arguments of Array.map', async () => {
     for (const given of [
       null,
       undefined,
@@ -268,7 +284,7 @@ describe('mistakes', () => {
     ]);
   });
 
-  it('a timeout beyond all timers is none', async () => {
+  it('accepts timeouts above the maximum timer delay', async () => {
     const listening = await startMember({ listen: true });
     const far = connect({
       endpoints: listening.endpoints,
@@ -280,7 +296,7 @@ describe('mistakes', () => {
     await listening.close();
   });
 
-  it('a timeout shorter than the search for a member names who was looked for', async () => {
+  it('names the unreachable endpoints when a request times out while connecting', async () => {
     const [port = 0, other = 0] = await freePorts(2);
     for (const endpoints of [[`127.0.0.1:${port}`], [`127.0.0.1:${port}`, `127.0.0.1:${other}`]]) {
       const lonely = connect({ endpoints, requestTimeoutMs: 300 });

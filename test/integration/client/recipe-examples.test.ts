@@ -15,7 +15,7 @@ import { until } from '../../support/wait.mjs';
 let client: Client;
 memberForEach((member) => (client = member.client));
 
-it('work queue: urgent jobs first, each done once by some worker, one that fails comes back', async () => {
+it('the work queue example runs urgent jobs first, and retries a failed job', async () => {
   for (const name of ['a', 'b']) await order(client, { name });
   await order(client, { name: 'urgent' }, true);
   const done: string[] = [];
@@ -38,14 +38,14 @@ it('work queue: urgent jobs first, each done once by some worker, one that fails
   expect(done.slice(2).sort()).toEqual(['a', 'b']);
 });
 
-it('maintenance gate: shut during the repair, open afterwards', async () => {
+it('the maintenance gate example blocks callers only during maintenance', async () => {
   await maintain(client, 'gate', async () => {
     await expect(pass(client, 'gate', 50)).rejects.toMatchObject({ name: 'TimeoutError' });
   });
   await pass(client, 'gate', 10_000);
 });
 
-it('start together: nobody begins before all are there, nor ends before all have', async () => {
+it('the start-together example runs all three participants at the same time', async () => {
   let [running, most] = [0, 0];
   const run = async (): Promise<number> => {
     most = Math.max(most, ++running);
@@ -56,7 +56,7 @@ it('start together: nobody begins before all are there, nor ends before all have
   expect(most).toBe(3);
 });
 
-it('read-write lock: two readers at once, writers alone', async () => {
+it('the read-write lock example allows concurrent readers but only one writer', async () => {
   let readers = 0;
   const read = (): Promise<void> =>
     withTable(client, 'read', async () => {
@@ -74,7 +74,7 @@ it('read-write lock: two readers at once, writers alone', async () => {
   await Promise.all([write(), write()]);
 });
 
-it('durable subscriber: misses nothing while it is away', async () => {
+it('the durable subscriber example receives messages published while it was stopped', async () => {
   const got: string[] = [];
   const handle = async (text: string): Promise<void> => void got.push(text);
   const first = new AbortController();
@@ -93,7 +93,7 @@ it('durable subscriber: misses nothing while it is away', async () => {
   expect(got).toEqual(['1', '2']);
 });
 
-it('periodic task: one report for each time that it is due', async () => {
+it('the periodic task example writes one report per period with two runners', async () => {
   const stop = new AbortController();
   const parts = [1, 2].map(() => reports(client, 30, async (due) => String(due.getTime()), stop.signal));
   await until('three reports', async () => (await client.get('reports/', { prefix: true })).count >= 3);
@@ -103,7 +103,7 @@ it('periodic task: one report for each time that it is due', async () => {
   expect(kvs.every((kv) => kv.version === 1)).toBe(true);
 });
 
-it('gRPC services: calls go to all that are registered, and to those alone', async () => {
+it('the gRPC service example balances calls over the registered instances only', async () => {
   const method = {
     path: '/test/Who',
     requestStream: false,

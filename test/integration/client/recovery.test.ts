@@ -11,7 +11,7 @@ const shortLivedMethods = `constructor endpoints sync get list listText listJson
   update updateJson delete txn compact requestWatchProgress grantLease revokeLease leaseTimeToLive leases keepLeaseOnce
   members status alarms close`;
 
-it('every long-lived export has a row', () => {
+it('every long-lived client export has a row in the recovery table', () => {
   const exported = Object.entries(library).flatMap(([name, value]) =>
     typeof value === 'function' && !name.endsWith('Error') ? [name] : [],
   );
@@ -26,7 +26,7 @@ it('every long-lived export has a row', () => {
 const bySize = Object.entries(columns).sort(([, a], [, b]) => (a.members ?? 1) - (b.members ?? 1));
 for (const [column, { members = 1 }] of bySize)
   it(
-    `every object recovers from ${column}, or fails as documented`,
+    `every long-lived client object recovers from ${column}, or fails as documented`,
     { timeout: 120_000, concurrent: members === 1 },
     async () => {
       expect(await runColumn(column, startMemoryTarget)).toEqual([]);

@@ -305,13 +305,13 @@ const heapBytes = async (): Promise<number> => {
   return process.memoryUsage().heapUsed;
 };
 
-it('has every function and method', () => {
+it('the soak test covers every exported function and method', () => {
   const used = new Set([...Object.keys(uses).flatMap((names) => names.split(' ')), ...idle]);
   expect(exported().filter((name) => !used.has(name))).toEqual([]);
 });
 
 it(
-  `what is given up at a random moment leaves nothing behind, ${rounds} times each`,
+  `cancelling each API at a random moment ${rounds} times leaks no sockets, timers or memory`,
   async () => {
     const random = seeded(Number(process.env['TSETCD_SEED'] ?? Date.now() % 1e6));
     const through = `127.0.0.1:${(relay.address() as AddressInfo).port}`;

@@ -129,7 +129,7 @@ beforeAll(async () => {
   writeFileSync(join(dir, 'app.yaml'), 'app/port: 80\n');
 });
 
-it('has a row for every command that etcd does not have', () => {
+it('the contract table has a row for every tsetcd-only command', () => {
   const rows = [...Object.keys({ ...online, ...offline }), ...withoutResult, ...untilStopped];
   const missing = leaves.filter(({ name, isOwn }) => isOwn && !rows.some((row) => `${row} `.startsWith(`${name} `)));
   expect(missing.map(({ name }) => name)).toEqual([]);
@@ -147,7 +147,7 @@ describe('a mistake in the command line', () => {
   });
 
   it.each(leaves.filter(({ spec }) => spec.rawArgs !== true))(
-    'gets three lines for a mistyped flag of $name',
+    'prints an error, a suggestion and a --help pointer for a mistyped flag of $name',
     async ({ name, spec }) => {
       const meant = spec.flags?.find(({ hidden }) => hidden !== true)?.name ?? 'write-out';
       const { code, stderr } = await withoutCluster(`${name} --${meant}x`);
@@ -172,11 +172,11 @@ describe('a mistake in the command line', () => {
     ['server --port 1', '--listen-client-urls'],
     ['server --data-dri d', '--data-dir'],
     ['lock j true --timeout 30s up', 'not passed to true'],
-  ])('is explained in `%s`', async (line, hint) => {
+  ])('gets a hint for `%s`', async (line, hint) => {
     expect((await tsetcd(line)).stderr).toContain(hint);
   });
 
-  it("gets etcdctl's response under that name", async () => {
+  it('is handled as etcdctl does when invoked as etcdctl', async () => {
     expect(await withoutCluster('snapshot create', 'etcdctl')).toMatchObject({ code: 0, stderr: '' });
     expect((await withoutCluster('get --nope', 'etcdctl')).stderr).toContain('Usage:');
   });
@@ -279,7 +279,7 @@ describe.each([
   { when: 'once connected', answers: true, isInit: canBeInit },
 ])('SIGTERM $when', ({ answers, isInit }) => {
   it.skipIf(isInit && !canBeInit).each(untilStopped.filter((line) => !(answers && /^(server|dev)/.test(line))))(
-    'ends `%s`',
+    'terminates `%s`',
     async (line) => {
       const endpoint = await openEndpoint(answers);
       const [file, ...args] = [

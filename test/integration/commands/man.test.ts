@@ -28,7 +28,7 @@ it.runIf(groff)('groff reads every page without a warning', () => {
 
 const mandoc = spawnSync('which', ['mandoc']).status === 0;
 
-it.runIf(mandoc)('mandoc finds nothing wrong', () => {
+it.runIf(mandoc)("mandoc's lint reports no warnings for the man pages", () => {
   const dir = join(top, 'man');
   const files = readdirSync(dir).map((f) => join(dir, f));
   const { stdout } = spawnSync('mandoc', ['-T', 'lint', '-W', 'warning', ...files], { encoding: 'utf8' });
@@ -38,7 +38,7 @@ it.runIf(mandoc)('mandoc finds nothing wrong', () => {
 
 const man = spawnSync('man', ['--version']).stdout?.includes('man') === true;
 
-it.runIf(man)('man shows a page', () => {
+it.runIf(man)('man renders tsetcd-put.1 without warnings', () => {
   const env = { ...process.env, MANPAGER: 'cat', MANWIDTH: '100' };
   const { stdout, stderr, status } = spawnSync('man', ['--warnings', join(top, 'man/tsetcd-put.1')], {
     encoding: 'utf8',

@@ -108,7 +108,7 @@ async function callsOf(line: string, ...more: readonly string[]): Promise<string
 }
 
 it.each(commands.filter((c) => !harmless.has(c.path)).map((c) => [c.path, c.spec] as const))(
-  '%s',
+  'the examples of `%s` send no destructive call to a protected cluster unconfirmed',
   { timeout: 30_000 },
   async (path, spec) => {
     const lines = (spec.examples ?? [])
@@ -135,7 +135,7 @@ describe('commands that change the cluster', () => {
     ['role revoke-permission r a', 'RoleRevokePermission'],
     // The last one, as it ends all writes.
     ['member add b --peer-urls=http://b:1', 'MemberAdd'],
-  ])('%s is refused, only told, and done with --yes', async (line, call, dryRun = /^would /) => {
+  ])('`%s` requires --yes on a protected cluster, and supports --dry-run', async (line, call, dryRun = /^would /) => {
     const words = wordsOf(line);
     const refused = await desk.failure(words, { env: { HOME: home }, stdin: 'word\n' });
     expect(refused).toEqual(exitsWith(1, 'confirmationRequired', '--yes'));

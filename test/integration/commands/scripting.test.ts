@@ -36,7 +36,7 @@ describe('bulk changes', () => {
   const input = { stdin: 'app/new: 1' };
 
   it.each(['apply -f - --prune app/', 'del app/ --prefix', 'rollback app/ --to 1', 'rename app/ moved/'])(
-    '`%s` writes nothing beyond --max-deletes',
+    '`%s` writes nothing when it would exceed --max-deletes',
     async (line) => {
       expect(await desk.failure(words(`${line} --max-deletes 2`), input)).toEqual(exitsWith(1, 'tooManyDeletes', 3, 2));
       expect(await desk.pairs('')).toEqual(initial);
@@ -175,7 +175,7 @@ it.each(['get app/c', 'get none', 'history app/c', 'member list'])(
   },
 );
 
-it('lowers a permission whose key also has another range', async () => {
+it("`role grant-permission` downgrades a prefix permission without changing the key's own", async () => {
   await desk.ok(words('role add r'));
   for (const grant of ['readwrite app/', 'readwrite app/ --prefix', 'read app/ --prefix'])
     await desk.ok(words(`role grant-permission r ${grant}`));
@@ -186,7 +186,7 @@ it('lowers a permission whose key also has another range', async () => {
   ]);
 });
 
-it('decodes a type that the schema imports from --proto-path', async () => {
+it("protobuf decoding resolves the schema's imports from --proto-path", async () => {
   const files = inDirectory({
     'a.proto': 'import "net/addr.proto"; message A { net.Addr addr = 1; }',
     'lib/net/addr.proto': 'package net; import "a.proto"; message Addr { string host = 1; }',
@@ -208,7 +208,7 @@ it.each(['snapshot status', 'snapshot restore --data-dir'])('completes file name
   expect(await desk.ok(words(`__complete ${line} ''`))).toContain(':files');
 });
 
-it('says that `backup run` needs the root role if permission is denied', async () => {
+it('`backup run` hints at the root role when permission is denied', async () => {
   const secured = await Desk.open();
   for (const line of ['user add root:secret', 'user add ann:secret', 'auth enable']) await secured.run(words(line));
   const { code, stderr } = await secured.run(words(`backup run --to ${scratch().dir} --user ann:secret`), {
@@ -227,7 +227,7 @@ describe('a variable that bypasses the current context', () => {
   });
 
   it.each(['del app/a', 'context use staging', 'context list', 'context show'])(
-    'is named by `%s` without a terminal',
+    'is reported by `%s`, even without a terminal',
     async (line) => {
       expect(await desk.run(words(line), { env })).toMatchObject({
         code: 0,

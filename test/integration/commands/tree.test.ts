@@ -27,8 +27,8 @@ function linesOf(spec: CommandSpec, name = '', above: readonly FlagSpec[] = []):
   return [[name, ...shown.sort()].join(' ')];
 }
 
-describe('under the names of etcd', () => {
-  it('etcdctl has the commands and flags that it has', () => {
+describe('the etcd-compatible command tree', () => {
+  it("has exactly etcdctl's commands and flags", () => {
     expect(linesOf(withoutTsetcdOnly(clientRootCommand)).sort()).toEqual(
       [
         'alarm disarm',
@@ -87,7 +87,7 @@ describe('under the names of etcd', () => {
     );
   });
 
-  it('etcdutl as well', () => {
+  it("has exactly etcdutl's commands and flags", () => {
     expect(linesOf(withoutTsetcdOnly(etcdutlRootCommand)).sort()).toEqual(
       [
         'completion',
@@ -103,7 +103,7 @@ describe('under the names of etcd', () => {
     expect(etcdutlGlobalFlags.map((f) => f.name)).toEqual(['timeout', 'write-out']);
   });
 
-  it('the flags of every command have the defaults of etcdctl', () => {
+  it("has etcdctl's defaults for the global flags", () => {
     expect(
       Object.fromEntries(globalFlags.filter((f) => f.default !== undefined).map((f) => [f.name, f.default])),
     ).toEqual({
@@ -118,7 +118,7 @@ describe('under the names of etcd', () => {
     });
   });
 
-  it('a lock and a lease take seconds alone, and our own program takes times', () => {
+  it('takes an integer for `lock --ttl`, where tsetcd also takes a duration', () => {
     const typeOf = (of: CommandSpec): string | undefined =>
       of.commands?.find((c) => c.name === 'lock')?.flags?.find((f) => f.name === 'ttl')?.type;
     expect([typeOf(withoutTsetcdOnly(clientRootCommand)), typeOf(clientRootCommand)]).toEqual(['int', 'seconds']);
@@ -126,7 +126,7 @@ describe('under the names of etcd', () => {
 });
 
 describe('manual pages', () => {
-  it('say what stands in the folder of them', () => {
+  it('rendered from the command tree match the files in man/', () => {
     const dir = join(top, 'man');
     const there = new Map(readdirSync(dir).map((name) => [name, readFileSync(join(dir, name), 'utf8')]));
     const made = renderManPages(clientRootCommand);
@@ -134,7 +134,7 @@ describe('manual pages', () => {
     for (const [name, text] of made) expect(text, name).toBe(there.get(name));
   });
 
-  it('are printed one by one, and written together', async () => {
+  it('are printed individually or written to a directory by `tsetcd man`', async () => {
     const made = renderManPages(clientRootCommand);
     expect(await commandLine(['man', 'lease', 'grant'])).toMatchObject({
       code: 0,
@@ -194,7 +194,7 @@ describe('help', () => {
     expect(stdout).toMatch(/\n {6}--ttl .*\n[^]*\n {2}-h, --help /);
   });
 
-  it('of a group has its commands, and of a command in it the flags of the group with their variables', async () => {
+  it("lists a group's commands, and the group's flags in each subcommand", async () => {
     const cluster = '--cluster use the client URLs of all members instead of --endpoints (env: ETCDCTL_CLUSTER)';
     expect(wordsOf((await commandLine(['endpoint'], { program: 'etcdctl' })).stdout)).toBe(
       [
@@ -211,7 +211,7 @@ describe('help', () => {
     );
   });
 
-  it('of the offline tool has its global flags in it', async () => {
+  it('includes the global flags for `util` commands', async () => {
     const text = wordsOf((await commandLine(['util', 'snapshot', 'status', '-h'])).stdout);
     expect(text).toContain('Usage: tsetcd util snapshot status <filename> [flags]');
     expect(text).toContain(
@@ -230,7 +230,7 @@ describe('help', () => {
     expect(await help('etcdutl', 'hashkv')).toContain('\n  etcdutl hashkv backup.db\n');
   });
 
-  it('of etcdctl after a mistake has no prose', async () => {
+  it('omits description and examples after an etcdctl usage error', async () => {
     const { code, stderr } = await commandLine(['lease', 'list', '--no'], { program: 'etcdctl' });
     expect(code).toBe(1);
     expect(stderr.split('\n').slice(0, 5)).toEqual([
@@ -243,7 +243,7 @@ describe('help', () => {
     expect(stderr).not.toContain('Examples');
   });
 
-  it('lists all global flags, those of ours without a variable', async () => {
+  it("`options` lists the global flags, with environment variables only for etcdctl's", async () => {
     const all = wordsOf((await commandLine(['options'])).stdout);
     expect(all).toMatch(/^The following options can be passed to any command: --auth-jwt-token <TOKEN> auth token /);
     expect(all).toContain('--hex print byte strings and IDs in hexadecimal (env: ETCDCTL_HEX) ');
@@ -251,7 +251,7 @@ describe('help', () => {
     expect(wordsOf((await commandLine(['options'], { program: 'etcdctl' })).stdout)).not.toContain('--no-pager');
   });
 
-  it('knows topics that lead somewhere, and says which do not', async () => {
+  it('prints known topics and reports unknown ones', async () => {
     expect(await commandLine(['help', 'lease', 'grant', 'further'])).toMatchObject({ code: 0, stderr: '' });
     const unknown = await commandLine(['help', 'lease', 'nope']);
     expect([unknown.code, unknown.stdout, unknown.stderr.split('\n').slice(0, 2)]).toEqual([
@@ -265,8 +265,8 @@ describe('help', () => {
   });
 });
 
-describe('other faces', () => {
-  it('say their version', async () => {
+describe('auxiliary commands', () => {
+  it('`version` and --version print the program and API versions', async () => {
     for (const [words, program, name] of [
       [['version'], 'tsetcd', 'tsetcd'],
       [['util', 'version'], 'tsetcd', 'tsetcd'],
@@ -281,7 +281,7 @@ describe('other faces', () => {
       );
   });
 
-  it('a member is not started by a command line of the control tool', async () => {
+  it('`server` is rejected after a client flag, but its flags are offered for completion', async () => {
     expect(await commandLine(['--hex', 'server'])).toMatchObject({
       code: 128,
       stderr: expect.stringContaining('start a member with') as string,
@@ -293,7 +293,7 @@ describe('other faces', () => {
     expect(flags.filter((line) => line.startsWith('--data-dir'))).toEqual([expect.stringMatching(/^--data-dir=\t./)]);
   });
 
-  it('scripts for shells are made for the name of the program', async () => {
+  it('`completion` generates scripts for the name the program was invoked as', async () => {
     const script = async (shell: string, program: string, ...before: string[]): Promise<string> =>
       (await commandLine([...before, 'completion', shell], { program })).stdout;
     expect(await script('bash', 'my-etcd')).toMatch(/\ncomplete -F _my_etcd my-etcd\n$/);
@@ -303,8 +303,8 @@ describe('other faces', () => {
   });
 });
 
-describe('the frequent commands alone', () => {
-  it('are those of the whole tool', async () => {
+describe('frequentRootCommand', () => {
+  it('shares del, get, lease, put, txn and watch with the full command tree', async () => {
     expect(frequentRootCommand.commands?.map((c) => [c.name, clientRootCommand.commands?.includes(c)])).toEqual(
       ['del', 'get', 'lease', 'put', 'txn', 'watch'].map((name) => [name, true]),
     );

@@ -77,8 +77,8 @@ class SlowCluster {
   }
 }
 
-describe('a deletion', () => {
-  it.each([1, 4, 9])('that is undone while it runs ends first: at its transaction %i', async (first) => {
+describe('a running batch delete', () => {
+  it.each([1, 4, 9])('is stopped and fully reverted by an undo during transaction %i', async (first) => {
     const { revision } = await fill();
     const cluster = new SlowCluster(first);
     const deleted = cluster.carryOut({ batch: deletion, revision });
@@ -90,7 +90,7 @@ describe('a deletion', () => {
     expect(await left()).toBe(keys);
   });
 
-  it('that another page repeats begins when the first has ended, and says that it waits', async () => {
+  it('makes the same delete from another tab wait until it finishes', async () => {
     const { revision } = await fill();
     const cluster = new SlowCluster(3);
     const [one, two] = ['one', 'two'].map((id) => cluster.carryOut({ batch: deletion, revision, id }));
@@ -102,7 +102,7 @@ describe('a deletion', () => {
     expect(await left()).toBe(0);
   });
 
-  it('that its page has lost is seen, and goes on when the page asks again', async () => {
+  it('appears in the feed, and is resumed when its tab sends the request again', async () => {
     const { revision } = await fill();
     const cluster = new SlowCluster(3);
     const lost = cluster.carryOut({ batch: deletion, revision, id: 'mine' });
@@ -116,7 +116,7 @@ describe('a deletion', () => {
     expect(await left()).toBe(0);
   });
 
-  it('that is stopped names what brings its keys back', async () => {
+  it('returns what is needed to undo it when stopped', async () => {
     const { revision } = await fill();
     const cluster = new SlowCluster(3);
     const deleted = cluster.carryOut({ batch: deletion, revision, id: 'mine' });
@@ -136,7 +136,7 @@ describe('a deletion', () => {
     expect(await left()).toBe(keys);
   });
 
-  it('that was planned before another one was undone deletes no part of the keys', async () => {
+  it('makes a queued delete fail as outdated when it is undone', async () => {
     const { revision } = await fill();
     const cluster = new SlowCluster(3);
     const first = cluster.carryOut({ batch: deletion, revision });
@@ -152,7 +152,7 @@ describe('a deletion', () => {
     ).toContainEqual(expect.objectContaining({ done: keys, end: true }));
   });
 
-  it('that another tab plans in the midst of the first is about all keys, or about none', async () => {
+  it("delays another tab's plan for the same keys until it finishes", async () => {
     const { revision } = await fill();
     const cluster = new SlowCluster(3);
     const deleted = cluster.carryOut({ batch: deletion, revision });
@@ -163,7 +163,7 @@ describe('a deletion', () => {
     await deleted;
   });
 
-  it('of other keys waits for nobody', async () => {
+  it('does not block a delete of other keys', async () => {
     const { revision } = await fill();
     await visitor.member.client.put('e/1', 'x');
     const cluster = new SlowCluster(1);

@@ -42,8 +42,8 @@ const put = async (pairs: Readonly<Record<string, string>>): Promise<void> => {
   for (const [key, value] of Object.entries(pairs)) await visitor.member.client.put(key, value);
 };
 
-describe('a deletion', () => {
-  it('takes what was looked at, and leaves what was written since', async () => {
+describe('a batch delete', () => {
+  it('deletes the planned keys, and skips those written since the plan', async () => {
     await put({ 'd/a': '1', 'd/b': '2', 'd/c': '3', e: '4' });
     const batch: KeyBatchOperation = { what: 'delete', ranges: [below('d/'), { start: 'd/a', single: true }] };
     const { revision, total, keys } = await plan(batch);
@@ -53,7 +53,7 @@ describe('a deletion', () => {
     expect(await all()).toEqual({ 'd/b': 'theirs', 'd/new': '5', e: '4' });
   });
 
-  it('is undone without the keys of locks', async () => {
+  it('does not restore lock keys on undo', async () => {
     const { ID: lease } = await visitor.member.client.grantLease(600);
     const lockKey = `d/job/${lease.toString(16)}`;
     for (const key of [lockKey, 'd/leased']) await visitor.member.client.put(key, '', { lease });
@@ -67,7 +67,7 @@ describe('a deletion', () => {
     expect(await all()).toEqual({ 'd/leased': '' });
   });
 
-  it('is undone without keys whose lease has expired, and without keys that it skipped', async () => {
+  it('does not restore skipped keys or keys with an expired lease on undo', async () => {
     const { client } = visitor.member;
     const { ID: lease } = await client.grantLease(600);
     await client.put('d/leased', '', { lease });
@@ -82,7 +82,7 @@ describe('a deletion', () => {
     expect(await all()).toEqual({ 'd/plain': '1' });
   });
 
-  it('of more keys than a transaction takes is divided, and can be taken back', async () => {
+  it('is split across transactions when large, and can be undone', async () => {
     const pairs = Object.fromEntries(
       Array.from({ length: 300 }, (_, i) => [`d/${String(i).padStart(3, '0')}`, `value ${i}`]),
     );
@@ -98,7 +98,7 @@ describe('a deletion', () => {
   });
 });
 
-it('each key that was left alone is named once', async () => {
+it('a batch delete reports each skipped key once', async () => {
   const keys = Array.from({ length: 350 }, (_, i) => `d/${String(i).padStart(3, '0')}`);
   await put(Object.fromEntries(keys.map((key) => [key, ''])));
   const batch: KeyBatchOperation = { what: 'delete', ranges: [below('d/')] };
@@ -108,10 +108,10 @@ it('each key that was left alone is named once', async () => {
   expect(await carryOut(batch, revision)).toEqual({ done: 343, lost: 7, lostKeys: changed, end: true });
 });
 
-describe('a copy', () => {
+describe('a batch copy or move', () => {
   const folders = { from: 'a/', to: 'b/', one: false, overwrite: false } as const;
 
-  it('has the same keys below another prefix, with their leases', async () => {
+  it('copies keys to the new prefix with their leases', async () => {
     const { ID } = await visitor.member.client.grantLease(60);
     await put({ 'a/x': '1', 'a/y/z': '2' });
     await visitor.member.client.put('a/leased', '3', { lease: ID });
@@ -121,7 +121,7 @@ describe('a copy', () => {
     expect((await visitor.member.client.getOne('b/leased'))?.lease).toBe(ID);
   });
 
-  it('says what is in its way, and writes over it only when told', async () => {
+  it('reports conflicts, and does not overwrite a key changed since the plan', async () => {
     await put({ 'a/x': '1', 'a/y': '2', 'b/x': 'other', 'b/y': '2' });
     expect(await plan({ what: 'copy', ...folders })).toMatchObject({ total: 0, conflicts: 1, inTheWay: ['b/x'] });
     const { revision, total } = await plan({ what: 'copy', ...folders, overwrite: true });
@@ -134,7 +134,7 @@ describe('a copy', () => {
     expect((await all())['b/x']).toBe('newer');
   });
 
-  it('that moves leaves nothing behind but what was written meanwhile', async () => {
+  it('moves all keys except those written since the plan', async () => {
     await put({ 'a/x': '1', 'a/y': '2' });
     const { revision } = await plan({ what: 'move', ...folders });
     await put({ 'a/y': 'newer' });
@@ -142,7 +142,7 @@ describe('a copy', () => {
     expect(await all()).toEqual({ 'a/y': 'newer', 'b/x': '1' });
   });
 
-  it.each(['move', 'copy'] as const)('that was interrupted can be finished, or taken back: %s', async (what) => {
+  it.each(['move', 'copy'] as const)('can be completed or undone after an interruption: %s', async (what) => {
     const { ID } = await visitor.member.client.grantLease(60);
     const before = { 'a/1': 'one', 'a/2': 'two', 'a/3': 'three', 'a/4': 'four', 'b/2': 'old', 'b/4': 'four' };
     const after = { 'b/1': 'one', 'b/2': 'two', 'b/3': 'three', 'b/4': 'four' };
@@ -171,7 +171,7 @@ describe('a copy', () => {
     expect(await all()).toEqual({ ...others, ...(what === 'move' ? {} : { 'a/3': moved }), 'b/3': 'theirs' });
   });
 
-  it('of one key leaves alone what only begins like it', async () => {
+  it('of a single key does not affect keys that have it as a prefix', async () => {
     await put({ a: '1', ab: '2' });
     const one: KeyBatchOperation = { what: 'move', from: 'a', to: 'ab/c', one: true, overwrite: false };
     await carryOut(one, (await plan(one)).revision);
@@ -188,7 +188,7 @@ describe('a copy', () => {
   });
 });
 
-it('a new key that was not written leaves no lease behind', async () => {
+it('saving a key with a TTL leaves no lease when the save is rejected', async () => {
   await put({ there: '1' });
   const before = (await visitor.member.client.leases()).length;
   expect(await visitor.params('save', { key: 'there', value: '2', expected: 0, ttl: 60 })).toMatchObject({
@@ -202,7 +202,7 @@ it('a new key that was not written leaves no lease behind', async () => {
   expect((await visitor.params('left', { lease: lease.toString(16) })).ttl).toBeGreaterThan(50);
 });
 
-it('a user deletes, brings back, copies and renames the keys that its role allows', async () => {
+it('a user can delete, restore, copy and move only the keys that their role allows', async () => {
   const open: ConsoleOptions['open'] = (login, token) => ({
     ...guarded.access,
     user: login.name,

@@ -15,7 +15,7 @@ const jwt = (claims: object): string =>
     .map((part) => Buffer.from(part).toString('base64url'))
     .join('.');
 
-it('the user is the one whom the cluster sees', () => {
+it("userFromTokenOrCert prefers the JWT's user name to the certificate's common name", () => {
   const { cert } = new Authority(scratch().dir).issue('ann');
   const tls = { cert: readFileSync(cert) };
   expect(userFromTokenOrCert({ tls })).toBe('ann');
@@ -24,7 +24,7 @@ it('the user is the one whom the cluster sees', () => {
   expect(userFromTokenOrCert({})).toBe('');
 });
 
-it('its rights are those of its roles', async () => {
+it('resolveUserPermissions gives a token or certificate user the permissions of their roles', async () => {
   const visitor = await visit();
   const { client } = visitor.member;
   try {

@@ -83,7 +83,7 @@ describe('saved values', () => {
   });
 });
 
-it('a restore skips locks and later writes, and is undone', async () => {
+it('a restore skips lock keys and concurrent writes, and can be undone', async () => {
   const { client } = visitor.member;
   const to = await put({ 'p/changed': '1', 'p/deleted': '2', 'p/raced': '3', q: '4' });
   const { ID: lease } = await client.grantLease(600);
@@ -161,7 +161,7 @@ describe('an import', () => {
   });
 });
 
-it('a page of an earlier release can undo its deletion', async () => {
+it('the console accepts an undo request in the format of an earlier release', async () => {
   const revision = await put({ 'd/a': '1', 'd/b': '2' });
   await visitor.member.client.delete('d/', { prefix: true });
   const batch = { what: 'restore', ranges: [{ start: 'd/', end: 'd0' }], except: ['d/b'] };
@@ -169,7 +169,7 @@ it('a page of an earlier release can undo its deletion', async () => {
   expect(await all()).toEqual({ 'd/a': '1' });
 });
 
-it('a comparison counts all keys, and names the first ones without their prefix', async () => {
+it('comparing two prefixes lists added, removed and changed keys, and counts equal ones', async () => {
   await put({ 'a/left': '', 'a/same': '1', 'a/x': '1', 'b/right': '', 'b/same': '1', 'b/x': '2' });
   const { keys, same } = await visitor.params('compare', { left: 'a/', right: 'b/' });
   expect(keys.map(({ key, change }) => [key, change])).toEqual([

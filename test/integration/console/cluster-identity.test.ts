@@ -23,7 +23,7 @@ afterAll(() => Promise.all([visitor.close(), other.close()]));
 const everything = parseWireRange({ start: '' });
 const { signal } = new AbortController();
 
-it('it does not if another cluster of the same id answers, though only values differ', async () => {
+it('isStoreReplaced detects a cluster with the same id and keys but different values', async () => {
   const proofs: string[] = [];
   for (const [i, { access, member }] of [visitor, other].entries()) {
     await member.client.put('password', `secret ${i}`);
@@ -35,7 +35,7 @@ it('it does not if another cluster of the same id answers, though only values di
   expect(await isConnectedToOtherCluster(visitor.access, foreign, signal)).toBe(true);
 });
 
-describe('a look at the store costs little', () => {
+describe('createStoreIdentityProof', () => {
   let one: Visitor;
   beforeEach(async () => {
     one = await visit();
@@ -66,7 +66,7 @@ describe('a look at the store costs little', () => {
     return { proof, bytes, counted };
   };
 
-  it('though the first values are large, and thousands of others small', async () => {
+  it('reads no values when the first ones are large, despite thousands of small ones', async () => {
     await fill(10, 70, 'x'.repeat(50_000));
     for (let i = 0; i < 20; i++)
       await one.member.client
@@ -76,7 +76,7 @@ describe('a look at the store costs little', () => {
     expect(await look('')).toMatchObject({ bytes: 0, counted: 3 * 50 });
   });
 
-  it('and is right though a cluster tells no leases without the values', async () => {
+  it('gives a matching proof when keys-only responses omit leases', async () => {
     const { access, member } = one;
     await fill(10, 15, 'small');
     await fill(15, 40, 'x'.repeat(10_000));
@@ -94,7 +94,7 @@ describe('a look at the store costs little', () => {
     spy.mockRestore();
   });
 
-  it('though it was small when the page was opened', async () => {
+  it('stops reading values once they have grown large', async () => {
     await fill(10, 40, 'x');
     const { proof, bytes } = await look('');
     expect(bytes).toBe(3 * 30);
@@ -103,7 +103,7 @@ describe('a look at the store costs little', () => {
   });
 });
 
-it('a visitor who lost the right to the first keys learns it by others', async () => {
+it('the store identity proof switches ranges when the user loses access to the first', async () => {
   const { access, member } = visitor;
   await member.client.put('alice/1', '');
   const { proof } = await createStoreIdentityProof(access, parseWireRange({ start: 'root/' }), '', signal);
@@ -120,7 +120,7 @@ it('a visitor who lost the right to the first keys learns it by others', async (
   }
 });
 
-it('it does while its keys change', async () => {
+it('the store identity check reports no replacement during concurrent writes', async () => {
   const { access } = visitor;
   const { client } = visitor.member;
   const chance = random(7);

@@ -12,8 +12,8 @@ beforeAll(async () => {
 });
 afterAll(() => visitor.close());
 
-describe('the page', () => {
-  it('lets only its own script and style act, and no page frame it', async () => {
+describe('the console page', () => {
+  it('has a Content-Security-Policy that forbids foreign scripts and framing', async () => {
     const { status, headers } = await request(visitor.served, '/');
     expect(status).toBe(200);
     const policy = String(headers['content-security-policy']);
@@ -32,13 +32,13 @@ describe('the page', () => {
     ['attacker.example:8080', 403],
     ['127.0.0.1.attacker.example', 403],
     ['', 403],
-  ])('answers under the name %s with %i', async (host, status) => {
+  ])('responds to Host %s with status %i', async (host, status) => {
     expect((await request(visitor.served, '/', { host })).status).toBe(status);
   });
 });
 
-describe('a question', () => {
-  it('is answered to who has the token', async () => {
+describe('a console API request', () => {
+  it('gets 401 without a valid bearer token', async () => {
     expect((await visitor.post('counts', { ranges: [] })).status).toBe(200);
     for (const authorization of ['', 'Bearer wrong', visitor.token]) {
       const { status, text } = await visitor.post('counts', { ranges: [] }, { authorization });
@@ -46,7 +46,7 @@ describe('a question', () => {
     }
   });
 
-  it('is refused when another page asks', async () => {
+  it('gets 403 from another origin', async () => {
     for (const headers of [
       { origin: 'http://attacker.example' },
       { origin: 'null' },
@@ -59,7 +59,7 @@ describe('a question', () => {
     expect((await visitor.post('counts', { ranges: [] }, { origin: 'http://127.0.0.1:8080' })).status).toBe(200);
   });
 
-  it('over WebSocket is refused when another page asks', () => {
+  it('gets 403 for a cross-origin WebSocket upgrade', () => {
     const answerTo = (origin: string): string => {
       let written = '';
       const socket = new Duplex({
@@ -89,7 +89,7 @@ describe('a question', () => {
     expect(answerTo('http://127.0.0.1:8080')).toBe('HTTP/1.1 101 Switching Protocols');
   });
 
-  it('that a form could send is none', async () => {
+  it('gets 400 with a text/plain content type', async () => {
     expect((await visitor.post('counts', { ranges: [] }, { 'content-type': 'text/plain' })).status).toBe(400);
   });
 
@@ -107,30 +107,30 @@ describe('a question', () => {
     ['ticket', { what: 'export' }],
     ['ticket', {}],
     ['counts', { ranges: 'all' }],
-  ])('%s %j is refused with its reason', async (method, question) => {
+  ])('gets 400 and an error message for %s %j', async (method, question) => {
     const { status, text } = await visitor.post(method, question);
     expect(status).toBe(400);
     expect((JSON.parse(text) as { error: string }).error).not.toBe('');
   });
 
-  it('to a method that there is not is told so', async () => {
+  it('gets 404 for an unknown method', async () => {
     for (const name of ['nothing', 'constructor', '__proto__', 'toString'])
       expect((await visitor.post(name, {})).status).toBe(404);
   });
 
-  it('that is endless is not read to its end', async () => {
+  it('gets 413 for an oversized body', async () => {
     expect((await visitor.post('save', { key: 'a', value: 'x'.repeat(9 * 1024 * 1024), expected: 0 })).status).toBe(
       413,
     );
   });
 });
 
-it('a made-up name opens nothing while the cluster has no users', async () => {
+it('console login fails when the cluster has no users', async () => {
   const { status, text } = await visitor.post('login', { name: 'nobody', password: 'made up' }, { authorization: '' });
   expect([status, JSON.parse(text)]).toEqual([401, { error: 'there are no users', reason: 'closed' }]);
 });
 
-it('an invitation for one visit is good for one', async () => {
+it('a one-time invitation can be exchanged for a token only once', async () => {
   const once = visitor.served.inviteOnce(visitor.access);
   const enter = (): ReturnType<Visitor['post']> => visitor.post('enter', { once }, { authorization: '' });
   const { token } = JSON.parse((await enter()).text) as { token: string };
@@ -138,7 +138,7 @@ it('an invitation for one visit is good for one', async () => {
   expect((await enter()).status).toBe(401);
 });
 
-it('a visitor who logs out leaves the others of the same program their access', async () => {
+it('logout does not affect other sessions that share the cluster connection', async () => {
   let isClosed = false;
   const access = { ...visitor.access, close: () => void (isClosed = true) };
   const [one, other] = [visitor.served.invite(access), visitor.served.invite(access)];
@@ -148,7 +148,7 @@ it('a visitor who logs out leaves the others of the same program their access', 
   expect(isClosed).toBe(false);
 });
 
-it('a download is taken once, without a token', async () => {
+it('a download link works once and needs no token', async () => {
   await visitor.member.client.put('down/x y"\r\n', 'content');
   const { path } = await visitor.params('ticket', { what: 'value', key: 'down/x y"\r\n' });
   const reply = await request(visitor.served, path);
@@ -157,7 +157,7 @@ it('a download is taken once, without a token', async () => {
   expect((await request(visitor.served, path)).status).toBe(404);
 });
 
-it('a question for another cluster than the console reaches changes nothing and downloads nothing', async () => {
+it('saves and downloads are refused when x-cluster names a different cluster', async () => {
   const { clusterId } = await visitor.params('me', {});
   const save = { key: 'meant/for/one', value: '', expected: 0 };
   for (const [method, question] of [
@@ -174,7 +174,7 @@ it('a question for another cluster than the console reaches changes nothing and 
 it.each([
   ['unhealthy', false],
   ['timeout', true],
-] as const)('a change that the cluster answers with %s may have been made: %s', async (name, isOpen) => {
+] as const)('an operation that fails with %s is reported as having an unknown outcome: %s', async (name, isOpen) => {
   const client = { call: () => Promise.reject(new RpcError(errors[name])) } as unknown as Client;
   const authorization = `Bearer ${visitor.served.invite({ ...visitor.access, client })}`;
   const { text } = await visitor.post('operate', { what: 'remove-member', member: 'abc' }, { authorization });
@@ -182,7 +182,7 @@ it.each([
   expect(text.includes('is unknown')).toBe(isOpen);
 });
 
-it('a console that only reads changes nothing', async () => {
+it('a read-only console rejects writes with 403', async () => {
   const reader = await visit({ readOnly: true });
   try {
     for (const [method, question] of [

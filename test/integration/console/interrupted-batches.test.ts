@@ -114,8 +114,8 @@ const fill = async (prefix = 'd/'): Promise<void> => {
 const count = async (prefix = 'd/'): Promise<number> =>
   (await visitor.member.client.get(prefix, { prefix: true, countOnly: true })).count;
 
-describe('a deletion whose page is gone', () => {
-  it('is finished, and leaves alone what was written since', async () => {
+describe('a batch delete interrupted by a closed tab', () => {
+  it('can be completed, skipping keys written since', async () => {
     await fill();
     const served = new Served();
     const change = await served.deleteHalf();
@@ -133,7 +133,7 @@ describe('a deletion whose page is gone', () => {
   });
 
   it.each(['kept', 'compacted'])(
-    'is undone while the history is %s: neither newer values nor deletions of others are lost',
+    "can be undone with the history %s, preserving other clients' writes and deletes",
     async (history) => {
       await fill();
       const { client } = visitor.member;
@@ -167,7 +167,7 @@ describe('a deletion whose page is gone', () => {
     expect(await served.interrupted()).toEqual([]);
   });
 
-  it('is offered to its user alone, and no more when that one does not want it', async () => {
+  it('is listed only for its user, until that user dismisses it', async () => {
     await fill();
     const served = new Served();
     const change = await served.deleteHalf();
@@ -178,7 +178,7 @@ describe('a deletion whose page is gone', () => {
     expect(await served.interrupted()).toEqual([]);
   });
 
-  it('is not offered in another cluster, nor undone there', async () => {
+  it('is neither listed nor undoable in another cluster', async () => {
     await fill();
     const other = await visit();
     try {
@@ -197,7 +197,7 @@ describe('a deletion whose page is gone', () => {
   });
 });
 
-it('a deletion whose page goes during the last transaction can be undone', async () => {
+it('a batch delete whose tab closes during the last transaction is still listed for undo', async () => {
   await fill();
   const { client } = visitor.member;
   const page = new AbortController();
@@ -219,7 +219,7 @@ it('a deletion whose page goes during the last transaction can be undone', async
   expect(served.runs.unfinished).toEqual([{ keys: ['d/'], revision }]);
 });
 
-it('a deletion that has ended is not offered again, but is among the recent changes', async () => {
+it('a completed batch delete is listed as recent, not as interrupted', async () => {
   await fill();
   const served = new Served();
   await served.carryOut({ batch: deletion, revision: await served.plan(deletion), id: 'mine' });
@@ -228,27 +228,30 @@ it('a deletion that has ended is not offered again, but is among the recent chan
   expect(change).toMatchObject({ id: 'mine', done: keys, state: 'done' });
 });
 
-it.each(['copy', 'move'] as const)('a %s whose page is gone is finished, or undone', async (what) => {
-  await fill('a/');
-  const served = new Served();
-  const batch: KeyBatchOperation = { what, from: 'a/', to: 'b/', one: false, overwrite: false };
-  const revision = await served.plan(batch);
-  const afterwards = async (): Promise<readonly number[]> => [await count('a/'), await count('b/')];
-  await served.carryOut({ batch, revision }, 300);
-  expect(await served.interrupted()).toMatchObject([{ batch, revision, state: 'interrupted' }]);
-  await served.carryOut({ batch, revision, back: true }, 100);
-  expect(await served.interrupted()).toMatchObject([{ batch, revision, state: 'undo-interrupted' }]);
-  await served.carryOut({ batch, revision, back: true });
-  expect(await afterwards()).toEqual([keys, 0]);
-  const again = await served.plan(batch);
-  await served.carryOut({ batch, revision: again }, 300);
-  await served.carryOut({ batch, revision: again });
-  expect(await afterwards()).toEqual([what === 'copy' ? keys : 0, keys]);
-  expect(await served.interrupted()).toEqual([]);
-});
+it.each(['copy', 'move'] as const)(
+  'a batch %s interrupted by a closed tab can be completed or undone',
+  async (what) => {
+    await fill('a/');
+    const served = new Served();
+    const batch: KeyBatchOperation = { what, from: 'a/', to: 'b/', one: false, overwrite: false };
+    const revision = await served.plan(batch);
+    const afterwards = async (): Promise<readonly number[]> => [await count('a/'), await count('b/')];
+    await served.carryOut({ batch, revision }, 300);
+    expect(await served.interrupted()).toMatchObject([{ batch, revision, state: 'interrupted' }]);
+    await served.carryOut({ batch, revision, back: true }, 100);
+    expect(await served.interrupted()).toMatchObject([{ batch, revision, state: 'undo-interrupted' }]);
+    await served.carryOut({ batch, revision, back: true });
+    expect(await afterwards()).toEqual([keys, 0]);
+    const again = await served.plan(batch);
+    await served.carryOut({ batch, revision: again }, 300);
+    await served.carryOut({ batch, revision: again });
+    expect(await afterwards()).toEqual([what === 'copy' ? keys : 0, keys]);
+    expect(await served.interrupted()).toEqual([]);
+  },
+);
 
 it.each(['copy', 'move'] as const)(
-  'the undo of a %s leaves alone what others have written, even with the same value',
+  'undoing a %s skips keys that others have written, even with the same value',
   async (what) => {
     await fill('a/');
     const { client } = visitor.member;
@@ -268,7 +271,7 @@ it.each(['copy', 'move'] as const)(
   },
 );
 
-it('the undo of a deletion brings back no key that somebody else has deleted after it stopped', async () => {
+it('undoing an interrupted delete does not restore a key that another client deleted', async () => {
   await fill();
   const served = new Served();
   const change = await served.deleteHalf();
@@ -278,7 +281,7 @@ it('the undo of a deletion brings back no key that somebody else has deleted aft
   expect(await count()).toBe(keys - 1);
 });
 
-it('the deleted values are kept also when the cluster answers no more', async () => {
+it('a batch delete interrupted by an outage can be undone after a compaction', async () => {
   await fill();
   const { client } = visitor.member;
   let transactions = 0;
@@ -296,7 +299,7 @@ it('the deleted values are kept also when the cluster answers no more', async ()
   expect(await count()).toBe(keys);
 });
 
-it('an undo in another cluster, which was reached before, keeps nobody from deleting keys', async () => {
+it('an undo in a previously connected cluster does not block deletes in the current one', async () => {
   await fill();
   const served = new Served();
   await served.carryOut(undoOf(await served.deleteHalf()));
@@ -311,7 +314,7 @@ it('an undo in another cluster, which was reached before, keeps nobody from dele
   }
 });
 
-it('names no keys that their user may not read any more', async () => {
+it('an interrupted batch is hidden once its user may no longer read the keys', async () => {
   const guarded: Visitor = await visit();
   try {
     const { client } = guarded.member;

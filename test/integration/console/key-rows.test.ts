@@ -9,7 +9,7 @@ beforeAll(async () => {
 afterEach(() => visitor.member.client.delete('', { prefix: true }));
 afterAll(() => visitor.close());
 
-it('a page ends at its limit, and counts the keys of all ranges once', async () => {
+it('`rows` stops at its limit, and counts keys in overlapping ranges once', async () => {
   for (const key of ['a/1', 'a/2', 'a/3', 'b', 'c/1', 'c/2']) await visitor.member.client.put(key, '');
   const ranges = [{ start: 'c/' }, { start: 'a/', end: 'a0' }, { start: 'a/2', single: true }];
   expect(await visitor.params('rows', { ranges, limit: 2 })).toMatchObject({
@@ -21,7 +21,7 @@ it('a page ends at its limit, and counts the keys of all ranges once', async () 
   expect([rows.map(({ key }) => key), next]).toEqual([['a/1', 'a/2', 'a/3', 'c/1', 'c/2'], undefined]);
 });
 
-it('a page ends early after large values, and has only their beginnings, in whole characters', async () => {
+it('`rows` ends a page early after large values, and cuts previews at character boundaries', async () => {
   const { client } = visitor.member;
   await client.put('binary', Buffer.from([0xff, 0]));
   for (let i = 0; i < 10; i++) await client.put(`large/${i}`, '€'.repeat(400_000));
@@ -37,11 +37,11 @@ it.each([
   ['rows', { ranges: [{ start: '' }] }],
   ['details', { rows: [null] }],
   ['leases', { limit: -1 }],
-])('%s refuses %j', async (method, request) => {
+])('`%s` responds with 400 to %j', async (method, request) => {
   expect((await visitor.post(method, request)).status).toBe(400);
 });
 
-it('a search says that an excerpt is secret, even if it lacks the name of its field', async () => {
+it('search marks an excerpt as secret even if the field name is outside the excerpt', async () => {
   await visitor.member.client.put('db', `{"password":"${'x'.repeat(60)}needle"}`);
   const query = { ranges: [{ start: '' }], text: 'needle', kind: 'contains', values: true, ignoreCase: false } as const;
   const [first] = await visitor.lines('search', query);

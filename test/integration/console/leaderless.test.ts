@@ -18,7 +18,7 @@ import { RealClock } from '../../../src/host/real-clock.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 import { withReason } from '../../support/error-reason.ts';
 
-it('a visitor does not wait for an answer that needs a leader', async () => {
+it('permission checks and reads fall back instead of hanging when there is no leader', async () => {
   const client = {
     endpoints: ['a:1', 'b:1'],
     call: (_method: object, { serializable }: { readonly serializable?: boolean }) =>
@@ -33,24 +33,21 @@ it('a visitor does not wait for an answer that needs a leader', async () => {
   expect(await readRangeWithStaleFallback(access, {})).toBe('what one member has');
 });
 
-it.each(['users', 'leases', 'locks'] as const)(
-  'a list of %s is refused at once, not after its timeout',
-  async (list) => {
-    const client = {
-      endpoints: ['a:1'],
-      call: () => new Promise(() => undefined),
-      leases: () => new Promise(() => undefined),
-      status: () => Promise.resolve({ leader: 0n }),
-    } as unknown as Client;
-    const access = { user: '', client, member: () => client } as unknown as ClusterAccess;
-    const question = { access, params: {}, signal: new AbortController().signal } as unknown as ConsoleRequest<never>;
-    await expect(
-      { users: handleListUsers, leases: handleListLeases, locks: handleListLocks }[list](question),
-    ).rejects.toThrow('no leader');
-  },
-);
+it.each(['users', 'leases', 'locks'] as const)('listing %s fails immediately when there is no leader', async (list) => {
+  const client = {
+    endpoints: ['a:1'],
+    call: () => new Promise(() => undefined),
+    leases: () => new Promise(() => undefined),
+    status: () => Promise.resolve({ leader: 0n }),
+  } as unknown as Client;
+  const access = { user: '', client, member: () => client } as unknown as ClusterAccess;
+  const question = { access, params: {}, signal: new AbortController().signal } as unknown as ConsoleRequest<never>;
+  await expect(
+    { users: handleListUsers, leases: handleListLeases, locks: handleListLocks }[list](question),
+  ).rejects.toThrow('no leader');
+});
 
-describe('a member that has lost the others', () => {
+describe('a partitioned member', () => {
   const current = { members: [] };
   /** @param members  whether each knows a leader; undefined if it does not answer */
   const accessTo = (members: ReadonlyMap<string, boolean | undefined>): ClusterAccess => {
@@ -75,7 +72,7 @@ describe('a member that has lost the others', () => {
   const look = (access: ClusterAccess): ReturnType<typeof detectClusterProblem> =>
     detectClusterProblem(access, new AbortController().signal);
 
-  it('is asked for nothing while they go on', async () => {
+  it("is dropped from the console's endpoints until it has a leader again", async () => {
     const members = new Map([
       ['a:1', false],
       ['b:1', true],
@@ -89,9 +86,9 @@ describe('a member that has lost the others', () => {
   });
 
   it.each([
-    ['knows a leader again', true, ['b:1', 'a:1']],
+    ['has a leader again', true, ['b:1', 'a:1']],
     ['is the only one that answers', false, ['a:1']],
-  ])('is asked again when the others are silent, and it %s', async (_, leads, endpoints) => {
+  ])('is used again when the others are unreachable and it %s', async (_, leads, endpoints) => {
     const members = new Map<string, boolean | undefined>([
       ['a:1', false],
       ['b:1', true],
@@ -140,7 +137,7 @@ it('an export without a leader is refused before it begins if a key has a lease'
   expect(await add([kvOf('a/1', 0n)])).toMatch(/^\/download\//);
 });
 
-it('an undo does not ask a member that may be behind for what is there', async () => {
+it('an undo fails without quorum instead of relying on a stale read', async () => {
   const kv = {
     key: new Uint8Array([97]),
     value: new Uint8Array(),
@@ -173,7 +170,7 @@ it('an undo does not ask a member that may be behind for what is there', async (
   expect(lines).toEqual([]);
 });
 
-it('a member that refuses connections is not tried until the timeout', async () => {
+it('Status of a member that refuses connections fails before the timeout', async () => {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
@@ -188,7 +185,7 @@ it('a member that refuses connections is not tried until the timeout', async () 
   }
 });
 
-describe('members that are looked for at other addresses', () => {
+describe('console failover to advertised client URLs', () => {
   const given = 'given:1';
   /** @param clusters  the cluster that answers at each address */
   const accessTo = (clusters: ReadonlyMap<string, bigint>, clientURLs: readonly string[]): ClusterAccess => {
@@ -215,7 +212,7 @@ describe('members that are looked for at other addresses', () => {
   const look = (access: ClusterAccess): ReturnType<typeof detectClusterProblem> =>
     detectClusterProblem(access, new AbortController().signal);
 
-  it('are of the same cluster, though what a member advertises leads to another one from here', async () => {
+  it('skips a URL that leads to a different cluster', async () => {
     const clusters = new Map([
       [given, 1n],
       ['other:1', 1n],
@@ -232,7 +229,7 @@ describe('members that are looked for at other addresses', () => {
     expect(access.client.endpoints).toEqual([given]);
   });
 
-  it('are not those of a single member, whose cluster may have the same id as others', async () => {
+  it('is disabled for a single-member cluster, whose id may not be unique', async () => {
     const clusters = new Map([
       [given, 1n],
       ['localhost:1', 1n],

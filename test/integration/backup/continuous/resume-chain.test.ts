@@ -41,7 +41,7 @@ import { scratch } from '../../../support/member.ts';
 
 const there = scratch();
 
-it('goes on with the changes of a run that was ended before its first backup, and never with a line that has neither', async () => {
+it('findResumableChain resumes a chain without a backup only if it has recorded changes', async () => {
   const place = new DirectoryStorage(there.dir, createOfflineToolContext(0).disk, false);
   const client = { call: async () => ({ header: { revision: 9 }, raftAppliedIndex: 12 }) } as unknown as Client;
   const join = async (tail: ChainTailChecksums): Promise<string | undefined> => {
@@ -63,7 +63,7 @@ it('goes on with the changes of a run that was ended before its first backup, an
   expect(await join(new ChainTailChecksums(5, ['0a0b0c0d']))).toBe('0a1b2c3d');
 });
 
-it('goes on with a line although the first member asked is cut off from the others', async () => {
+it('findResumableChain resumes a chain even if the first member queried is partitioned', async () => {
   const place = new MemoryPlace('place', () => 0);
   const state = buildChainState(new ChainTailChecksums(5, ['0a0b0c0d']), false, {
     clusterId: 'c',
@@ -91,7 +91,7 @@ it('goes on with a line although the first member asked is cut off from the othe
   expect(await lineWith(3, 3, 3)).toBeUndefined();
 });
 
-it('goes on with no earlier line when the cluster has lost the changes of a later one of the same history', async () => {
+it("findResumableChain resumes no older chain if the cluster lost a newer chain's changes", async () => {
   const place = new MemoryPlace('place', () => 0);
   const client = { call: async () => ({ header: { revision: 9 }, raftAppliedIndex: 12 }) } as unknown as Client;
   const add = (line: string, revision: number, timeMs: number, history: string): void => {
@@ -139,9 +139,9 @@ it.each([
   ['a later backup of its history', { history: 'one' }, {}, 9, '0000000a'],
   ['a later backup of another cluster with the same id', { history: 'two' }, {}, 9, undefined],
   ['no backup', undefined, { unmarked: true }, 9, undefined],
-  ['no backup, but is unchanged', undefined, { unmarked: true }, 5, '0000000a'],
+  ['no backup, at an unchanged revision', undefined, { unmarked: true }, 5, '0000000a'],
 ] as const)(
-  'a chain without changes, when the cluster has the marker lease of %s',
+  'findResumableChain decides whether to resume an empty chain given the marker lease of %s',
   async (_, later, base, revision, resumed) => {
     const place = new MemoryPlace('place', () => 0);
     const add = (revision: number, fields: Partial<Manifest>): void => {
@@ -175,7 +175,7 @@ it.each([
   },
 );
 
-it('tries no line whose next changes the cluster has compacted', async () => {
+it('findResumableChain skips a chain whose next revisions were compacted', async () => {
   const place = new MemoryPlace('place', () => 0);
   const client = { call: async () => ({ header: { revision: 9 }, raftAppliedIndex: 12 }) } as unknown as Client;
   const revisions = { '0000000a': 5, '0000000b': 7, '0000000c': 8 };
@@ -194,7 +194,7 @@ it('tries no line whose next changes the cluster has compacted', async () => {
   expect([await joined(7), await joined(8)]).toEqual(['0000000b', undefined]);
 });
 
-it('knows by the last changes whether a passphrase is the same, and by notes whether another key is', async () => {
+it('resuming a backup chain detects a changed passphrase or encryption key', async () => {
   const { disk } = createOfflineToolContext(0);
   const place = new DirectoryStorage(there.dir, disk, false);
   const withPhrase = (passphrase: string): AgeEncryption => new AgeEncryption({ passphrase, workFactor: 2 });
@@ -223,7 +223,7 @@ it('knows by the last changes whether a passphrase is the same, and by notes whe
   expect(await isSame(secret, { ...ofSecret, base: joined.base })).toBe(false);
 });
 
-it('notices that authentication was enabled, which leaves the auth revision as it is', async () => {
+it('fetchAuthRevision changes when auth is enabled at the same auth revision', async () => {
   const access = (enabled: boolean): Promise<number | undefined> =>
     fetchAuthRevision({ call: async () => ({ enabled, authRevision: 3 }) } as unknown as Client, 1);
   expect(await access(true)).not.toBe(await access(false));

@@ -81,53 +81,63 @@ function fileContent(name: string): ReturnType<typeof contentOf> {
 const compact = (revision: number): Promise<unknown> =>
   desk.member.client.call(KV.compact, { revision, physical: true });
 
-it('they have what a snapshot has', { timeout: 60_000 }, async () => {
-  const { client } = desk.member;
-  const next = random(7);
-  const below = (n: number): number => Math.floor(next() * n);
-  await run();
-  let compacted = 0;
-  let continued = 0;
-  for (let round = 0; round < 12; round++) {
-    let revision = 0;
-    for (let i = below(30); i >= 0; i--) {
-      const key = `k/${below(40)}`;
-      const what = below(10);
-      const { header } =
-        what < 6
-          ? await client.put(key, `value ${next()}`)
-          : what < 8
-            ? await client.call(KV.deleteRange, { key: utf8Bytes(key), rangeEnd: utf8Bytes(`k/${below(5)}~`) })
-            : await client.call(KV.txn, {
-                success: [0, 1, 2].map((n) => ({
-                  requestPut: { key: utf8Bytes(`k/${10 * n + below(10)}`), value: utf8Bytes(String(next())) },
-                })),
-              });
-      revision = header?.revision ?? 0;
+it(
+  'differential backups match a snapshot after random writes, deletes and compactions',
+  { timeout: 60_000 },
+  async () => {
+    const { client } = desk.member;
+    const next = random(7);
+    const below = (n: number): number => Math.floor(next() * n);
+    await run();
+    let compacted = 0;
+    let continued = 0;
+    for (let round = 0; round < 12; round++) {
+      let revision = 0;
+      for (let i = below(30); i >= 0; i--) {
+        const key = `k/${below(40)}`;
+        const what = below(10);
+        const { header } =
+          what < 6
+            ? await client.put(key, `value ${next()}`)
+            : what < 8
+              ? await client.call(KV.deleteRange, { key: utf8Bytes(key), rangeEnd: utf8Bytes(`k/${below(5)}~`) })
+              : await client.call(KV.txn, {
+                  success: [0, 1, 2].map((n) => ({
+                    requestPut: { key: utf8Bytes(`k/${10 * n + below(10)}`), value: utf8Bytes(String(next())) },
+                  })),
+                });
+        revision = header?.revision ?? 0;
+      }
+      if (below(2) === 0) {
+        const to = Math.max(compacted + 1, revision - below(20));
+        await compact(Math.min(to, revision)).catch(() => undefined);
+        compacted = Math.min(to, revision);
+      }
+      const made = await run();
+      if (made.since !== undefined) continued++;
+      await desk.ok(['snapshot', 'save', at('whole.db')]);
+      rmSync(at('fetched.db'), { force: true });
+      const fetched = await desk.run([
+        'backup',
+        'fetch',
+        at('fetched.db'),
+        `--from=${folder}`,
+        `--backup=${made.name}`,
+      ]);
+      expect(fetched).toMatchObject({ code: 0 });
+      expect(fileContent('fetched.db'), `round ${round}`).toEqual(fileContent('whole.db'));
+      const { hash } = await client.call(Maintenance.hashKV, { revision: made.revision });
+      const found = await desk.ok(['util', 'hashkv', at('fetched.db'), `--rev=${made.revision}`, '-w', 'json']);
+      expect(JSON.parse(found)).toMatchObject({ hash });
     }
-    if (below(2) === 0) {
-      const to = Math.max(compacted + 1, revision - below(20));
-      await compact(Math.min(to, revision)).catch(() => undefined);
-      compacted = Math.min(to, revision);
-    }
-    const made = await run();
-    if (made.since !== undefined) continued++;
-    await desk.ok(['snapshot', 'save', at('whole.db')]);
-    rmSync(at('fetched.db'), { force: true });
-    const fetched = await desk.run(['backup', 'fetch', at('fetched.db'), `--from=${folder}`, `--backup=${made.name}`]);
-    expect(fetched).toMatchObject({ code: 0 });
-    expect(fileContent('fetched.db'), `round ${round}`).toEqual(fileContent('whole.db'));
-    const { hash } = await client.call(Maintenance.hashKV, { revision: made.revision });
-    const found = await desk.ok(['util', 'hashkv', at('fetched.db'), `--rev=${made.revision}`, '-w', 'json']);
-    expect(JSON.parse(found)).toMatchObject({ hash });
-  }
-  expect(continued).toBeGreaterThan(6);
-  const verified = await desk.run(['backup', 'verify', `--from=${folder}`]);
-  expect(verified.code, verified.stdout).toBe(0);
-  expect(verified.stdout.match(/: sound\n/g)).toHaveLength(13);
-});
+    expect(continued).toBeGreaterThan(6);
+    const verified = await desk.run(['backup', 'verify', `--from=${folder}`]);
+    expect(verified.code, verified.stdout).toBe(0);
+    expect(verified.stdout.match(/: sound\n/g)).toHaveLength(13);
+  },
+);
 
-describe('with a key that was deleted, and a compaction', () => {
+describe('a differential backup taken after a delete and a compaction', () => {
   let whole: Made;
   let later: Made;
   beforeEach(async () => {
@@ -142,7 +152,7 @@ describe('with a key that was deleted, and a compaction', () => {
   });
   const from = (): string => `--from=${folder}`;
 
-  it('it is restored, shown, and part of the history of a key', async () => {
+  it('is readable by `backup restore`, `backup show` and `history`', async () => {
     const data = `${folder}.etcd`;
     const restored = await commandLine(['backup', 'restore', from(), `--data-dir=${data}`]);
     expect(restored).toMatchObject({
@@ -163,7 +173,7 @@ describe('with a key that was deleted, and a compaction', () => {
     expect(past.stdout).toContain('2');
   });
 
-  it('without the whole one it is named, and not taken', async () => {
+  it('is reported as unusable when its full backup is missing or truncated', async () => {
     const aside = at('aside.db');
     copyFileSync(join(folder, whole.name), aside);
     rmSync(join(folder, whole.name));
@@ -185,7 +195,7 @@ describe('with a key that was deleted, and a compaction', () => {
     expect(await commandLine(['backup', 'verify', from()])).toMatchObject({ code: 0 });
   });
 
-  it('is listed again from its file', async () => {
+  it('gets its deleted manifest rebuilt by `backup relist`', async () => {
     for (const { name } of [whole, later]) rmSync(join(folder, name.replace(/db$/, 'json')));
     const { code, stdout, stderr } = await commandLine(['backup', 'relist', from()]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
@@ -204,7 +214,7 @@ describe('with a key that was deleted, and a compaction', () => {
     expect(await commandLine(['backup', 'verify', from()])).toMatchObject({ code: 0 });
   });
 
-  it('keeps the whole one that it needs', async () => {
+  it('keeps its full backup from being pruned', async () => {
     const pruned = await commandLine(['backup', 'prune', from(), '--keep=1h', '--yes']);
     expect(pruned.code, pruned.stderr).toBe(0);
     expect(
@@ -218,7 +228,7 @@ describe('with a key that was deleted, and a compaction', () => {
   });
 });
 
-it('a damaged whole backup is named, and one that does not need it', async () => {
+it('restore reports a corrupt full backup and suggests a backup that does not depend on it', async () => {
   await desk.put({ a: '1' });
   const before = await run();
   const whole = await run('--whole-every=1ms');
@@ -247,7 +257,7 @@ it('a damaged whole backup is named, and one that does not need it', async () =>
   });
 });
 
-it('another snapshot in place of the whole one is not taken for it', async () => {
+it('a differential backup fails with a checksum mismatch if its full backup was swapped', async () => {
   await desk.put({ stays: 'as it was' });
   const whole = await run();
   await desk.put({ a: '1' });
@@ -272,7 +282,7 @@ it('another snapshot in place of the whole one is not taken for it', async () =>
     });
 });
 
-it('the history of a key reads the whole backup once for all that need it', async () => {
+it('`history` reads a full backup once for all of its differential backups', async () => {
   const whole = await run();
   for (const value of ['1', '2', '3']) {
     await desk.put({ once: value });
@@ -293,7 +303,7 @@ it('the history of a key reads the whole backup once for all that need it', asyn
   expect(names.filter((name) => name === whole.name)).toHaveLength(2);
 });
 
-it('a whole backup is not continued after a digit of its entry changed', async () => {
+it("the next backup is full when the checksum in the last full backup's manifest was altered", async () => {
   const whole = await run();
   const file = join(folder, whole.name.replace(/db$/, 'json'));
   const changed = readFileSync(file, 'utf8').replace(
@@ -304,7 +314,7 @@ it('a whole backup is not continued after a digit of its entry changed', async (
   expect((await run()).since).toBeUndefined();
 });
 
-it('is encrypted like the whole one, or whole', async () => {
+it('an encrypted backup is differential only if it uses the same key as the full backup', async () => {
   mkdirSync(at('keys'), { recursive: true });
   const key = (name: string, text: string): string => {
     writeFileSync(at(`keys/${name}`), text);
@@ -338,7 +348,7 @@ it('is encrypted like the whole one, or whole', async () => {
   expect((await run(`--passphrase-file=${phrase}`)).since).toBeUndefined();
 });
 
-it('changes lead on from one', { timeout: 30_000 }, async () => {
+it('continuous backup records restorable changes on top of a differential backup', { timeout: 30_000 }, async () => {
   const whole = await run();
   const words = ['backup', 'run', '--continuous', `--to=${folder}`, '--every=1s', '--whole-every=1h', '-w', 'json'];
   const running = desk.start(words);
@@ -350,7 +360,7 @@ it('changes lead on from one', { timeout: 30_000 }, async () => {
   expect([stdout, stderr]).toEqual(['followed\n1\n', expect.stringContaining('and the changes up to revision')]);
 });
 
-it('another cluster is not continued', async () => {
+it("the next backup is full when the cluster no longer has the last backup's marker lease", async () => {
   await desk.put({ a: '1' });
   const whole = await run();
   const { leases } = await desk.member.client.call(Lease.leaseLeases, {});

@@ -43,7 +43,7 @@ async function leave(term: number): Promise<boolean> {
   return grantMarker(client, 9n, term, 5000).finally(() => client.close());
 }
 
-it('counts in the term of the snapshot alone', async () => {
+it("a marker lease is revoked unless it was granted in the snapshot's raft term", async () => {
   const granted: unknown[] = [];
   member.on(Lease.leaseGrant, ({ ID, TTL }) => {
     granted.push([ID, TTL]);
@@ -59,21 +59,21 @@ it('counts in the term of the snapshot alone', async () => {
   ]);
 });
 
-it('is no condition for a backup', async () => {
+it('granting a marker lease returns false instead of throwing when the member has no space', async () => {
   member.on(Lease.leaseGrant, () => {
     throw new RpcError(errors.noSpace);
   });
   await expect(leave(4)).resolves.toBe(false);
 });
 
-it('is not asked of a member without room: its refusal would raise an alarm in the cluster', () => {
+it('hasQuotaForMarkerLease is false when the database is near or over its quota', () => {
   const room = (dbSize: number, dbSizeQuota: number): boolean => hasQuotaForMarkerLease({ dbSize, dbSizeQuota });
   expect([room(2e9 - 1000, 2e9), room(3e9, 2e9), room(1e9, 2e9)]).toEqual([false, false, true]);
   // No limit, and a version that does not tell it.
   expect([room(3e9, -1), room(3e9, 0)]).toEqual([true, true]);
 });
 
-it('is revoked when it has served; a lease that has keys or another TTL is not ours', async () => {
+it('revoking marker leases skips leases that have keys or a different TTL', async () => {
   member.on(Lease.leaseTimeToLive, ({ ID }) => ({
     ID,
     grantedTTL: ID === 3n ? 60 : markerLeaseTtlSeconds,

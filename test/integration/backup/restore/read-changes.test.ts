@@ -101,7 +101,7 @@ async function at(moment: ReplayTarget | number): Promise<number> {
   }
 }
 
-it('finds a compaction at the last revision of a segment that was recorded two segments later', async () => {
+it("restore finds a compaction at a segment's last revision recorded two segments later", async () => {
   await piece(11, 1, 2);
   await piece(13, 3);
   const writer = new SegmentRecordWriter();
@@ -119,7 +119,7 @@ it('finds a compaction at the last revision of a segment that was recorded two s
   options.scratch.close();
 });
 
-it('lets a damaged file cost only the moments behind it', async () => {
+it('restore reaches targets before a corrupt segment, and rejects later ones', async () => {
   await piece(11, 1, 2);
   await piece(13, 3, 4);
   truncateSync(await piece(15, 5, 6), 100);
@@ -130,7 +130,7 @@ it('lets a damaged file cost only the moments behind it', async () => {
   for (const moment of [{}, 7, { revision: 16 }, { revision: 17 }]) await expect(at(moment)).rejects.toThrow(told);
 });
 
-it('takes what another run has written in place of a damaged file', async () => {
+it('restore replaces a corrupt segment with overlapping segments from another run', async () => {
   truncateSync(await piece(11, 1, 2, 3, 4), 100);
   await piece(11, 1, 2);
   await piece(13, 3);
@@ -139,14 +139,14 @@ it('takes what another run has written in place of a damaged file', async () => 
   expect(await at({})).toBe(15);
 });
 
-it('does not pass an earlier state off as a later one when changes are missing', async () => {
+it('restore rejects a target beyond a gap in the change segments', async () => {
   await piece(11, 1, 2);
   await piece(15, 5, 6);
   expect(await at(1.5)).toBe(11);
   for (const moment of [{}, 5]) await expect(at(moment)).rejects.toThrow('changes from revision 13 to 14 are missing');
 });
 
-it('needs no key for changes behind the moment, which were made after the key was changed', async () => {
+it('restore needs no key for encrypted segments after the target time', async () => {
   await piece(11, 1, 2);
   await piece(13, 3, 4);
   const seal = await new BackupSecretKey(Buffer.alloc(32, 'k')).begin();
@@ -159,7 +159,7 @@ it('needs no key for changes behind the moment, which were made after the key wa
   for (const moment of [9, {}]) await expect(at(moment)).rejects.toThrow(/is encrypted; .*--revision=14$/);
 });
 
-it('lets no key stay for ever whose lease could not be asked for, since the cluster was lost', async () => {
+it('restore gives a 60 s TTL to a lease whose TTL was never recorded', async () => {
   const writer = new SegmentRecordWriter();
   const rows = [1n, 2n, 3n, 0n].map((lease) => ({
     tombstone: false,
@@ -198,7 +198,7 @@ it('lets no key stay for ever whose lease could not be asked for, since the clus
   ]);
 });
 
-it('finds the TTL of a lease that the cluster told only after the moment', async () => {
+it('restore uses a lease TTL that was recorded after the target revision', async () => {
   const write = async (main: number, ttlSeconds?: number): Promise<void> => {
     const writer = new SegmentRecordWriter();
     const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k'), lease: 7n }) }];
@@ -227,7 +227,7 @@ it('finds the TTL of a lease that the cluster told only after the moment', async
   }
 });
 
-it('gives no earlier revision of a backup that was compacted since', async () => {
+it('restore rejects a revision that is compacted in the backup', async () => {
   const trace = { term: 2, index: 30, compacted: 8, below: 0, keys: '', tail: '' };
   const files = new SegmentScratchFile(disk);
   const read = (revision: number, of: Manifest): Promise<{ readonly revision: number }> =>
@@ -240,7 +240,7 @@ it('gives no earlier revision of a backup that was compacted since', async () =>
   files.close();
 });
 
-it('hands no mark of a later backup to an earlier state', async () => {
+it('restoring an earlier revision omits the marker leases of later backups', async () => {
   const lease = (id: bigint, TTL: number): [Uint8Array, Uint8Array] => [
     Buffer.from(id.toString(16).padStart(16, '0'), 'hex'),
     Lease.encode({ ID: id, TTL }),
@@ -278,7 +278,7 @@ it('hands no mark of a later backup to an earlier state', async () => {
   files.close();
 });
 
-it('knows which changes were made while no run followed the cluster', async () => {
+it('hasTimeOf is false for changes made while continuous backup was not running', async () => {
   const writer = new SegmentRecordWriter();
   const rows = [{ tombstone: false, value: KeyValue.encode({ key: Buffer.from('k') }) }];
   const late = (sinceMs: number, until: number): void => writer.add({ type: SegmentRecordType.late, sinceMs, until });
@@ -307,7 +307,7 @@ it('knows which changes were made while no run followed the cluster', async () =
 const ambiguous = (from: number, to: number): ReturnType<typeof withReason> =>
   withReason('revisionTimeAmbiguous', `--revision=${from} to --revision=${to}`);
 
-it('does not count times before the backup: a clock was wrong', async () => {
+it('restore by time distrusts change timestamps that predate the backup', async () => {
   await piece(11, 1, 2);
   await piece(13, 3, -100_000, -99_999);
   await piece(16, -99_998);
@@ -316,7 +316,7 @@ it('does not count times before the backup: a clock was wrong', async () => {
   await expect(at(3)).rejects.toThrow(ambiguous(13, 16));
 });
 
-it('refuses a time that came twice, and names the candidates', async () => {
+it('restore rejects a time that occurred twice, and names the candidate revisions', async () => {
   await piece(11, 1, 2, 3);
   await piece(14, 2, 3, 4);
   await expect(at(2)).rejects.toThrow(ambiguous(12, 14));
@@ -339,7 +339,7 @@ async function doubts(minutes: number): Promise<string[]> {
   );
 }
 
-it('goes by the run that followed the cluster when another one was cut off from it', async () => {
+it('restore by time prefers live timestamps to those of a run that caught up later', async () => {
   await piece(11, 1);
   for (const at of [2, 3, 4, 5, 6, 7]) await piece(10 + at, at);
   await pieceAfter({ since: 1, until: 16 }, 12, 7, 7, 7);
@@ -358,7 +358,7 @@ it('goes by the run that followed the cluster when another one was cut off from 
   files.close();
 });
 
-it('goes by the machine whose times fit the backup when two recorded the changes', async () => {
+it('restore by time uses the timestamps consistent with the backup when two hosts recorded', async () => {
   await piece(11, 1, 2);
   await piece(11, -5, -4, -3);
   await piece(13, 3, 4);
@@ -368,7 +368,7 @@ it('goes by the machine whose times fit the backup when two recorded the changes
   expect(await doubts(2)).toEqual([]);
 });
 
-it('says so when a clock was set back, or those of two machines differ, and names the other revision', async () => {
+it('restore by time warns and names the alternative revision when recorded clocks disagree', async () => {
   await piece(11, 1, 2, 3);
   await piece(14, 2, 3, 4);
   expect([await at(1), await doubts(1)]).toEqual([11, []]);
@@ -383,7 +383,7 @@ it('says so when a clock was set back, or those of two machines differ, and name
   await expect(at(30)).rejects.toThrow(ambiguous(20, 21));
 });
 
-it('finds a sound backup for a revision, and names one that leads there in another history', () => {
+it('restore by revision selects a usable backup, or suggests one from another history', () => {
   const trace = { term: 2, index: 30, compacted: 8, below: 0, keys: '', tail: '' };
   const made = (name: string, revision: number, more: Partial<Manifest> = {}): Manifest =>
     ({ ...base, name, revision, line: undefined, ...more }) as Manifest;
@@ -408,7 +408,7 @@ it('finds a sound backup for a revision, and names one that leads there in anoth
   expect(oneIsBehind).not.toThrow('--cluster-id=another');
 });
 
-it('knows an earlier backup whose changes lead to the same state, for a damaged one', async () => {
+it('an earlier backup that reaches the same revision is found as fallback for a corrupt one', async () => {
   const listed = async (revision: number, since?: string): Promise<Manifest> => {
     const stem = newBackupId(start + revision * minute);
     const [name, ids] = [backupDataFileName(stem), { clusterId: 'c', memberId: 'm', host: 'h', version: 'v' }];
@@ -447,14 +447,14 @@ it('knows an earlier backup whose changes lead to the same state, for a damaged 
   expect((await otherWay(last, 13, second.name))?.name).toBe(first.name);
 });
 
-it('reads changes without a temporary directory', async () => {
+it('restore reads change segments when TMPDIR does not exist', async () => {
   await piece(11, 1, 2);
   vi.stubEnv('TMPDIR', join(there.dir, 'missing'));
   onTestFinished(() => void vi.unstubAllEnvs());
   expect(await at({})).toBe(12);
 });
 
-it('keeps segments readable when they exceed the memory limit', () => {
+it('SegmentScratchFile keeps segments readable when they exceed the memory limit', () => {
   const files = new SegmentScratchFile(disk);
   const parts = [20 << 20, 20 << 20, 5].map((bytes, i) => Buffer.alloc(bytes, i + 1));
   const added = parts.map((part) => ({ part, file: files.add(part, 'segment') }));
@@ -462,21 +462,24 @@ it('keeps segments readable when they exceed the memory limit', () => {
   files.close();
 });
 
-it.each([1, 2, 3, 4, 5, 6, 7, 8])('selects the right revision or none when the clock jumps: seed %i', async (seed) => {
-  const next = random(seed);
-  const pick = (below: number): number => Math.floor(next() * below);
-  const [from, count] = [5 + pick(8), seed <= 4 ? 1 : 2 + pick(4)];
-  const offset = (seed % 2 === 0 ? 1 : -1) * (8 + pick(10 ** pick(6)));
-  const isWrong = (i: number): boolean => i >= from && i < from + count;
-  for (let i = 1; i < 24; i += 3) await piece(10 + i, ...[i, i + 1, i + 2].map((n) => (isWrong(n) ? n + offset : n)));
-  for (let i = 1; i <= 24; i++) {
-    const mayRefuse = count > 1 || isWrong(i) || isWrong(i + 1);
-    const selected = await at(i + 0.5).catch(({ reason }: { reason: string }) => reason);
-    expect(mayRefuse ? [10 + i, 'revisionTimeAmbiguous'] : [10 + i]).toContain(selected);
-  }
-});
+it.each([1, 2, 3, 4, 5, 6, 7, 8])(
+  'restore by time selects the right revision or refuses when the clock jumps: seed %i',
+  async (seed) => {
+    const next = random(seed);
+    const pick = (below: number): number => Math.floor(next() * below);
+    const [from, count] = [5 + pick(8), seed <= 4 ? 1 : 2 + pick(4)];
+    const offset = (seed % 2 === 0 ? 1 : -1) * (8 + pick(10 ** pick(6)));
+    const isWrong = (i: number): boolean => i >= from && i < from + count;
+    for (let i = 1; i < 24; i += 3) await piece(10 + i, ...[i, i + 1, i + 2].map((n) => (isWrong(n) ? n + offset : n)));
+    for (let i = 1; i <= 24; i++) {
+      const mayRefuse = count > 1 || isWrong(i) || isWrong(i + 1);
+      const selected = await at(i + 0.5).catch(({ reason }: { reason: string }) => reason);
+      expect(mayRefuse ? [10 + i, 'revisionTimeAmbiguous'] : [10 + i]).toContain(selected);
+    }
+  },
+);
 
-it('ignores a backup from a slow clock that contains changes recorded after the target time', async () => {
+it('restore ignores a backup from a slow clock that contains changes after the target time', async () => {
   for (const { minutes, ...fields } of [
     { minutes: 0, revision: 10, line },
     { minutes: 30, revision: 13 },

@@ -51,9 +51,11 @@ it.each([
   ['f.env', '{"a":"1","b":"2"}\n'],
   ['f.yaml', 'a=1\nb=2\n'],
   ['f.yaml', 'key,value\na,1\nb,2\n'],
-])('%s is read: %j', async (name, content) => expect(await read(name, content)).toEqual(['a=1', 'b=2']));
+])('reads only the key-value pairs from %s: %j', async (name, content) =>
+  expect(await read(name, content)).toEqual(['a=1', 'b=2']),
+);
 
-it('keys with slashes and inch marks are ordinary text', async () => {
+it('reads slashes in keys and quotes inside unquoted CSV values literally', async () => {
   expect(await read('no-extension', '/app/port=80\napp/host=db1\n')).toEqual(['/app/port=80', 'app/host=db1']);
   expect(await read('f.csv', 'key,value\na,24" screen\nb,80\nc,27" screen\n')).toEqual([
     'a=24" screen',
@@ -69,7 +71,9 @@ it.each([
   ['no-extension', '/env=prod/port: 80\n', '/env=prod/port=80'],
   ['f.yaml', 'env=prod/port: 80\n', 'env=prod/port=80'],
   ['no-extension', 'MESSAGE=Error: none\n', 'MESSAGE=Error: none'],
-])('%s has one pair: %j', async (name, content, pair) => expect(await read(name, content)).toEqual([pair]));
+])('reads exactly one key-value pair from %s: %j', async (name, content, pair) =>
+  expect(await read(name, content)).toEqual([pair]),
+);
 
 it.each<readonly [string, string | Uint8Array, number]>([
   ['f.csv', 'hostname,default value\nport,80\n', 1],
@@ -109,30 +113,30 @@ it.each<readonly [string, string | Uint8Array, number]>([
   ['f.csv', 'key,value,modRevision\na,base64:?,2\n', 2],
   ['f.csv', `key,value\na${','.repeat(20_000)}\n`, 2],
   ['f.csv', Buffer.from('fffe000061000000', 'hex'), 1],
-])('%s is refused with its line (%#)', async (name, content, line) => {
+])('rejects a malformed %s with the line number (%#)', async (name, content, line) => {
   await expect(read(name, content)).rejects.toMatchObject(refusedAt(name, line));
 });
 
 // With quadratic time, each of these takes minutes.
-describe('large input', () => {
+describe('a large import file', () => {
   it.each([
     ['f.yaml', `a: &a text\n${Array.from({ length: 10_000 }, (_, i) => `k${i}: *a\n`).join('')}`, 10_001],
     ['f.env', `A=x${' '.repeat(1_000_000)}y\n`, 1],
     ['f.csv', `key,value\na,"${'""'.repeat(1_000_000)}"\n`, 1],
-  ])('%s is read', async (name, content, count) => expect(await read(name, content)).toHaveLength(count));
+  ])('is read completely (%s)', async (name, content, count) => expect(await read(name, content)).toHaveLength(count));
 
-  it('of characters beyond Latin-1 is read', async () =>
+  it('is read when a 12 MB value has a character outside Latin-1', async () =>
     expect(await read('f.env', `A=€${'x'.repeat(12_000_000)}`)).toHaveLength(1));
 
   it.each([
     ['f.json', `{"${'x'.repeat(10_000)}":null}`],
     ['f.json', `[{"key":"a","value":"1","${'x'.repeat(10_000)}":"1"}]`],
     ['f.env', `A="$${'x'.repeat(10_000)}"`],
-  ])('is not repeated in the message for %s (%#)', async (name, content) => {
+  ])('produces an error message of at most 500 characters for %s (%#)', async (name, content) => {
     await expect(read(name, content)).rejects.toMatchObject({ message: expect.stringMatching(/^.{1,500}$/) as string });
   });
 
-  it('that is not base64 is refused', async () => {
+  it('is rejected when a 1 MB value is invalid base64', async () => {
     await expect(read('f.json', `{"key":"a","value_base64":"${'='.repeat(1_000_000)}x"}`)).rejects.toMatchObject(
       refusedAt('f.json', 1),
     );
@@ -141,7 +145,7 @@ describe('large input', () => {
   it.each([
     ['f.env', 'A=1\nB=', inputTextBytesMax, 2],
     ['f.yaml', 'export: 1\nrevision: 2\nkeys:\n  - key: a\n    value: ', yamlBytesMax, 5],
-  ])('in one line of %s meets the limit', async (name, start, bytesMax, line) => {
+  ])('is rejected when one line of %s exceeds the size limit', async (name, start, bytesMax, line) => {
     writeFileSync(join(dir, name), start);
     truncateSync(join(dir, name), bytesMax + 1024 * 1024);
     await expect(pairsOf(name)).rejects.toMatchObject(refusedAt(name, line));

@@ -14,7 +14,7 @@ it.each([
   await expect(readPairs(name, text)).rejects.toThrow(new RegExp(`^${name}:2: .*\n${name}:4: .*$`));
 });
 
-it('stops after 100 errors', async () => {
+it('parsing an import file stops after 100 errors', async () => {
   await expect(readPairs('a.env', 'A=$x\n'.repeat(500))).rejects.toThrow(/:100: .*\nstopped after 100 errors$/);
 });
 
@@ -30,11 +30,11 @@ it.each([
   ['apostrophes.csv', "app/when,'@daily'", 'ambiguousCell', 1],
   ['sorted.csv', 'a,1,x\nkey,value,note\nz,2,x', 'rowAboveHeader', 1],
   ['two-values.csv', 'key,value,value\na,,2', 'duplicateColumn', 1],
-])('refuses %s with the line', async (name, text, reason, line) => {
+])('rejects %s with the reason and line number', async (name, text, reason, line) => {
   await expect(readPairs(name, text)).rejects.toThrow(withReason(reason, `${name}:${line}:`));
 });
 
-it('reads a .properties file with `export` as variables', async () => {
+it('reads a .properties file that uses `export` as an env file', async () => {
   expect(Object.fromEntries(await readPairs('a.properties', 'A=1\nexport B="2"'))).toEqual({ A: '1', B: '2' });
 });
 
@@ -47,6 +47,6 @@ it('reads an export with sorted fields, even if its keys look like base64', asyn
 it.each([
   ['dotenv', { A: '${HOME}/a', B: '$b' }],
   ['docker-env', { A: '${HOME}/a # logs', B: '"$b"' }],
-] as const)('reads ambiguous values in the dialect %s', async (format, expected) => {
+] as const)('reads `$`, `#` and quotes in values by the rules of the %s format', async (format, expected) => {
   expect(Object.fromEntries(await readPairs('a', 'A=${HOME}/a # logs\r\nB="$b"\r\n', format))).toEqual(expected);
 });

@@ -43,10 +43,10 @@ const utf16 = (text: string, big = false): Buffer => {
   return big ? bytes.swap16() : bytes;
 };
 
-describe('what is read', () => {
+describe('openKeyValueFile', () => {
   it.each<readonly [string, string | Uint8Array, readonly string[]]>([
     ['JSON lines', '{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n', ['a=1@1', 'b=2@2']],
-    ['a last line without an end', '{"key":"a","value":"1"}\n{"key":"b","value":"2"}', ['a=1@1', 'b=2@2']],
+    ['a last line without a newline', '{"key":"a","value":"1"}\n{"key":"b","value":"2"}', ['a=1@1', 'b=2@2']],
     [
       'blank lines and comments',
       '# mine\n\n{"key":"a","value":"1"}\n  \n # and\n{"key":"b","value":""}\n',
@@ -54,12 +54,12 @@ describe('what is read', () => {
     ],
     ['base64', '{"key_base64":"/w==","value_base64":"eA"}\n', ['\xff=x@1']],
     [
-      'numbers and truth values as they are written',
+      'numbers and booleans verbatim',
       '{"key":"a","value":1.10}\n{"key":"b","value":true}\n{"key":7,"value":-0.50}\n',
       ['a=1.10@1', 'b=true@2', '7=-0.50@3'],
     ],
     [
-      'a number beside a text that looks like one',
+      'a 20-digit number next to a quoted digit',
       '{"key":"a \\"1\\"","value":12345678901234567890}\n',
       ['a "1"=12345678901234567890@1'],
     ],
@@ -67,7 +67,7 @@ describe('what is read', () => {
     ['an object over several lines', '{\n  "a": "1",\n  "b": "2"\n}\n', ['a=1@2', 'b=2@3']],
     ['an export', '{"export":1,"prefix":"p/","revision":9}\n{"key":"p/a","value":"1"}\n{"end":true}\n', ['p/a=1@2']],
     ['a YAML list', '- key: a\n  value: 0012\n- key: b\n  value: "~"\n', ['a=0012@1', 'b=~@3']],
-    ['YAML below keys', 'keys:\n  - key: a\n    value: 1.10\n', ['a=1.10@2']],
+    ['a YAML list under `keys`', 'keys:\n  - key: a\n    value: 1.10\n', ['a=1.10@2']],
     ['a YAML map', 'a/b: yes\nc: "null"\n', ['a/b=yes@1', 'c=null@2']],
     ['one YAML pair', 'key: a\nvalue: x\n', ['a=x@1']],
     [
@@ -76,27 +76,31 @@ describe('what is read', () => {
       ['p/a=x@5'],
     ],
     [
-      'an environment',
+      'a .env file',
       '# of a shell\nexport A=1\nB="two\\n$"\nC=\'$x "y"\'\nD=\n',
       ['A=1@2', 'B=two\n$@3', 'C=$x "y"@4', 'D=@5'],
     ],
     ['a byte order mark', '\ufeff{"key":"a","value":"1"}\n', ['a=1@1']],
     [
-      'settings with names that pairs have too',
+      'a YAML map with entries named key and version',
       'name: shop\nversion: 1.10\nkey: k\nhost: db\n',
       ['name=shop@1', 'version=1.10@2', 'key=k@3', 'host=db@4'],
     ],
     [
-      'the same as JSON',
+      'a JSON map with entries named key, value and version',
       '{"version":2,"key":"k","value":"v","a":"1","b":"2"}\n',
       ['version=2@1', 'key=k@1', 'value=v@1', 'a=1@1', 'b=2@1'],
     ],
     ['a map with a revision', 'a: 1\nrevision: 2\nexport: /data\n', ['a=1@1', 'revision=2@2', 'export=/data@3']],
-    ['names that are numbers, in their order', '{\n"b": "1",\n"10": "2",\n"9": "3"\n}\n', ['b=1@2', '10=2@3', '9=3@4']],
-    ['a name that JavaScript knows', '{"__proto__":"1","a":"2"}\n', ['__proto__=1@1', 'a=2@1']],
-    ['bytes of YAML', 'a: !!binary aGVsbG8=\nb: !!str 5\nc: !!int 5\n', ['a=hello@1', 'b=5@2', 'c=5@3']],
-    ['aliases', 'a: &x 1\nb: *x\n', ['a=1@1', 'b=1@2']],
-    ['several documents', 'a: 1\n---\nb: 2\n---\n', ['a=1@1', 'b=2@3']],
+    ['numeric keys in file order', '{\n"b": "1",\n"10": "2",\n"9": "3"\n}\n', ['b=1@2', '10=2@3', '9=3@4']],
+    ['a key named __proto__', '{"__proto__":"1","a":"2"}\n', ['__proto__=1@1', 'a=2@1']],
+    [
+      'the YAML tags !!binary, !!str and !!int',
+      'a: !!binary aGVsbG8=\nb: !!str 5\nc: !!int 5\n',
+      ['a=hello@1', 'b=5@2', 'c=5@3'],
+    ],
+    ['YAML aliases', 'a: &x 1\nb: *x\n', ['a=1@1', 'b=1@2']],
+    ['several YAML documents', 'a: 1\n---\nb: 2\n---\n', ['a=1@1', 'b=2@3']],
     ['a list of pairs as JSON', '[{"key":"a","value":1.0},\n{"key":"b","value":"2"}]', ['a=1.0@1', 'b=2@2']],
     [
       'what etcdctl prints as JSON',
@@ -104,11 +108,11 @@ describe('what is read', () => {
       ['a=1@1', 'b=@1'],
     ],
     [
-      'the same through jq',
+      'pretty-printed etcdctl JSON',
       '{\n  "header": {},\n  "kvs": [\n    {\n      "key": "YQ==",\n      "value": "/w=="\n    }\n  ]\n}\n',
       ['a=\ufffd@4'],
     ],
-    ['no key of etcdctl', '{"header":{"revision":9}}\n', []],
+    ['etcdctl JSON without keys', '{"header":{"revision":9}}\n', []],
     [
       'what Consul exports',
       '[\n\t{\n\t\t"key": "a/b",\n\t\t"flags": 0,\n\t\t"value": "MQ=="\n\t},\n\t{\n\t\t"key": "a/",\n\t\t"flags": 0,\n\t\t"value": ""\n\t}\n]\n',
@@ -130,48 +134,52 @@ describe('what is read', () => {
       ['user=admin@4', 'host=db@6'],
     ],
     [
-      'what kubectl gives of several',
+      'a Kubernetes List',
       '{"apiVersion":"v1","kind":"List","items":[{"apiVersion":"v1","kind":"ConfigMap","data":{"a":"1"}},{"apiVersion":"v1","kind":"Secret","data":{"b":"Mg=="}}]}\n',
       ['a=1@1', 'b=2@1'],
     ],
-    ['a table', 'key,value\na,1\n"b, c","say ""hi""\nthere"\nd,\n', ['a=1@2', 'b, c=say "hi"\nthere@3', 'd=@5']],
-    ['a table of a spreadsheet', '\ufeffKey;Value;Remark\r\na;1;x\r\n;;\r\nb;"2;3";\r\n', ['a=1@2', 'b=2;3@4']],
+    ['CSV', 'key,value\na,1\n"b, c","say ""hi""\nthere"\nd,\n', ['a=1@2', 'b, c=say "hi"\nthere@3', 'd=@5']],
+    [
+      'semicolon-separated CSV from a spreadsheet',
+      '\ufeffKey;Value;Remark\r\na;1;x\r\n;;\r\nb;"2;3";\r\n',
+      ['a=1@2', 'b=2;3@4'],
+    ],
     [
       'what `get -w csv` prints',
       "key,value,version,createRevision,modRevision,lease\na,'=1+1,1,2,2,\nb,base64:/w==,1,2,2,\n",
       ['a==1+1@2', 'b=\ufffd@3'],
     ],
     [
-      'an environment with several lines',
+      'multi-line .env values',
       'A=1\r\nK=\'-----BEGIN\r\n\r\n  x "y"\r\n-----END\' # mine\r\nB="a\r\n\\"b"\r\n',
       ['A=1@1', 'K=-----BEGIN\n\n  x "y"\n-----END@2', 'B=a\n"b@6'],
     ],
-    ['properties of Spring', 'server.port=80\nspring.jpa.ddl-auto=\n', ['server.port=80@1', 'spring.jpa.ddl-auto=@2']],
-    ['a key that is called like the end mark', '{"end":true}\n', ['end=true@1']],
+    ['Spring properties', 'server.port=80\nspring.jpa.ddl-auto=\n', ['server.port=80@1', 'spring.jpa.ddl-auto=@2']],
+    ['a key named "end"', '{"end":true}\n', ['end=true@1']],
     ['a byte order mark before YAML', '\ufeff- key: a\n  value: 1\n', ['a=1@1']],
-    ['line ends of Windows', '{"key":"a","value":"1"}\r\n{"key":"b","value":"2"}\r\n', ['a=1@1', 'b=2@2']],
-    ['line ends of old Macs', '{"key":"a","value":"1"}\r{"key":"b","value":"2"}\r', ['a=1@1', 'b=2@2']],
-    ['line ends of old Macs alone at first', '\r{"key":"a","value":"1"}\r', ['a=1@2']],
+    ['CRLF line endings', '{"key":"a","value":"1"}\r\n{"key":"b","value":"2"}\r\n', ['a=1@1', 'b=2@2']],
+    ['CR line endings', '{"key":"a","value":"1"}\r{"key":"b","value":"2"}\r', ['a=1@1', 'b=2@2']],
+    ['a file that starts with CR', '\r{"key":"a","value":"1"}\r', ['a=1@2']],
     ['UTF-16', utf16('{"key":"a","value":"ü"}\n'), ['a=ü@1']],
-    ['UTF-16, big end first', utf16('{"key":"a","value":"ü"}\n', true), ['a=ü@1']],
-    ['UTF-16 without a mark', utf16('A=1\nB=2\n').subarray(2), ['A=1@1', 'B=2@2']],
-    ['UTF-16 without a mark, big end first', utf16('A=1\n', true).subarray(2), ['A=1@1']],
-  ])('%s', async (_what, content, rows) => {
+    ['UTF-16BE', utf16('{"key":"a","value":"ü"}\n', true), ['a=ü@1']],
+    ['UTF-16LE without a BOM', utf16('A=1\nB=2\n').subarray(2), ['A=1@1', 'B=2@2']],
+    ['UTF-16BE without a BOM', utf16('A=1\n', true).subarray(2), ['A=1@1']],
+  ])('reads %s', async (_what, content, rows) => {
     expect(await read(content)).toEqual(rows);
   });
 
   it.each<readonly [string, string, readonly string[]]>([
-    ['without titles', 'a,1\nb,2\n', ['a=1@1', 'b=2@2']],
-    ['with other titles', 'Name;Value\na;1,5\n', ['a=1,5@2']],
-    ['that says what is between its cells', 'sep=;\na;1,5\n', ['a=1,5@2']],
-    ['with lines over its titles', 'Report of May,\n,\nKEY,VALUE\na,1\n  \n', ['a=1@4']],
-    ['with blanks behind its commas', 'key, value\na, 1\nb, "2, 3"\n', ['a=1@2', 'b=2, 3@3']],
-    ['with a pair that is called like the titles', 'a,1\nkey,value\n', ['a=1@1', 'key=value@2']],
-  ])('a table %s, by its name', async (_what, content, rows) => {
+    ['without a header', 'a,1\nb,2\n', ['a=1@1', 'b=2@2']],
+    ['with other column names', 'Name;Value\na;1,5\n', ['a=1,5@2']],
+    ['that declares its separator', 'sep=;\na;1,5\n', ['a=1,5@2']],
+    ['with lines above its header', 'Report of May,\n,\nKEY,VALUE\na,1\n  \n', ['a=1@4']],
+    ['with spaces after commas', 'key, value\na, 1\nb, "2, 3"\n', ['a=1@2', 'b=2, 3@3']],
+    ['with a row that resembles the header', 'a,1\nkey,value\n', ['a=1@1', 'key=value@2']],
+  ])('detects CSV by file extension and reads a table %s', async (_what, content, rows) => {
     expect(await read(content, table)).toEqual(rows);
   });
 
-  it('a table whose columns nobody can tell is refused', async () => {
+  it('rejects a CSV file whose columns cannot be identified', async () => {
     for (const content of ['a\nb\n', 'a,b,c\n', 'a;b,c\n', 'a, b\n'])
       await expect(read(content, table)).rejects.toMatchObject({
         kind: 'invalidInput',
@@ -179,7 +187,7 @@ describe('what is read', () => {
       });
   });
 
-  it('a file can be read again, tells how far it is, and what was exported', async () => {
+  it("reports an export's prefix and read progress, and can read it twice", async () => {
     const text =
       '{"export":1,"prefix_base64":"cC8=","revision":9}\n{"key":"p/a","value":"1"}\n{"key":"p/b","value":"2"}\n{"end":true}\n';
     writeFileSync(name, text);
@@ -195,7 +203,7 @@ describe('what is read', () => {
     file.close();
   });
 
-  it('YAML tells how far it is as well: the last pair is the end of it', async () => {
+  it('reports read progress for YAML, reaching the file size at the last record', async () => {
     writeFileSync(name, '- key: a\n  value: 1\n- key: b\n  value: 2\n');
     const file = await openKeyValueFile(name);
     const at: number[] = [];
@@ -205,7 +213,7 @@ describe('what is read', () => {
     file.close();
   });
 
-  it('a lease and its seconds', async () => {
+  it('reads the lease id and TTL of a record', async () => {
     writeFileSync(name, '{"key":"a","value":"1","lease":"00ff","ttl":60}\n{"key":"b","value":"1"}\n');
     const file = await openKeyValueFile(name);
     const leases: unknown[] = [];
@@ -217,7 +225,7 @@ describe('what is read', () => {
     file.close();
   });
 
-  it('a long file in pieces, whose lines lie across their borders', async () => {
+  it('reads lines that span chunk boundaries in a long file', async () => {
     const lines = Array.from({ length: 3000 }, (_, i) => `{"key":"k${i}","value":"${'v'.repeat(i % 97)}ü"}\n`);
     const rows = await read(lines.join(''));
     expect(rows).toHaveLength(3000);
@@ -225,7 +233,7 @@ describe('what is read', () => {
   });
 });
 
-describe('what is refused', () => {
+describe('openKeyValueFile with invalid input', () => {
   it.each<readonly [string, string | Uint8Array, Error]>([
     ['an empty file', '\n# nothing\n', withReason('emptyFile', `${name}:`)],
     [
@@ -239,76 +247,80 @@ describe('what is refused', () => {
       withReason('truncatedExport'),
     ],
     [
-      'another version',
+      'an unsupported export version',
       '{"export":2,"revision":9}\n{"end":true}\n',
       withReason('unsupportedExportVersion', 'version 2'),
     ],
-    ['no JSON', '{"key":"a","value":"1"}\n{"key"}\n', withReason('invalidJson', `${name}:2:`)],
-    ['a list on a line', '{"key":"a","value":"1"}\n[1]\n', withReason('notJsonObject', `${name}:2:`)],
-    ['null on a line', '{"key":"a","value":"1"}\nnull\n', withReason('notJsonObject', `${name}:2:`)],
+    ['invalid JSON', '{"key":"a","value":"1"}\n{"key"}\n', withReason('invalidJson', `${name}:2:`)],
+    ['an array as a JSON line', '{"key":"a","value":"1"}\n[1]\n', withReason('notJsonObject', `${name}:2:`)],
+    ['null as a JSON line', '{"key":"a","value":"1"}\nnull\n', withReason('notJsonObject', `${name}:2:`)],
     ['a misspelt field', '{"key":"a","valu":"1"}\n', withReason('unknownField', `${name}:1:`, '"valu"')],
-    ['no value', '{"key":"a"}\n', withReason('missingValue', `${name}:1:`)],
-    ['no key', '{"value":"a"}\n', withReason('missingKey', `${name}:1:`)],
+    ['a record without a value', '{"key":"a"}\n', withReason('missingValue', `${name}:1:`)],
+    ['a record without a key', '{"value":"a"}\n', withReason('missingKey', `${name}:1:`)],
     ['an empty key', '{"key":"","value":"a"}\n', withReason('missingKey', `${name}:1:`)],
     ['an empty name in a map', '{"":"a"}\n', withReason('missingKey', `${name}:1:`)],
     ['a map in a map', '{"a":{"b":"1"}}\n', withReason('valueNotString', '"a"')],
     ['null as a value', '{"key":"a","value":null}\n', withReason('nullValue', 'value', '""')],
     ['null in YAML', '- key: a\n  value: ~\n', withReason('nullValue', `${name}:1:`, 'value')],
     ['a list as a value', '{"key":"a","value":[]}\n', withReason('valueNotString', 'value')],
-    ['both forms', '{"key":"a","value":"1","value_base64":"MQ=="}\n', withReason('conflictingFields', 'value_base64')],
-    ['no base64', '{"key":"a","value_base64":"M*=="}\n', withReason('invalidBase64', 'value_base64')],
-    ['half a character', '{"key":"a","value":"\\ud800"}\n', withReason('unpairedSurrogate', 'value_base64')],
-    ['a lease that is no id', '{"key":"a","value":"1","lease":"xyz"}\n', withReason('invalidLeaseId')],
+    [
+      'a record with both value and value_base64',
+      '{"key":"a","value":"1","value_base64":"MQ=="}\n',
+      withReason('conflictingFields', 'value_base64'),
+    ],
+    ['invalid base64', '{"key":"a","value_base64":"M*=="}\n', withReason('invalidBase64', 'value_base64')],
+    ['an unpaired surrogate', '{"key":"a","value":"\\ud800"}\n', withReason('unpairedSurrogate', 'value_base64')],
+    ['an invalid lease id', '{"key":"a","value":"1","lease":"xyz"}\n', withReason('invalidLeaseId')],
     [
       'a lease of too many digits',
       `{"key":"a","value":"1","lease":"${'1'.repeat(17)}"}\n`,
       withReason('invalidLeaseId'),
     ],
-    ['a time to live below nothing', '{"key":"a","value":"1","lease":"1","ttl":-1}\n', withReason('invalidTtl')],
-    ['a time to live in parts', '{"key":"a","value":"1","lease":"1","ttl":1.5}\n', withReason('invalidTtl')],
+    ['a negative TTL', '{"key":"a","value":"1","lease":"1","ttl":-1}\n', withReason('invalidTtl')],
+    ['a fractional TTL', '{"key":"a","value":"1","lease":"1","ttl":1.5}\n', withReason('invalidTtl')],
     [
       'what `get -w jsonl` prints',
       '{"key":"YQ==","create_revision":2,"mod_revision":2}\n',
       withReason('jsonlDump', '`export`'),
     ],
-    ['text', 'just text\n', withReason('unknownFileFormat', `${name}:1:`)],
-    ['no YAML', 'a: [\n', withReason('invalidYaml', `${name}:2:`)],
+    ['plain text', 'just text\n', withReason('unknownFileFormat', `${name}:1:`)],
+    ['invalid YAML', 'a: [\n', withReason('invalidYaml', `${name}:2:`)],
     [
-      'a name that comes twice on a line',
+      'a duplicate key in a JSON map',
       '{"a":"1","a":"2"}\n',
       withReason('duplicateKeyInInput', `${name}:1:`, '"a"', 'line 1'),
     ],
     [
-      'a value that comes twice on a line',
+      'a duplicate value field',
       '{"key":"a","value":"1","value":"2"}\n',
       withReason('duplicateKeyInInput', '"value"', 'line 1'),
     ],
+    ['a duplicate key in YAML', 'a: 1\nb: 1\na: 2\n', withReason('duplicateKeyInInput', `${name}:3:`, '"a"', 'line 1')],
     [
-      'a name that comes twice in YAML',
-      'a: 1\nb: 1\na: 2\n',
-      withReason('duplicateKeyInInput', `${name}:3:`, '"a"', 'line 1'),
+      'a single record with an extra field',
+      '{"key":"a","value":"1","about":"x"}\n',
+      withReason('ambiguousRecord', '"about"', 3),
     ],
-    ['a pair with a remark', '{"key":"a","value":"1","about":"x"}\n', withReason('ambiguousRecord', '"about"', 3)],
     [
-      'a pair among others that has a misspelt field',
+      'an unknown field in a later record',
       '{"key":"a","value":"1"}\n{"key":"b","note":"1"}\n',
       withReason('unknownField', `${name}:2:`, '"note"'),
     ],
     [
-      'a value that stands for another',
+      'a custom YAML tag on a value',
       'host: db\npassword: !secret db_password\n',
       withReason('unsupportedTag', `${name}:2:`, '!secret'),
     ],
-    ['a name that stands for another', '!env A: 1\n', withReason('unsupportedTag', `${name}:1:`, '!env')],
+    ['a custom YAML tag on a key', '!env A: 1\n', withReason('unsupportedTag', `${name}:1:`, '!env')],
     ['an encrypted value', 'a: !vault |\n  $ANSIBLE_VAULT;1.1\n', withReason('unsupportedTag', `${name}:1:`, '!vault')],
-    ['an alias of nothing', 'a: *x\n', withReason('undefinedAnchor', `${name}:1:`, '&x')],
+    ['an alias of an undefined anchor', 'a: *x\n', withReason('undefinedAnchor', `${name}:1:`, '&x')],
     [
-      'many aliases',
+      'exponentially expanding YAML aliases',
       `a: &a0 [x]\n${Array.from({ length: 30 }, (_, i) => `b${i}: &a${i + 1} [*a${i}, *a${i}]\n`).join('')}`,
       withReason('tooManyAliases'),
     ],
     [
-      'keys without values of etcdctl',
+      'an etcdctl --keys-only dump',
       '{"header":{},"kvs":[{"key":"YQ==","create_revision":2}],"count":1}\n',
       withReason('keysOnlyDump', '--keys-only'),
     ],
@@ -318,12 +330,12 @@ describe('what is refused', () => {
       withReason('partialDump', '--limit'),
     ],
     [
-      'texts that could be base64',
+      'a plain-text dump that resembles base64',
       '{"header":{},"kvs":[{"key":"app/port","value":"8080"}],"count":1}\n',
       withReason('dumpNotBase64', '`export`'),
     ],
     [
-      'texts where etcdctl has base64',
+      'a dump that is not base64-encoded',
       '{"header":{},"kvs":[{"key":"app/a","value":"1"}],"count":1}\n',
       withReason('dumpNotBase64', '`export`'),
     ],
@@ -338,58 +350,54 @@ describe('what is refused', () => {
       withReason('encryptedBySops'),
     ],
     [
-      'a Secret whose data is no base64',
+      'a Secret with invalid base64',
       'apiVersion: v1\nkind: Secret\ndata:\n  a: "?"\n',
       withReason('invalidBase64', `${name}:4:`, '"a"'),
     ],
-    ['a quote of a table that is not closed', 'key,value\na,"1\nb,2\n', withReason('unclosedQuote', `${name}:2:`)],
+    ['an unclosed quote in CSV', 'key,value\na,"1\nb,2\n', withReason('unclosedQuote', `${name}:2:`)],
     [
-      'a value of a table that would lose its end',
+      'a CSV row with too many cells',
       'key,value\nhosts,a,b\n',
       withReason('tooManyCells', `${name}:2:`, '3 cells', '","'),
     ],
     ['a time to live without a lease', '{"key":"a","value":"1","ttl":60}\n', withReason('ttlWithoutLease')],
     [
-      'a map, or a pair with the version of something',
+      'YAML that could be a map or a single record',
       'key: a\nvalue: b\nversion: 1.10\n',
       withReason('ambiguousRecord', 3),
     ],
     ['a row without a value', 'key,value\na\n', withReason('tooFewCells', `${name}:2:`, '1 cell')],
     [
-      'a cell that is a text or bytes',
+      'a CSV cell that could be text or base64',
       'key,value\na,base64:/w==\n',
       withReason('ambiguousCell', `${name}:2:`, '"base64:/w=="'),
     ],
-    ['a quote of an environment that is not closed', 'A=1\nB="x\nC=2\n', withReason('unclosedQuote', `${name}:2:`)],
+    ['an unclosed quote in a .env file', 'A=1\nB="x\nC=2\n', withReason('unclosedQuote', `${name}:2:`)],
     ['a variable in double quotes', 'A=1\nB="http://${A}/"\n', withReason('variableInQuotes', `${name}:2:`, '${A')],
-    ['an apostrophe in an environment', "A=it's\n", withReason('ambiguousValue', 'double quotes')],
-    ['a YAML list of texts', '- a\n- b\n', withReason('notKeyValuePair', `${name}:1:`)],
+    ['an unquoted apostrophe in a .env file', "A=it's\n", withReason('ambiguousValue', 'double quotes')],
+    ['a YAML list of strings', '- a\n- b\n', withReason('notKeyValuePair', `${name}:1:`)],
     [
-      'bytes that are no UTF-8',
+      'invalid UTF-8 in JSON',
       Buffer.from('{"key":"a","value":"\xff"}\n', 'latin1'),
       withReason('invalidUtf8', `${name}:1:`),
     ],
-    [
-      'bytes that are no UTF-8 in YAML',
-      Buffer.from('a: 1\nb: \xff\n', 'latin1'),
-      withReason('invalidUtf8', `${name}:2:`),
-    ],
+    ['invalid UTF-8 in YAML', Buffer.from('a: 1\nb: \xff\n', 'latin1'), withReason('invalidUtf8', `${name}:2:`)],
     [
       'half of a UTF-16 character',
       Buffer.concat([utf16('A=1\n'), Buffer.from([0])]),
       withReason('invalidUtf16', 'UTF-16LE'),
     ],
-    ['a line of an environment that is none', 'A=1\nB\n', withReason('invalidEnvLine', `${name}:2:`)],
-    ['a value that programs read differently', 'A=1\nB=$HOME\n', withReason('ambiguousValue', `${name}:2:`)],
-    ['a value behind a blank', 'A= 1\n', withReason('ambiguousValue', `${name}:1:`)],
+    ['a .env line without "="', 'A=1\nB\n', withReason('invalidEnvLine', `${name}:2:`)],
+    ['an unquoted $VARIABLE in a .env file', 'A=1\nB=$HOME\n', withReason('ambiguousValue', `${name}:2:`)],
+    ['a space after "=" in a .env file', 'A= 1\n', withReason('ambiguousValue', `${name}:1:`)],
     ['an unknown escape', 'A="\\q"\n', withReason('unknownEscape', '\\q')],
-  ])('%s', async (_what, content, error) => {
+  ])('rejects %s', async (_what, content, error) => {
     const refused = read(content);
     await expect(refused).rejects.toThrow(error);
     await expect(refused).rejects.toMatchObject({ kind: 'invalidInput' });
   });
 
-  it('a file that is not there', async () => {
+  it('fails with an I/O error when the file does not exist', async () => {
     await expect(openKeyValueFile(join(dir, 'none'))).rejects.toMatchObject({
       kind: 'io',
       message: `open ${join(dir, 'none')}: no such file or directory`,
@@ -406,10 +414,10 @@ describe('file descriptors', () => {
 
   it.runIf(process.platform === 'linux').each([
     ['a file that was read', '{"key":"a","value":"1"}\n'],
-    ['one in another encoding', utf16('A=1\n')],
-    ['one that was refused', 'just text\n'],
-    ['one that is no UTF-16', Buffer.concat([utf16('A=1\n'), Buffer.from([0])])],
-  ])('none is left of %s', async (_what, content) => {
+    ['a UTF-16 file', utf16('A=1\n')],
+    ['a rejected file', 'just text\n'],
+    ['a file with invalid UTF-16', Buffer.concat([utf16('A=1\n'), Buffer.from([0])])],
+  ])('are not leaked by %s', async (_what, content) => {
     await read(content).catch(() => undefined);
     expect(open()).toBe(before);
   });

@@ -14,7 +14,7 @@ it.each([
 });
 
 it.skipIf(spawnSync('javac', ['-version']).status !== 0)(
-  'reads random files as java.util.Properties does',
+  'reads random .properties files as java.util.Properties does',
   async () => {
     const seed = Number(process.env['TSETCD_SEED'] ?? 1);
     const next = random(seed);

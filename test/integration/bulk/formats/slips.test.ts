@@ -86,7 +86,7 @@ const slips: readonly ((text: string, pick: Pick) => string)[] = [
   (text, pick) => replaceOne(text, /"/g, pick, () => ''),
 ];
 
-it.each(Object.entries(files))('refuses %s with one slip, or reads all its entries', async (name, write) => {
+it.each(Object.entries(files))('rejects %s with one random typo, or reads all its entries', async (name, write) => {
   const next = random(seed);
   const pick: Pick = (items) => items[Math.floor(next() * items.length)]!;
   for (let round = 0; round < rounds; round++) {

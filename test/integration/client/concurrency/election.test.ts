@@ -22,7 +22,7 @@ const leads = async (): Promise<string | undefined> => {
 };
 const candidates = async (): Promise<number> => (await client.get('e/', { prefix: true, countOnly: true })).count;
 
-it('the next in line leads when the leader resigns', async () => {
+it('the next candidate is elected when the leader resigns', async () => {
   expect(await leads()).toBeUndefined();
   await a.resign();
   await a.campaign('one');
@@ -36,7 +36,7 @@ it('the next in line leads when the leader resigns', async () => {
   expect([await leads(), lost.aborted, a.key, b.revision > revision]).toEqual(['two', true, undefined, true]);
 });
 
-it('who could not resign still leads, and can try again', async () => {
+it('a leader whose resign() fails stays leader and can resign again', async () => {
   await a.campaign('one');
   const { lost } = a;
   await expect(a.resign({ signal: AbortSignal.abort() })).rejects.toThrow('context canceled');
@@ -45,7 +45,7 @@ it('who could not resign still leads, and can try again', async () => {
   expect([await leads(), lost.aborted]).toEqual([undefined, true]);
 });
 
-it('a leader may proclaim something else, also by a new campaign, for as long as it leads', async () => {
+it('a candidate can update its value with proclaim() or campaign() only while it leads', async () => {
   await expect(a.proclaim('early')).rejects.toThrow('not leader');
   await a.campaign('one');
   const { revision, lost } = a;
@@ -61,7 +61,7 @@ it('a leader may proclaim something else, also by a new campaign, for as long as
   expect([a.key, await leads()]).toEqual([undefined, undefined]);
 });
 
-it('one that gives up takes its candidacy back, and one whose key is gone is not elected', async () => {
+it('an aborted campaign deletes its key, and a campaign whose key was deleted fails', async () => {
   await a.campaign('one');
   const abort = new AbortController();
   const given = b.campaign('two', { signal: abort.signal });
@@ -76,7 +76,7 @@ it('one that gives up takes its candidacy back, and one whose key is gone is not
   await lost;
 });
 
-it('observers see each leader and each of its values, from before the first', async () => {
+it('observe() started before any campaign yields every leader and proclaimed value', async () => {
   const seen: string[] = [];
   const abort = new AbortController();
   const observed = (async () => {
@@ -95,7 +95,7 @@ it('observers see each leader and each of its values, from before the first', as
   await observed;
 });
 
-it('observers go on with a leader whose last word was compacted', async () => {
+it('observe() follows a leader whose last write is older than the compaction', async () => {
   await a.campaign('one');
   for (let i = 0; i < 3; i++) await client.put('other', String(i));
   const { header } = await client.put('other', 'last');
@@ -108,7 +108,7 @@ it('observers go on with a leader whose last word was compacted', async () => {
   await seen.return();
 });
 
-it('observers see nobody of former times', async () => {
+it('observe() does not yield a leader that resigned before it started', async () => {
   await a.campaign('old');
   await a.resign();
   const seen = b.observe();

@@ -19,7 +19,7 @@ beforeEach(() => {
 });
 const queued = async (): Promise<number> => (await client.get(`${name}/`, { prefix: true })).count;
 
-it('a lock that a Mutex of its own gave back can be tried and taken', async () => {
+it('a lock released through another Mutex of the same session can be acquired again', async () => {
   for (let i = 0; i < 3; i++) {
     expect(await new Mutex(session, name).tryLock()).toBe(true);
     expect(await new Mutex(session, name).tryLock()).toBe(false);
@@ -30,7 +30,7 @@ it('a lock that a Mutex of its own gave back can be tried and taken', async () =
   await new Mutex(session, name).lock();
 });
 
-it('one whose key somebody deleted can be had by the next that tries', async () => {
+it("tryLock succeeds in the same session after the holder's key was deleted", async () => {
   const [a, b] = [new Mutex(session, name), new Mutex(session, name)];
   await a.lock();
   const { lost } = a;
@@ -41,7 +41,7 @@ it('one whose key somebody deleted can be had by the next that tries', async () 
   expect(await queued()).toBe(1);
 });
 
-it('who waits behind one that waits gets the lock when that one has lost it', async () => {
+it("a second waiter of one session gets the lock when the first one's key is deleted", async () => {
   const [far, a, b] = [new Mutex(other, name), new Mutex(session, name), new Mutex(session, name)];
   await far.lock();
   const first = a.lock();
@@ -54,7 +54,7 @@ it('who waits behind one that waits gets the lock when that one has lost it', as
   expect(b.revision).toBeGreaterThan(a.revision);
 });
 
-it('a lock that is taken anew after it was lost leaves no key when the wait is given up', async () => {
+it('aborting the wait to reacquire a lost lock leaves no key', async () => {
   const [a, far] = [new Mutex(session, name), new Mutex(other, name)];
   await a.lock();
   await client.delete(a.key);
@@ -67,7 +67,7 @@ it('a lock that is taken anew after it was lost leaves no key when the wait is g
   expect([await queued(), a.revision]).toEqual([1, 0]);
 });
 
-it('a candidate whose key is gone leaves its turn to the next', async () => {
+it("a candidate whose key was deleted does not block the session's next campaign", async () => {
   const far = new Election(other, name);
   await far.campaign('far');
   const first = expect(new Election(session, name).campaign('first')).rejects.toBeInstanceOf(LeaseExpiredError);
@@ -82,7 +82,7 @@ it('a candidate whose key is gone leaves its turn to the next', async () => {
   await new Election(session, name).campaign('last');
 });
 
-it('names that begin alike, or differ in their end alone, hold nobody up', async () => {
+it('locks of one session with similar names do not block each other', async () => {
   const locks = ['', 'x', 'x/', '/x', 'ä', 'a'].map((end) => new Mutex(session, name + end));
   for (const lock of locks.reverse()) await lock.lock({ signal: AbortSignal.timeout(2000) });
   await Promise.all(locks.map((lock) => lock.unlock()));

@@ -16,8 +16,8 @@ memberForEach(async (member) => {
 
 const waiting = async (): Promise<number> => (await client.get('m/', { prefix: true, countOnly: true })).count;
 
-describe('a lock', () => {
-  it('goes by order of arrival, each owner with a higher revision', async () => {
+describe('Mutex', () => {
+  it('is granted in arrival order, with a higher revision for each owner', async () => {
     const order: number[] = [];
     const taken = locks.map(async (lock, i) => {
       await until('its turn to come', async () => (await waiting()) === i);
@@ -38,7 +38,7 @@ describe('a lock', () => {
     expect(new Set(revisions).size).toBe(3);
   });
 
-  it('is had at once or not at all, when it is only tried', async () => {
+  it('tryLock succeeds only if the lock is free or already owned, and never queues', async () => {
     const [a, b] = locks as [Mutex, Mutex];
     expect([await a.tryLock(), await b.tryLock(), await waiting()]).toEqual([true, false, 1]);
     // Whose it is may ask again.
@@ -53,7 +53,7 @@ describe('a lock', () => {
     expect(await waiting()).toBe(1);
   });
 
-  it('that was given up while waiting, or before, leaves no key', async () => {
+  it('leaves no key when lock() is aborted before or during the wait', async () => {
     const [a, b, c] = locks as [Mutex, Mutex, Mutex];
     await a.lock();
     const abort = new AbortController();
@@ -66,11 +66,11 @@ describe('a lock', () => {
   });
 });
 
-describe('whose place is gone', () => {
+describe('a Mutex waiter', () => {
   it.each<[string, (i: number) => Promise<unknown>]>([
-    ['with its session', (i) => client.revokeLease((sessions[i] as Session).lease)],
-    ['since somebody deleted it', (i) => client.delete((locks[i] as Mutex).key)],
-  ])('%s never has the lock', async (_, strike) => {
+    ['its lease is revoked', (i) => client.revokeLease((sessions[i] as Session).lease)],
+    ['its key is deleted', (i) => client.delete((locks[i] as Mutex).key)],
+  ])('fails with LeaseExpiredError when %s', async (_, strike) => {
     const [a, b, c] = locks as [Mutex, Mutex, Mutex];
     await a.lock();
     const second = expect(b.lock()).rejects.toBeInstanceOf(LeaseExpiredError);
@@ -84,8 +84,8 @@ describe('whose place is gone', () => {
   });
 });
 
-describe('a session', () => {
-  it('that is left to run out loses what it had at once; its lease stays', async () => {
+describe('Session', () => {
+  it('orphan() aborts `lost` immediately, and keeps the lease until close()', async () => {
     const session = sessions[0] as Session;
     session.orphan();
     expect(session.lost.reason).toBeInstanceOf(LeaseExpiredError);
@@ -96,7 +96,7 @@ describe('a session', () => {
     await session.close();
   });
 
-  it('may stand on a lease that is there, and says when it is not', async () => {
+  it('adopts an existing lease, and close() fails if that lease was revoked', async () => {
     const { ID: lease } = await client.grantLease(60);
     const session = await Session.create(client, { lease });
     expect(session.lease).toBe(lease);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { stm } from '../../../../src/client/index.ts';
 import { startMember } from '../../../../src/server/embed.ts';
 
-it('increments of one key at once take few tries', async () => {
+it('stm backs off so that 40 concurrent increments of one key take under 600 attempts', async () => {
   const member = await startMember();
   try {
     const count = 40;

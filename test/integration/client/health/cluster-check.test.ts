@@ -14,7 +14,7 @@ async function mute(sockets: Socket[]): Promise<{ readonly server: Server; reado
   return { server, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
-it('the peer URL of a member is tried while its client URL is still silent', async () => {
+it("checkCluster probes a member's peer URL while its client URL is still unresponsive", async () => {
   const sockets: Socket[] = [];
   const [client, peer] = [await mute(sockets), await mute([])];
   const members = [{ ID: 1n, name: 'm1', peerURLs: [peer.url], clientURLs: [client.url], isLearner: false }];

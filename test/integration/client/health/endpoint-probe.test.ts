@@ -49,8 +49,8 @@ const look = (endpoint: string, client: Partial<ClientOptions> = {}, lookMs = 30
   });
 const files = ({ cert, key }: Pair) => ({ cert: readFileSync(cert), key: readFileSync(key) });
 
-describe('an endpoint that serves', () => {
-  it('is told with its state, its metrics and its clock', async () => {
+describe('probeEndpoint with a reachable member', () => {
+  it('reports the status, metrics and clock offset', async () => {
     const one = await member();
     one.pages['/metrics'] = () => 'etcd_server_has_leader 1\n';
     const seen = await look(one.endpoint);
@@ -70,7 +70,7 @@ describe('an endpoint that serves', () => {
     expect((await look(one.endpoint)).metrics).toBeUndefined();
   });
 
-  it('is seen as it is when its time to answer is over', async () => {
+  it('reads the metrics again after Status times out', async () => {
     const one = await member();
     const leaders = [1, 0];
     one.pages['/metrics'] = () => `etcd_server_has_leader ${leaders.shift()}\n`;
@@ -79,7 +79,7 @@ describe('an endpoint that serves', () => {
     expect([seen.status, seen.metrics?.sum('etcd_server_has_leader')]).toEqual([undefined, 0]);
   });
 
-  it('by TLS, with the span of its certificate', async () => {
+  it('reports the validity period of the TLS certificate', async () => {
     const one = await member({ tls: { options: files(pair) } });
     const ca = readFileSync(authority.ca);
     const seen = await look(one.endpoint, { tls: { ca, insecureSkipVerify: false } });
@@ -89,7 +89,7 @@ describe('an endpoint that serves', () => {
   });
 });
 
-describe('the reason', () => {
+describe('probeEndpoint failures', () => {
   const reason = async (endpoint: string, client: Partial<ClientOptions> = {}, lookMs = 1500): Promise<string> => {
     const { failure: trouble } = await look(endpoint, client, lookMs);
     return trouble === undefined
@@ -102,18 +102,18 @@ describe('the reason', () => {
       response.end(response.statusCode === 200 ? body : '');
     });
 
-  it('nobody is there', async () => {
+  it('reports a refused connection when nothing listens', async () => {
     expect(await reason(nobody)).toBe('refused: nothing listens there (connection refused)');
   });
 
-  it('nobody says a word', async () => {
+  it('reports a timeout when the server accepts but never responds', async () => {
     const sockets: Socket[] = [];
     const endpoint = await listening(createServer((socket) => void sockets.push(socket.on('error', () => undefined))));
     expect(await reason(endpoint, {}, 400)).toBe('silent: no answer within 0.4 s');
     for (const socket of sockets) socket.destroy();
   });
 
-  it('TLS on one side alone', async () => {
+  it('reports a TLS mismatch when only one side uses TLS', async () => {
     const [secure, plain] = [await member({ tls: { options: files(pair) } }), await member()];
     expect(await reason(secure.endpoint)).toBe('needs-tls: it requires TLS, but the endpoint does not use it');
     expect(await reason(`https://${plain.endpoint}`)).toBe(
@@ -121,7 +121,7 @@ describe('the reason', () => {
     );
   });
 
-  it('a certificate that is not to be trusted, unless nobody minds', async () => {
+  it('reports an untrusted certificate unless verification is skipped', async () => {
     const one = await member({ tls: { options: files(pair) } });
     expect(await reason(`https://${one.endpoint}`)).toMatch(
       /^certificate: x509: certificate signed by unknown authority/,
@@ -129,7 +129,7 @@ describe('the reason', () => {
     expect(await reason(`https://${one.endpoint}`, { tls: { insecureSkipVerify: true } })).toBe('none');
   });
 
-  it('a client without a certificate', async () => {
+  it('reports a missing client certificate', async () => {
     const options = { ...files(pair), ca: readFileSync(authority.ca), requestCert: true, rejectUnauthorized: true };
     const one = await member({ tls: { options } });
     const tls = { ca: readFileSync(authority.ca), insecureSkipVerify: false };
@@ -139,7 +139,7 @@ describe('the reason', () => {
     expect(await reason(one.endpoint, { tls: { ...tls, ...files(pair) } })).toBe('none');
   });
 
-  it('the port for other members', async () => {
+  it("detects a peer port and suggests the member's client URL", async () => {
     const members = '[{"id":1,"peerURLs":["http://a:1"],"name":"m","clientURLs":["http://a:2","http://a:3"]}]';
     expect(await reason(await listening(page(members, /^\/members$/)))).toBe(
       'peer-port: this is the peer port, but http://a:2',
@@ -157,7 +157,7 @@ describe('the reason', () => {
     expect(await reason(await listening(asked))).toBe('peer-port: this is the peer port, but http://b:2');
   });
 
-  it('something else altogether, or a member that fails', async () => {
+  it('distinguishes a non-etcd service from a member whose Status fails', async () => {
     expect(await reason(await listening(page('<html>')))).toBe('not-etcd: the service at this address is not etcd');
     const one = await member();
     one.pages['/metrics'] = () => 'etcd_server_has_leader 1\n';
@@ -176,12 +176,12 @@ describe('the reason', () => {
   });
 });
 
-describe('a clock', () => {
+describe('clock offset estimation', () => {
   it.each([
     [0, 0],
     [90_000, 90_000],
     [-90_000, -89_000],
-  ])('that is %d ms ahead is told by as much as is certain', async (aheadMs, atLeast) => {
+  ])('derives a lower bound from a Date header that is %d ms ahead', async (aheadMs, atLeast) => {
     const endpoint = await listening(
       createHttp((_request, response) => {
         response.setHeader('date', new Date(Date.now() + aheadMs).toUTCString());
@@ -199,19 +199,19 @@ describe('a clock', () => {
   });
 });
 
-describe('a name', () => {
+describe('host name resolution', () => {
   const failing = (code: string) => () => Promise.reject(Object.assign(new Error('x'), { code }));
   it.each<readonly [string, () => Promise<unknown>, boolean]>([
-    ['that has an address', () => Promise.resolve(), true],
-    ['that there is not', failing('ENOTFOUND'), false],
-    ['without an address', failing('ENODATA'), false],
-    ['that the resolver fails at', failing('ESERVFAIL'), true],
-    ['that the resolver is silent of', () => new Promise(() => undefined), true],
-  ])('%s', async (_what, lookup, has) => {
+    ['is true when the lookup succeeds', () => Promise.resolve(), true],
+    ['is false on ENOTFOUND', failing('ENOTFOUND'), false],
+    ['is false on ENODATA', failing('ENODATA'), false],
+    ['is true on ESERVFAIL', failing('ESERVFAIL'), true],
+    ['is true when the lookup times out', () => new Promise(() => undefined), true],
+  ])('isHostResolvable %s', async (_what, lookup, has) => {
     expect(await isHostResolvable('name', { client: { endpoints: [] }, probeTimeoutMs: 50, lookup })).toBe(has);
   });
 
-  it('without an address is not called', async () => {
+  it('probeEndpoint reports a name that does not resolve', async () => {
     const client = { endpoints: [], connect: connectHttp2 };
     const seen = await probeEndpoint('gone.test:1', false, {
       client,

@@ -18,20 +18,20 @@ afterEach(async () => void (await Promise.all([first.close(), second.close()])))
 const list = (): ReturnType<typeof fetchMemberList> =>
   fetchMemberList({ connect: connectHttp2, endpoints: [first.endpoint, second.endpoint] }, 20_000);
 
-it('the next one, when the first holds the call', async () => {
+it('listing members falls back to the next endpoint when the first hangs', async () => {
   first.hold(Cluster.memberList);
   const { members, clusterId } = await list();
   expect([members.map((m) => m.name), clusterId]).toEqual([['m2'], 7n]);
 });
 
-it('the next one, when the first refuses', async () => {
+it('listing members falls back to the next endpoint when the first returns an error', async () => {
   first.on(Cluster.memberList, () => {
     throw new RpcError(errors.invalidAuthToken);
   });
   expect((await list()).members.map((m) => m.name)).toEqual(['m2']);
 });
 
-it('nobody else: the first reason is told', async () => {
+it("listing members throws the first endpoint's error when all endpoints fail", async () => {
   const refuse = (error: typeof errors.invalidAuthToken) => () => {
     throw new RpcError(error);
   };
@@ -40,7 +40,7 @@ it('nobody else: the first reason is told', async () => {
   await expect(list()).rejects.toThrow(errors.invalidAuthToken.message);
 });
 
-it('those that know a leader are asked again, when another one is cut off', async () => {
+it('members are listed again from an endpoint with a leader when another has none', async () => {
   const visit = (endpoint: string, leader: bigint) => ({
     endpoint,
     status: { ...Maintenance.status.response.decode(new Uint8Array()), leader },
@@ -62,7 +62,7 @@ it('those that know a leader are asked again, when another one is cut off', asyn
   expect(await now(0n, 8n)).toBeUndefined();
 });
 
-it('a gRPC proxy, which lists itself: nobody can tell who is there', async () => {
+it('checkCluster fails with FailedPrecondition when the endpoint is a gRPC proxy', async () => {
   first.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy', clientURLs: [first.url] }] }));
   await expect(checkCluster({ connect: connectHttp2, endpoints: [first.endpoint] })).rejects.toMatchObject({
     code: 9,

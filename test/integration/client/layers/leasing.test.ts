@@ -71,9 +71,9 @@ async function remembers(key = k): Promise<void> {
   expect(asked()).toEqual([]);
 }
 
-describe('an owned key', () => {
+describe('a key cached by withLeasing', () => {
   it.each([{}, { keysOnly: true }, { countOnly: true }, { limit: 1 }])(
-    'is told as by a member: %j',
+    'gives the same response as a member for get options %j',
     async (options) => {
       await plain.put(k, 'v');
       for (const key of [k, `${k}none`]) {
@@ -88,13 +88,13 @@ describe('an owned key', () => {
     },
   );
 
-  it('is told from memory also when an old answer would do', async () => {
+  it('is served from the cache for serializable reads', async () => {
     await own(k);
     await client.get(k, { serializable: true });
     expect(asked()).toEqual([]);
   });
 
-  it('is remembered as it was written here', async () => {
+  it("is updated in the cache by the client's own puts and deletes", async () => {
     await own(k);
     for (const value of ['1', '2', '3']) {
       await client.put(k, value);
@@ -130,7 +130,7 @@ describe('an owned key', () => {
           .commit(),
     ],
     [
-      'a transaction within one',
+      'a nested transaction',
       () =>
         client
           .txn()
@@ -138,7 +138,7 @@ describe('an owned key', () => {
           .then(op.txn(client.txn().then(op.delete(k))))
           .commit(),
     ],
-  ])('is read once more after %s', async (_, write) => {
+  ])('is fetched again after %s', async (_, write) => {
     await plain.put(k, 'v');
     await own(k);
     await write();
@@ -149,7 +149,7 @@ describe('an owned key', () => {
     expect(client.connection.ownedKeys).toBe(1);
   });
 
-  it('is nobody’s once it has a lease: it may go without a writer', async () => {
+  it('is released when a put attaches it to a lease', async () => {
     await own(k);
     const { ID: lease } = await client.grantLease(60);
     await client.put(k, 'v', { lease });
@@ -164,22 +164,22 @@ describe('an owned key', () => {
 it.each<[string, Parameters<Client['get']>[1]]>([
   ['a prefix', { prefix: true }],
   ['an old revision', { revision: 1 }],
-  ['whatever this member has', { serializable: true }],
-])('a read of %s is the members’ to answer', async (_, options) => {
+  ['an uncached key in serializable mode', { serializable: true }],
+])('withLeasing bypasses the cache for a read of %s', async (_, options) => {
   await client.get(k, options);
   expect([asked(), client.connection.ownedKeys]).toEqual([['Range'], 0]);
 });
 
 it.each(['minModRevision', 'maxModRevision', 'minCreateRevision', 'maxCreateRevision'])(
-  'so is one by %s',
+  'withLeasing bypasses the cache for a read filtered by %s',
   async (border) => {
     await client.call(rpc.KV.range, { key: Buffer.from(k), [border]: 1 });
     expect([asked(), client.connection.ownedKeys]).toEqual([['Range'], 0]);
   },
 );
 
-describe('while something is under way', () => {
-  it('a key that is being written is read from the members; one whose write failed is no longer owned', async () => {
+describe('withLeasing with requests in flight', () => {
+  it('bypasses the cache during a write, and evicts the key if the write fails', async () => {
     await client.put(k, '1');
     await own(k);
     const held = gate();
@@ -195,7 +195,7 @@ describe('while something is under way', () => {
     expect([client.connection.ownedKeys, await client.getText(k)]).toEqual([0, '3']);
   });
 
-  it('what was read before a write of this client is not remembered behind it', async () => {
+  it("does not cache a read that the client's own write overtook", async () => {
     await plain.put(k, '1');
     const held = gate();
     // The session comes first.
@@ -210,7 +210,7 @@ describe('while something is under way', () => {
     await remembers();
   });
 
-  it.each([1, 2])('of writes that overlap the last one counts, whichever is answered first: %i', async (first) => {
+  it.each([1, 2])('caches the later of two overlapping writes when response %i arrives first', async (first) => {
     await client.put(k, '0');
     await own(k);
     const held = [gate(), gate()] as const;
@@ -228,7 +228,7 @@ describe('while something is under way', () => {
     await remembers();
   });
 
-  it('nothing is taken for a client that gives everything back meanwhile', async () => {
+  it('acquires no key when release() is called during the read', async () => {
     await own(`${k}other`);
     const held = gate();
     spy.after = held.wait;
@@ -240,7 +240,7 @@ describe('while something is under way', () => {
     expect([client.connection.ownedKeys, await leases()]).toEqual([0, 0]);
   });
 
-  it('two who read a key for the first time have one lease of it', async () => {
+  it('creates one leasing key for two concurrent first reads', async () => {
     await plain.put(k, '1');
     const both = await Promise.all([client.getText(k), client.getText(k)]);
     expect([both, client.connection.ownedKeys, await leases()]).toEqual([['1', '1'], 1, 1]);
@@ -248,8 +248,8 @@ describe('while something is under way', () => {
   });
 });
 
-describe('somebody else', () => {
-  it('who writes a key has it for two seconds at least', async () => {
+describe('withLeasing with other clients', () => {
+  it('does not cache a key for two seconds after another client writes it', async () => {
     // A hundredth as fast: a machine that stands still for a while must not end the rest.
     const now = performance.now.bind(performance);
     const began = now();
@@ -271,7 +271,7 @@ describe('somebody else', () => {
     await other.connection.release();
   });
 
-  it('who holds a lease is asked to let go, and waited for', async () => {
+  it("sends REVOKE to the key's owner and waits for the release before writing", async () => {
     const { ID: lease } = await plain.grantLease(60);
     await plain.put(`${prefix}${k}`, '', { lease });
     const put = client.put(k, '1');
@@ -284,7 +284,7 @@ describe('somebody else', () => {
     expect(await plain.getText(k)).toBe('1');
   });
 
-  it('who does not let go is waited for as long as the caller wants', async () => {
+  it("waits for an unresponsive owner only until the write's timeout or abort", async () => {
     await plain.put(`${prefix}${k}`, '');
     await expect(client.put(k, '1', { timeoutMs: 60 })).rejects.toMatchObject({ reason: 'contextDeadlineExceeded' });
     const version = async (): Promise<number> => (await plain.getOne(`${prefix}${k}`))?.version ?? 0;
@@ -297,20 +297,20 @@ describe('somebody else', () => {
     expect(await plain.getText(k)).toBeUndefined();
   });
 
-  it('who deletes the lease of a key has it forgotten here', async () => {
+  it('evicts a key when another client deletes its leasing key', async () => {
     await own(k);
     await plain.delete(`${prefix}${k}`);
     await until('it to be forgotten', () => client.connection.ownedKeys === 0);
   });
 });
 
-describe('a range that is deleted', () => {
+describe('a range delete through withLeasing', () => {
   const keys = ['a', 'b', 'c', 'd'];
   it.each<[string, { prefix?: boolean; fromKey?: boolean; end?: string }, string, string[]]>([
-    ['up to an end', { end: 'c' }, 'b', ['a', 'c', 'd']],
-    ['from a key on', { fromKey: true }, 'c', ['a', 'b']],
+    ['with a range end', { end: 'c' }, 'b', ['a', 'c', 'd']],
+    ['with fromKey', { fromKey: true }, 'c', ['a', 'b']],
     ['one key', {}, 'b', ['a', 'b', 'c', 'd']],
-  ])('%s takes the keys in it, and no others', async (_, span, from, kept) => {
+  ])('evicts only the cached keys in the range (%s)', async (_, span, from, kept) => {
     // The others of this file have keys behind these.
     const own4 = keys.map((x) => `z${k}${x}`);
     for (const key of own4) await plain.put(key, 'v');
@@ -324,7 +324,7 @@ describe('a range that is deleted', () => {
     expect(asked()).toEqual([]);
   });
 
-  it('is one for all whose keys lie in it', async () => {
+  it("evicts the keys in the range from every client's cache", async () => {
     const other = withLeasing(plain, prefix);
     for (const x of keys) await plain.put(k + x, 'v');
     await own(`${k}a`, `${k}c`);
@@ -335,7 +335,7 @@ describe('a range that is deleted', () => {
   });
 });
 
-it('a transaction over keys of several owners leaves the own ones where they are', async () => {
+it("a txn over keys of several owners revokes only the other clients' cached keys", async () => {
   const other = withLeasing(plain, prefix);
   await own(k);
   await other.get(`${k}2`);
@@ -348,20 +348,20 @@ it('a transaction over keys of several owners leaves the own ones where they are
   await other.connection.release();
 });
 
-it('a key of one letter is a key', async () => {
+it('withLeasing caches a one-byte key', async () => {
   await client.get('k');
   expect(client.connection.ownedKeys).toBe(1);
   await client.connection.release();
 });
 
-describe('the session', () => {
-  it('that cannot be had is tried again with the next read', async () => {
+describe('the session of withLeasing', () => {
+  it('is created again by the next read after creation failed', async () => {
     spy.before = () => Promise.reject(new Error('away'));
     await expect(client.get(k)).rejects.toThrow('away');
     await own(k);
   });
 
-  it('that is lost takes all keys with it, and there is another for the next', async () => {
+  it('evicts all keys when lost, and is replaced on the next read', async () => {
     await own(k, `${k}2`);
     const leaseOf = async (): Promise<bigint> => (await plain.getOne(`${prefix}${k}`))?.lease ?? 0n;
     const lost = await leaseOf();
@@ -378,7 +378,7 @@ describe('the session', () => {
     expect(client.connection.ownedKeys).toBe(0);
   });
 
-  it('ends at release, and nothing is owned from then on', async () => {
+  it('ends on release(), after which no key is cached', async () => {
     await own(k);
     await client.connection.release();
     expect([client.connection.ownedKeys, await leases()]).toEqual([0, 0]);
@@ -388,8 +388,8 @@ describe('the session', () => {
   });
 });
 
-describe('what is owned', () => {
-  it('is told as of the last write', async () => {
+describe('the cache of withLeasing', () => {
+  it('returns the response header of the last write', async () => {
     await own(k);
     await client.put(k, '1');
     asked();
@@ -398,7 +398,7 @@ describe('what is owned', () => {
     expect(header).toEqual((await plain.get(k)).header);
   });
 
-  it('is one client’s: another reads it from the members each time', async () => {
+  it('does not store a key that another client owns', async () => {
     const other = withLeasing(plain, prefix);
     await plain.put(k, '1');
     await other.get(k);
@@ -410,7 +410,7 @@ describe('what is owned', () => {
     await other.connection.release();
   });
 
-  it('is read each time from when a transaction gave it a lease of its own', async () => {
+  it('stops serving a key once a transaction attaches it to a lease', async () => {
     await own(k);
     const { ID: lease } = await client.grantLease(60);
     await client
@@ -422,14 +422,14 @@ describe('what is owned', () => {
     expect(await client.getText(k)).toBeUndefined();
   });
 
-  it('is nothing any more, at once, when all is given back', async () => {
+  it('is emptied synchronously by release()', async () => {
     await own(k);
     const released = client.connection.release();
     expect(client.connection.ownedKeys).toBe(0);
     await released;
   });
 
-  it('is not trusted when it can no longer be watched', async () => {
+  it('evicts a key when the watch on its leasing key fails', async () => {
     await own(k);
     await until('the watch', () => spy.watches?.onEnd !== undefined);
     spy.watches?.onEnd?.(errors.permissionDenied);
@@ -438,8 +438,8 @@ describe('what is owned', () => {
   });
 });
 
-describe('a key is given back', () => {
-  it('when it was taken behind a write of this client', async () => {
+describe('withLeasing ownership', () => {
+  it("is released when the acquiring read raced with the client's own write", async () => {
     await own(`${k}other`);
     const held = gate();
     spy.before = held.wait;
@@ -451,7 +451,7 @@ describe('a key is given back', () => {
     await until('its lease to go', async () => (await leases()) === 1);
   });
 
-  it('once a member is there to be told', async () => {
+  it('is released on REVOKE even if the first attempt fails', async () => {
     await own(k);
     spy.before = () => Promise.reject(new Error('away'));
     await plain.put(`${prefix}${k}`, 'REVOKE', { ignoreLease: true });
@@ -459,7 +459,7 @@ describe('a key is given back', () => {
     expect(client.connection.ownedKeys).toBe(0);
   });
 
-  it('for a range that is deleted, and rests for two seconds', async () => {
+  it('is released by a range delete, and not reacquired for two seconds', async () => {
     // A hundredth as fast, as above.
     const now = performance.now.bind(performance);
     const began = now();
@@ -479,7 +479,7 @@ describe('a key is given back', () => {
   });
 });
 
-it('a range that ends with one letter is no open one', async () => {
+it('withLeasing does not treat a one-byte range end as an open-ended range', async () => {
   await plain.put('y', 'v');
   await own('y');
   await client.delete('w', { end: 'x' });
@@ -488,7 +488,7 @@ it('a range that ends with one letter is no open one', async () => {
   await client.connection.release();
 });
 
-it('a process that was paused for longer than its lease lives asks the members', async () => {
+it('withLeasing bypasses the cache after the process was paused beyond the lease TTL', async () => {
   await plain.put(`${k}a`, 'old');
   await own(`${k}a`);
   await plain.put(`${k}a`, 'new');

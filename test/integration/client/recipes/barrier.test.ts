@@ -21,8 +21,8 @@ const count = async (prefix: string): Promise<number> =>
 const sessions = (n: number): Promise<Session[]> =>
   Promise.all(Array.from({ length: n }, () => Session.create(client)));
 
-describe('barrier', () => {
-  it('holds everybody up until it is released or its holder dies', async () => {
+describe('Barrier', () => {
+  it("blocks waiters until it is released or its holder's lease is revoked", async () => {
     const barrier = new Barrier(client, 'b');
     await barrier.wait();
     await barrier.hold();
@@ -42,8 +42,8 @@ describe('barrier', () => {
   });
 });
 
-describe('double barrier', () => {
-  it('all begin together and end together, twice', async () => {
+describe('DoubleBarrier', () => {
+  it('makes all participants enter and leave together, in two successive rounds', async () => {
     const parts = (await sessions(3)).map((s) => new DoubleBarrier(s, 'd', 3));
     for (let round = 0; round < 2; round++) {
       let [entered, left] = [0, 0];
@@ -61,7 +61,7 @@ describe('double barrier', () => {
     }
   });
 
-  it('one too many is refused, one that dies is not waited for, one that gives up is gone', async () => {
+  it('rejects an extra participant, and drops those that abort or lose their lease', async () => {
     const [a, b, c] = await sessions(3);
     const [one, two, three] = [a!, b!, c!].map((s) => new DoubleBarrier(s, 'd', 2));
     await expect(one!.enter({ signal: AbortSignal.timeout(50) })).rejects.toBeDefined();
@@ -79,8 +79,8 @@ describe('double barrier', () => {
   });
 });
 
-describe('a double barrier’s rules', () => {
-  it('one alone is enough for a barrier of one; none, half a process or no number is a mistake', async () => {
+describe('DoubleBarrier edge cases', () => {
+  it('works with a count of 1, and rejects invalid counts and a repeated enter or leave', async () => {
     const [session] = await sessions(1);
     const alone = new DoubleBarrier(session!, 'd', 1);
     await alone.enter();
@@ -90,7 +90,7 @@ describe('a double barrier’s rules', () => {
     for (const n of [0, -1, 1.5, NaN]) expect(() => new DoubleBarrier(session!, 'd', n)).toThrow(TypeError);
   });
 
-  it('of three who come at once to a barrier of two, the last is refused and takes its key away', async () => {
+  it('rejects one of three concurrent participants with BarrierFullError when the count is 2', async () => {
     const parts = (await sessions(3)).map((s) => new DoubleBarrier(s, 'd', 2));
     const outcomes = await Promise.allSettled(parts.map((p) => p.enter()));
     const refused = outcomes.filter((o) => o.status === 'rejected');
@@ -99,7 +99,7 @@ describe('a double barrier’s rules', () => {
     await Promise.all(parts.filter((_, i) => outcomes[i]?.status === 'fulfilled').map((p) => p.leave()));
   });
 
-  it('what a former round has left opens no barrier', async () => {
+  it('is not opened by a `ready` key left from an earlier round', async () => {
     await client.put('d/ready', '');
     const [a, b] = (await sessions(2)).map((s) => new DoubleBarrier(s, 'd', 2));
     let entered = false;
@@ -111,7 +111,7 @@ describe('a double barrier’s rules', () => {
     await Promise.all([first, b!.enter()]);
   });
 
-  it('the last who comes may die before it says that all are there', async () => {
+  it('opens even if the last participant dies before writing the `ready` key', async () => {
     const [session] = await sessions(1);
     const entering = new DoubleBarrier(session!, 'd', 2).enter();
     await until('one to wait', async () => (await count('d/waiters/')) === 1);
@@ -119,7 +119,7 @@ describe('a double barrier’s rules', () => {
     await entering;
   });
 
-  it('the first to come does not go before the others', async () => {
+  it('blocks leave() of the first participant until the others leave', async () => {
     const [a, b, c] = (await sessions(3)).map((s) => new DoubleBarrier(s, 'd', 3));
     const entering = [a!.enter()];
     await until('the first', async () => (await count('d/waiters/')) === 1);
@@ -134,7 +134,7 @@ describe('a double barrier’s rules', () => {
     expect(await count('d/')).toBe(0);
   });
 
-  it('one that gives up says why, and leaves no key', async () => {
+  it('an aborted enter() rejects with the abort reason and leaves no key', async () => {
     const [session] = await sessions(1);
     const why = new Error('enough');
     const abort = new AbortController();
@@ -146,8 +146,8 @@ describe('a double barrier’s rules', () => {
   });
 });
 
-describe('read-write lock', () => {
-  it('readers together, writers alone, in order of arrival', async () => {
+describe('RWMutex', () => {
+  it('grants shared read locks and exclusive write locks in arrival order', async () => {
     const session = await Session.create(client);
     const lock = (): RWMutex => new RWMutex(session, 'l');
     const [r1, r2, w, r3] = [lock(), lock(), lock(), lock()];
@@ -172,7 +172,7 @@ describe('read-write lock', () => {
     await session.close();
   });
 
-  it('a holder that dies lets the next in and is told; one that gives up leaves no key', async () => {
+  it("removes an aborted waiter's key, and passes on the lock when the holder's lease is revoked", async () => {
     const [a, b] = await sessions(2);
     const [dying, next] = [new RWMutex(a!, 'l'), new RWMutex(b!, 'l')];
     await dying.lock();
@@ -193,7 +193,7 @@ describe('read-write lock', () => {
   });
 });
 
-it('a read-write lock that was given up is lost, has no revision, and may be taken again', async () => {
+it('RWMutex.unlock() aborts `lost`, resets the revision and allows locking again', async () => {
   const session = await Session.create(client);
   const lock = new RWMutex(session, 'l');
   expect([lock.revision, lock.lost.aborted]).toEqual([0, true]);

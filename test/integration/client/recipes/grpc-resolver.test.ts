@@ -9,7 +9,7 @@ const same = (bytes: Buffer): Buffer => bytes;
 it.each([
   ['api/v2', 'pick_first'],
   ['/services/greeter', 'round_robin'],
-])('calls to %s with %s fail at once while it has no instance, and succeed otherwise', async (name, policy) => {
+])('gRPC calls to %s with %s fail with UNAVAILABLE until an instance is registered', async (name, policy) => {
   const cluster = await startCluster({ members: 1 });
   const server = new grpc.Server();
   const echo: grpc.handleUnaryCall<Buffer, Buffer> = ({ request }, done) => done(null, request);

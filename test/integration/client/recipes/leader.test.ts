@@ -8,7 +8,7 @@ let cluster: TestCluster;
 beforeEach(async () => void (cluster = await startCluster()));
 afterEach(() => cluster.close());
 
-it('campaigns again when its key is deleted, with a higher token', async () => {
+it('runAsLeader campaigns again with a higher fencing token when its key is deleted', async () => {
   const tokens: number[] = [];
   const stop = new AbortController();
   const job = (signal: AbortSignal, token: number): Promise<unknown> => (tokens.push(token), once(signal, 'abort'));
@@ -23,7 +23,7 @@ it('campaigns again when its key is deleted, with a higher token', async () => {
   expect(await cluster.client.list('job/')).toEqual([]);
 });
 
-it('leads again after the whole cluster was down for longer than its TTL', async () => {
+it('runAsLeader leads again after the cluster was down for longer than its TTL', async () => {
   const signals: AbortSignal[] = [];
   const running = runAsLeader(cluster.client, 'job', (signal) => (signals.push(signal), once(signal, 'abort')));
   await until(() => signals.length === 1);
@@ -38,7 +38,7 @@ it('leads again after the whole cluster was down for longer than its TTL', async
   await running;
 });
 
-it('resigns when the job returns or throws, and runs it again after an outage', async () => {
+it('runAsLeader resigns when the job returns or throws, and reruns it after an outage', async () => {
   let runs = 0;
   await runAsLeader(cluster.client, 'job', () => {
     if (++runs === 1) throw new RpcError(errors.noLeader);
@@ -48,7 +48,7 @@ it('resigns when the job returns or throws, and runs it again after an outage', 
   expect(await cluster.client.list('job/')).toEqual([]);
 });
 
-it('stops the work that a job has left running, and pauses before it runs a failed job again', async () => {
+it("runAsLeader aborts a finished job's signal, and backs off before rerunning a failed job", async () => {
   const runs: { signal: AbortSignal; at: number }[] = [];
   await runAsLeader(cluster.client, 'job', (signal) => {
     if (runs.push({ signal, at: performance.now() }) === 1) throw new RpcError(errors.noLeader);
@@ -57,14 +57,14 @@ it('stops the work that a job has left running, and pauses before it runs a fail
   expect(runs[1]!.at - runs[0]!.at).toBeGreaterThan(400);
 });
 
-it('stops the work that a failed periodic task has left running', async () => {
+it('runPeriodically aborts the signal of a task that failed', async () => {
   const failing = runPeriodically(cluster.client, 'task', { everyMs: 1 }, ({ signal }) =>
     Promise.reject(new Error('', { cause: signal })),
   );
   await expect(failing).rejects.toMatchObject({ cause: { aborted: true } });
 });
 
-it('refuses wrong arguments', async () => {
+it('runAsLeader throws a TypeError for a missing job or a TTL of 0', async () => {
   await expect(runAsLeader(cluster.client, 'job', undefined as never)).rejects.toThrow(TypeError);
   await expect(runAsLeader(cluster.client, 'job', () => 0, { ttlSeconds: 0 })).rejects.toThrow(TypeError);
 });

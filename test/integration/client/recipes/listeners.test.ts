@@ -48,7 +48,7 @@ it.each<[string, (session: Session) => Promise<unknown>]>([
       await (await queue.take(session)).done();
     },
   ],
-])('%s', async (_, use) => {
+])('%s leaves no abort listener on session.lost after use', async (_, use) => {
   const session = await Session.create(client);
   await use(session);
   expect(getEventListeners(session.lost, 'abort')).toEqual([]);

@@ -41,7 +41,7 @@ memberForEach((member) => {
   client = new Client(layer);
 });
 
-it('an item that was taken is had, and is done or put back once', async () => {
+it('Queue take, done and putBack each take effect once when their response is lost', async () => {
   const session = await Session.create(client);
   const queue = new Queue(client, 'q');
   await queue.enqueue('a');
@@ -59,7 +59,7 @@ it('an item that was taken is had, and is done or put back once', async () => {
   await session.close();
 });
 
-it('a subscriber goes on behind a message', async () => {
+it('a Topic subscriber gets the next message when the response to its position write is lost', async () => {
   const topic = new Topic(client, 't');
   const news = topic.subscribe('s', { from: 'oldest' });
   layer.lose = /positions/;
@@ -72,7 +72,7 @@ it('a subscriber goes on behind a message', async () => {
   expect(layer.lost).toBe(2);
 });
 
-it('a periodic task runs although nobody said that it may', async () => {
+it('runPeriodically runs the task once when the response to its claim is lost', async () => {
   const stop = new AbortController();
   const runs: number[] = [];
   layer.lose = /^nightly$/;

@@ -25,7 +25,7 @@ async function firstRun(last: string | undefined, everyMs: number): Promise<Run>
   return found as Run;
 }
 
-it('it is due a period after the last time, whether that is over or not', async () => {
+it('runPeriodically schedules the next run one period after the last, even if overdue', async () => {
   for (const [ago, everyMs] of [
     [65_000, 60_000],
     [0, 200],
@@ -39,18 +39,18 @@ it('it is due a period after the last time, whether that is over or not', async 
 });
 
 it.each<[string, () => string | undefined]>([
-  ['nobody has run it', () => undefined],
-  ['what is written is no time', () => 'x'],
+  ['it has never run', () => undefined],
+  ['the stored time is invalid', () => 'x'],
   ['it is late by a whole period', () => String(Date.now() - 60_000)],
   ['the clock of the last runner was ahead', () => String(Date.now() + 60_000)],
-])('it is due within a period from now when %s', async (_, last) => {
+])('runPeriodically schedules the next run from the current time when %s', async (_, last) => {
   const everyMs = 200;
   const { due, began, ran } = await firstRun(last(), everyMs);
   expect(due).toBeGreaterThanOrEqual(began);
   expect(due).toBeLessThanOrEqual(ran);
 });
 
-it('a period is longer than nothing', async () => {
+it('runPeriodically throws a TypeError unless everyMs is positive', async () => {
   for (const everyMs of [0, -1, NaN])
     await expect(runPeriodically(client, 'task', { everyMs }, () => undefined)).rejects.toThrow(TypeError);
 });

@@ -16,8 +16,8 @@ memberForEach((member) => (client = member.client));
 const keys = async (prefix: string): Promise<string[]> =>
   (await client.get(prefix, { prefix: true })).kvs.map((kv) => utf8Text(kv.key));
 
-describe('queue', () => {
-  it('gives each item to one reader, in order, and waits for more', async () => {
+describe('Queue', () => {
+  it('delivers each item to exactly one consumer, and blocks while empty', async () => {
     const queue = new Queue(client, 'q');
     // Items of another queue whose name begins alike are no items of this one.
     await new Queue(client, 'q2').enqueue('elsewhere');
@@ -33,7 +33,7 @@ describe('queue', () => {
     expect([...(await queue.dequeue()).value]).toEqual([0xff, 0]);
   });
 
-  it('a reader that gives up takes nothing with it', async () => {
+  it('loses no item when a waiting dequeue is aborted', async () => {
     const queue = new Queue(client, 'q');
     const why = new Error('enough');
     const abort = new AbortController();
@@ -45,7 +45,7 @@ describe('queue', () => {
     expect((await queue.dequeue()).text).toBe('kept');
   });
 
-  it('what a reader took that died comes back, to one who waits already', async () => {
+  it("redelivers a taken item to a waiting consumer when the first consumer's session is lost", async () => {
     const queue = new Queue(client, 'q');
     const [dying, living] = [await Session.create(client, { ttlSeconds: 3 }), await Session.create(client)];
     await queue.enqueue('a');
@@ -63,8 +63,8 @@ describe('queue', () => {
   });
 });
 
-describe('priority queue', () => {
-  it('lowest number first, then in order of arrival, with many writers', async () => {
+describe('PriorityQueue', () => {
+  it('dequeues the lowest priority number first, then in arrival order', async () => {
     const queue = new PriorityQueue(client, 'p');
     await Promise.all([3, 1, 2, 1, 3, 1].map((p) => queue.enqueue(String(p), p)));
     expect(await keys('p/')).toEqual([
@@ -81,7 +81,7 @@ describe('priority queue', () => {
       await expect(queue.enqueue('x', wrong as number)).rejects.toThrow(TypeError);
   });
 
-  it('what is put back keeps its place', async () => {
+  it('keeps the position of an item that is put back', async () => {
     const queue = new PriorityQueue(client, 'p');
     const session = await Session.create(client);
     await queue.enqueue('first', 1);
@@ -93,7 +93,7 @@ describe('priority queue', () => {
   });
 });
 
-it('two who take at once have an item each', async () => {
+it('two concurrent Queue.take() calls get different items', async () => {
   const queue = new Queue(client, 'q');
   for (const text of ['1', '2']) await queue.enqueue(text);
   const sessions = await Promise.all([Session.create(client), Session.create(client)]);
@@ -103,7 +103,7 @@ it('two who take at once have an item each', async () => {
   expect([...(await keys('q/')), ...(await keys('__q'))]).toEqual([]);
 });
 
-it('no number is lower than zero, which comes first', async () => {
+it('PriorityQueue accepts priority 0 and dequeues it first', async () => {
   const queue = new PriorityQueue(client, 'p');
   await queue.enqueue('second', 1);
   await queue.enqueue('first', 0);

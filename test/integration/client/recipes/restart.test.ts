@@ -8,7 +8,7 @@ import { startMember } from '../../../../src/server/embed.ts';
 import { freePorts } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
-it('everybody who waits is served after a restart and a compaction', async () => {
+it('waiting recipes resume after a member restart and a compaction', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'tsetcd-test-'));
   const listen = `http://127.0.0.1:${(await freePorts(1))[0]}`;
   let member = await startMember({ dataDir, listen });

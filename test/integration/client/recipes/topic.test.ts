@@ -7,7 +7,7 @@ import { sleep, until } from '../../../support/wait.mjs';
 let client: Client;
 memberForEach((member) => (client = member.client));
 
-describe('topic', () => {
+describe('Topic', () => {
   /** Reads so many messages; the last is dealt with when `all`. */
   async function read(topic: Topic, name: string, n: number, all = true): Promise<string[]> {
     const got: string[] = [];
@@ -21,7 +21,7 @@ describe('topic', () => {
     return got;
   }
 
-  it('a subscriber goes on behind what it dealt with, over compactions', async () => {
+  it('resumes a subscriber after its last processed message, across compactions', async () => {
     const topic = new Topic(client, 't');
     await topic.publish('before');
     const none = topic.subscribe('s');
@@ -43,7 +43,7 @@ describe('topic', () => {
     await old.return();
   });
 
-  it('trims what everybody has dealt with', async () => {
+  it('trim() deletes only the messages that all subscribers have processed', async () => {
     const topic = new Topic(client, 't');
     expect(await topic.trim()).toBe(0);
     const ends = ['a', 'b'].map((name) => read(topic, name, 3));
@@ -60,7 +60,7 @@ describe('topic', () => {
     expect((await client.get('t/messages/', { prefix: true })).count).toBe(0);
   });
 
-  it('trims nothing before each subscriber has dealt with something', async () => {
+  it('trim() deletes nothing while a subscriber is still processing the first message', async () => {
     const topic = new Topic(client, 't');
     // The first write there is: revision 2.
     await topic.publish('1');
@@ -70,7 +70,7 @@ describe('topic', () => {
     await slow.return();
   });
 
-  it('of two subscribers of one name the later goes on', async () => {
+  it('fails a subscriber with SupersededError when another subscribes under its name', async () => {
     const topic = new Topic(client, 't');
     const one = topic.subscribe('s', { from: 'oldest' });
     await topic.publish('1', { ttl: 60 });
@@ -82,7 +82,7 @@ describe('topic', () => {
   });
 });
 
-describe('periodic task', () => {
+describe('runPeriodically', () => {
   it('runs on one process at a time, and on another when that one dies', async () => {
     const stops = [new AbortController(), new AbortController()];
     const runs: [number, number][] = [];
@@ -114,7 +114,7 @@ describe('periodic task', () => {
     expect(new Set(dues).size).toBe(dues.length);
   });
 
-  it('a task that fails ends its part, or is told and runs again', async () => {
+  it("rejects with the task's error, or calls onError and runs the task again", async () => {
     const failure = new Error('no luck');
     const fail = (): never => {
       throw failure;

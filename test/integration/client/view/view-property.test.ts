@@ -5,7 +5,7 @@ import { checkViews } from '../../../support/view-property.ts';
 
 const rounds = Number(process.env['TSETCD_VIEW_ROUNDS'] ?? 12);
 
-it('a view equals the store at its revision, whatever fails', { timeout: 60_000 + rounds * 2000 }, async () => {
+it('a view equals the store at its revision under random faults', { timeout: 60_000 + rounds * 2000 }, async () => {
   const cluster = await startCluster({ flags: { 'snapshot-count': 20, 'snapshot-catchup-entries': 5 } });
   onTestFinished(() => cluster.close());
   const name = (i: number): string => cluster.members[i]!;

@@ -24,7 +24,7 @@ afterEach(() => cluster.close());
 const put = async (key: string | Uint8Array, value: string): Promise<number> =>
   (await client.put(key, value)).header.revision;
 
-it('shows the prefix, then each transaction as one change', async () => {
+it('a view loads its prefix, then reports each transaction as one change', async () => {
   await put('c/b', '1');
   await put('d', 'outside');
   const seen: [ViewChange<string>, unknown][] = [];
@@ -45,7 +45,7 @@ it.each([
   ['an asynchronous zod schema', z.object({ max: z.number() }).refine(() => nextTurn().then(() => true))],
   ['valibot', v.object({ max: v.number() })],
   ['arktype', type({ max: 'number' })],
-])('validates with %s, and keeps the last valid value', async (_, schema) => {
+])('a view validates with %s, and keeps the last valid value', async (_, schema) => {
   await put('c/never', '{"max": 1');
   await put('c/a', '{"max": 1}');
   const errors: InvalidValueError[] = [];
@@ -61,7 +61,7 @@ it.each([
   expect(view.invalid.size).toBe(0);
 });
 
-it('warns of an invalid value if nobody listens', async () => {
+it('a view emits a process warning for an invalid value when onInvalid is not set', async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
   await put('c/a', 'x');
   await client.view('c/', { parse: (text) => BigInt(text) });
@@ -69,7 +69,7 @@ it('warns of an invalid value if nobody listens', async () => {
   warn.mockRestore();
 });
 
-it('reaches a revision that changed nothing in the prefix, also in a namespace', async () => {
+it('view.waitFor reaches a revision that changed nothing in the namespaced prefix', async () => {
   await put('ns/c/a', '1');
   const view = await withNamespace(client, 'ns/').view('c/');
   const revision = await put('elsewhere', 'x');
@@ -77,7 +77,7 @@ it('reaches a revision that changed nothing in the prefix, also in a namespace',
   expect([view.revision, [...view]]).toEqual([revision, [['c/a', '1']]]);
 });
 
-it('a wait ends with its signal, or with the view', async () => {
+it('view.waitFor rejects when its signal aborts or the client closes', async () => {
   const view = await client.view('c/');
   const abort = new AbortController();
   const [aborted, closed] = [view.waitFor(99, { signal: abort.signal }), view.waitFor(99)];
@@ -88,7 +88,7 @@ it('a wait ends with its signal, or with the view', async () => {
   expect(view.stale).toBe(true);
 });
 
-it('is stale while its member is down, and recovers from a compaction with one change', async () => {
+it('a view is stale while its member is down, and recovers from a compaction in one change', async () => {
   for (const key of ['c/same', 'c/changed', 'c/deleted']) await put(key, '1');
   const log: unknown[] = [];
   const view = await cluster.connect({ member: 'm1' }).view('c/', {
@@ -106,7 +106,7 @@ it('is stale while its member is down, and recovers from a compaction with one c
   expect(log).toEqual([true, ['c/changed=2', 'c/new=3', 'c/deleted=undefined'], false]);
 });
 
-it('catches up one transaction at a time after a reconnect', async () => {
+it('a view catches up one transaction at a time after a reconnect', async () => {
   for (const key of ['c/a', 'c/b', 'c/b']) await put(key, '0');
   const log: unknown[] = [];
   const view = await cluster
@@ -120,7 +120,7 @@ it('catches up one transaction at a time after a reconnect', async () => {
   expect(log).toEqual([undefined, '1', '2']);
 });
 
-it('is current again after a reconnect without changes', async () => {
+it('a view stops being stale after a reconnect without changes', async () => {
   const log: boolean[] = [];
   await client.view('c/', { onStale: (stale) => log.push(stale) });
   await put('c/a', '1');
@@ -133,7 +133,7 @@ it.each([
   ['an earlier revision', 0],
   ['the same revision', 5],
   ['a later revision', 9],
-])('starts over when the cluster was replaced by one at %s', async (_, writes) => {
+])('a view reloads when the cluster was replaced by one at %s', async (_, writes) => {
   const other = await startCluster({ members: 1 });
   onTestFinished(() => other.close());
   await other.client.put('c/a', 'restored');
@@ -155,7 +155,7 @@ it.each([
 });
 const bind = (self: object, value: unknown): unknown => (typeof value === 'function' ? value.bind(self) : value);
 
-it('merges the changes that a slow loop has missed, and ends the loop when it is closed', async () => {
+it("a view's async iterator merges changes for a slow consumer, and ends on close()", async () => {
   await put('c/a', '0');
   const view = await client.view('c/');
   const loop = view[Symbol.asyncIterator]();
@@ -169,7 +169,7 @@ it('merges the changes that a slow loop has missed, and ends the loop when it is
   expect((await waiting).done).toBe(true);
 });
 
-it('an iteration stays at its revision', async () => {
+it("iterating over a view's entries does not see concurrent updates", async () => {
   for (const key of ['c/a', 'c/b']) await put(key, 'old');
   const view = await client.view('c/');
   const values: string[] = [];
@@ -180,7 +180,7 @@ it('an iteration stays at its revision', async () => {
   expect(values).toEqual(['old', 'old']);
 });
 
-it('keeps keys apart that are not UTF-8, and reads several pages', async () => {
+it('a view loads several pages and keeps non-UTF-8 keys distinct', async () => {
   for (const byte of [0xfe, 0xff]) await put(Buffer.from([0x63, byte]), 'x');
   for (let t = 0; t < 20; t++)
     await client
@@ -190,7 +190,7 @@ it('keeps keys apart that are not UTF-8, and reads several pages', async () => {
   expect((await client.view('')).size).toBe(2202);
 });
 
-it('refuses wrong options', async () => {
+it('client.view rejects invalid options and an already aborted signal', async () => {
   for (const wrong of [{ shema: z.string() }, { schema: {} }, { schema: z.string(), parse: String }, { parse: 1 }])
     await expect(client.view('c/', wrong as object)).rejects.toThrow(TypeError);
   await expect(client.view('c/', { signal: AbortSignal.abort('enough') })).rejects.toBe('enough');

@@ -38,7 +38,7 @@ const context = async (...words: string[]): Promise<string> => {
 };
 const place = (): string => `--endpoints=${desk.member.endpoints.join(',')}`;
 
-it('contexts that are added side by side are all kept', async () => {
+it('updateContextsFile keeps all contexts that are added concurrently', async () => {
   const env = { XDG_CONFIG_HOME: home };
   const names = Array.from({ length: 12 }, (_, i) => `c${i}`);
   const add = (name: string): Promise<CliContextsConfig> =>
@@ -51,7 +51,7 @@ it('contexts that are added side by side are all kept', async () => {
   expect(readdirSync(folder)).toEqual(['contexts.json']);
 });
 
-it('a link to the file stays one: settings are often kept in another folder', async () => {
+it('`context add` writes through a symlinked contexts file and keeps the link', async () => {
   const kept = join(home, 'kept.json');
   mkdirSync(folder);
   symlinkSync(kept, file);
@@ -61,7 +61,7 @@ it('a link to the file stays one: settings are often kept in another folder', as
   rmSync(kept);
 });
 
-it('the first context is in use at once, and a later one when it is chosen', async () => {
+it('the first context added becomes current, and a later one only when selected', async () => {
   expect(await line(['context', 'add', 'one', '--endpoints=a:1,b:2', '--command-timeout=7s'])).toMatchObject({
     code: 0,
     stderr: 'context one is in use\n',
@@ -102,12 +102,12 @@ it.each([
   [['show', 'none'], exitsWith(128, 'unknownContext', '"none"')],
   [['remove', 'none'], exitsWith(128, 'unknownContext', '"none"')],
   [['list', 'x'], exitsWith(128, 'unexpectedArguments', 'context list')],
-])('%j is refused', async (words, failure) => {
+])('`context` rejects the arguments %j and writes no file', async (words, failure) => {
   expect(failureOf(await line([jsonErrors, 'context', ...words]))).toEqual(failure);
   expect(readdirSync(home)).toEqual([]);
 });
 
-describe('the file', () => {
+describe('the contexts file', () => {
   const write = (text: string, mode = 0o600): void => {
     mkdirSync(folder, { recursive: true });
     writeFileSync(file, text);
@@ -126,12 +126,12 @@ describe('the file', () => {
     ['{', 0o600, 'invalidJson', 'JSON'],
     ['{\n"contexts": {\n// mine\n}}', 0o600, 'invalidJson', 'line 3'],
     [`${' '.repeat(1024 * 1024 + 1)}`, 0o600, 'invalidContextsFile', ''],
-  ])('%.40s (%o) is refused', async (text, mode, reason, value) => {
+  ])('is rejected with content %.40s and mode %o', async (text, mode, reason, value) => {
     write(text, mode);
     expect(failureOf(await line([jsonErrors, 'context', 'list']))).toEqual(exitsWith(6, reason, file, value));
   });
 
-  it('may begin with a byte order mark; an empty name is none in use', async () => {
+  it('may have a byte order mark and an empty `current`', async () => {
     write('\ufeff{"current":"","contexts":{"a":{"discovery-srv":"example.org"}}}');
     expect(await context('list')).toBe('  a\texample.org\n');
   });
@@ -142,7 +142,7 @@ describe('the file', () => {
     expect(await context('list')).toBe('  a\tx:1\n');
   });
 
-  it('lies below HOME where XDG says nothing that counts', async () => {
+  it('is stored under HOME when XDG_CONFIG_HOME is a relative path', async () => {
     const env = { HOME: join(home, 'tsetcd'), XDG_CONFIG_HOME: 'relative' };
     expect(await commandLine(['context', 'add', 'x', '--endpoints=a:1'], { env })).toMatchObject({ code: 0 });
     expect(JSON.parse(readFileSync(join(home, 'tsetcd/.config/tsetcd/contexts.json'), 'utf8'))).toEqual({
@@ -154,12 +154,12 @@ describe('the file', () => {
   });
 });
 
-describe('command lines', () => {
+describe('commands run with a context', () => {
   beforeEach(async () => {
     await context('add', 'here', place(), '--namespace=ns/');
   });
 
-  it('take the settings of the context in use, of --context or of TSETCD_CONTEXT', async () => {
+  it('use the settings of the current context, --context or TSETCD_CONTEXT', async () => {
     expect(await line(['put', 'k', 'v'])).toMatchObject({ code: 0, stdout: 'OK\n' });
     expect(await desk.pairs('ns/')).toEqual({ 'ns/k': 'v' });
     await context('add', 'plain', place());
@@ -168,7 +168,7 @@ describe('command lines', () => {
     expect(await line(['get', 'k', '--context=none'])).toMatchObject({ code: 128 });
   });
 
-  it('put their own flags first, and say so where the context was named', async () => {
+  it('let flags override saved settings, with a notice for --context or on a terminal', async () => {
     const ran = await line(['get', 'ns/k', '--namespace=', '--context=here']);
     expect(ran.stderr).toBe('context here: flags or environment variables override its saved --namespace\n');
     expect((await line(['get', 'k', '--namespace='])).stderr).toBe('');
@@ -177,7 +177,7 @@ describe('command lines', () => {
     );
   });
 
-  it('an etcdctl knows nothing of them', async () => {
+  it('reject --context when invoked as etcdctl', async () => {
     const { stderr } = await commandLine(['get', 'k', '--context=here'], {
       program: 'etcdctl',
       env: { XDG_CONFIG_HOME: home },
@@ -192,7 +192,7 @@ describe('a protected cluster', () => {
     await desk.put({ 'p/a': '1', 'p/b': '2' });
   });
 
-  it('is known at an address that the context does not have', async () => {
+  it('is recognized at an address that its context does not list', async () => {
     const other = (desk.member.endpoints[0] ?? '').replace('127.0.0.1', 'localhost');
     const { code, stderr } = await line(['del', 'p/', '--prefix', `--endpoints=${other}`]);
     expect([code, stderr]).toEqual([1, expect.stringContaining('cluster prod is protected')]);
@@ -208,7 +208,7 @@ describe('a protected cluster', () => {
     expect(await line(['del', 'p/', '--prefix', `--endpoints=${other.url}`])).toMatchObject({ code: 0, stdout: '7\n' });
   });
 
-  it('is not changed at an address whose list of members comes too late', async () => {
+  it('is not modified when MemberList times out at an unlisted address', async () => {
     const other = await ScriptedMember.start();
     onTestFinished(() => other.close());
     other.hold(Cluster.memberList).on(KV.deleteRange, () => ({ deleted: 7 }));
@@ -226,7 +226,7 @@ describe('a protected cluster', () => {
     expect(await line(['txn', '--yes'], { stdin })).toMatchObject({ code: 0, stdout: 'SUCCESS\n\n1\n' });
   });
 
-  it('wants --yes from scripts, and a yes from people; a single key is a small thing', async () => {
+  it('requires --yes or interactive confirmation to delete a prefix, but not a single key', async () => {
     const refused = exitsWith(1, 'confirmationRequired', 'prod', '--yes');
     expect(failureOf(await line([jsonErrors, 'del', 'p/', '--prefix']))).toEqual(refused);
     // Also who names its endpoints by hand, in whatever way.

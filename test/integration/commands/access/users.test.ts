@@ -37,7 +37,7 @@ beforeEach(() => {
 const line = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
   commandLine(words, { ...options, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
 
-describe('what only would happen', () => {
+describe('--dry-run and --confirm', () => {
   it.each([
     [['user', 'delete', 'ann'], 'delete user ann, who has the roles reader, writer'],
     [['user', 'delete', 'bob'], 'delete user bob'],
@@ -45,7 +45,7 @@ describe('what only would happen', () => {
     [['auth', 'enable'], 'reject every request without a user'],
     [['auth', 'disable'], 'let everyone read and write every key'],
     [['compaction', '30'], 'compact the history before revision 30; the newest is 40'],
-  ])('%j', async (words, deed) => {
+  ])('preview %j without sending the change', async (words, deed) => {
     expect(await line([...words, '--dry-run'])).toMatchObject({ code: 0, stdout: `would ${deed}\n`, stderr: '' });
     const asked = await line([...words, '--confirm'], { terminal: true, stdin: 'no\n' });
     expect([asked.code, asked.stdout, asked.stderr]).toEqual([0, '', `This will ${deed}.\nContinue? [y/N] `]);
@@ -58,7 +58,7 @@ describe('what only would happen', () => {
   });
 });
 
-describe('a line', () => {
+describe('user and role commands', () => {
   const range = (key: string, rangeEnd = ''): object => ({
     key: Buffer.from(key),
     rangeEnd: rangeEnd === '' ? new Uint8Array(0) : Buffer.from(rangeEnd),
@@ -134,7 +134,7 @@ describe('a line', () => {
     [['compaction', '30'], 'compacted revision 30', { revision: 30, physical: false }],
     [['compaction', '30', '--physical'], 'compacted revision 30', { revision: 30, physical: true }],
     [['auth', 'disable'], 'Authentication Disabled', {}],
-  ])('%j', async (words, said, request) => {
+  ])('%j sends the expected request and prints the result', async (words, said, request) => {
     const ran = await line(words, { stdin: '  secret more\nrest\n' });
     expect(ran).toMatchObject({ code: 0, stdout: `${said}\n`, stderr: '' });
     expect(requests).toHaveLength(1);
@@ -175,21 +175,21 @@ describe('a line', () => {
     [['auth', 'enable', 'x'], 'auth enable command does not accept any arguments'],
     [['auth', 'status', 'x'], 'auth status command does not accept any arguments'],
     [['compaction'], 'compaction command needs 1 argument'],
-  ])('%j is refused', async (words, why) => {
+  ])('%j exits with status 128 and sends no request', async (words, why) => {
     expect(await line(words)).toMatchObject({ code: 128, stdout: '', stderr: `Error: ${why}\n` });
     expect(requests).toEqual([]);
   });
 });
 
-describe('a user', () => {
-  it('is shown with what its roles may do', async () => {
+describe('user', () => {
+  it('`get` prints the roles, and their permissions with --detail', async () => {
     expect((await line(['user', 'get', 'ann'])).stdout).toBe('User: ann\nRoles: reader writer\n');
     expect((await line(['user', 'get', 'ann', '--detail'])).stdout).toBe(
       'User: ann\n\nRole reader\nKV Read:\n\ta\n\t[a, b) (prefix a)\nKV Write:\n\t[a, b) (prefix a)\n\nRole writer\nKV Read:\nKV Write:\n\t[k, <open ended>\n',
     );
   });
 
-  it('is asked twice for a new password, where one can be typed', async () => {
+  it('`add` prompts twice for the password, and rejects a mismatch or an empty one', async () => {
     const add = (stdin: string): Promise<RanBytes> => line(['user', 'add', 'ann'], { stdin });
     expect(await add('pw\npw\n')).toMatchObject({
       code: 0,
@@ -202,7 +202,7 @@ describe('a user', () => {
 });
 
 describe('auth enable', () => {
-  it('gives root its role where that is missing', async () => {
+  it('creates and grants the root role when it is missing', async () => {
     const enabling: ('rootRoleNotExist' | undefined)[] = ['rootRoleNotExist', undefined];
     const asked: string[] = [];
     member.on(Auth.authEnable, () => {

@@ -52,7 +52,7 @@ const made = async (folder: string, ...words: string[]): Promise<Entry> => {
   return JSON.parse(stdout) as Entry;
 };
 
-it('one file that cannot be looked at costs no other backup', async () => {
+it('an unreadable file in the backup directory does not affect other backups', async () => {
   const [first, lost] = [await made('odd'), await made('odd')];
   const file = join(at('odd'), lost.name);
   rmSync(file);
@@ -70,7 +70,7 @@ it('one file that cannot be looked at costs no other backup', async () => {
   expect(readdirSync(at('odd'))).toEqual(expect.arrayContaining([lost.name, alone]));
 });
 
-it('lists the newest first, in every format', async () => {
+it('`backup list` prints the newest backup first, in every output format', async () => {
   const first = await made('list');
   const revision = await desk.put({ a: '1' });
   const second = await made('list');
@@ -94,7 +94,7 @@ it('lists the newest first, in every format', async () => {
   expect(await backup(['list', '--from='])).toMatchObject({ code: 128 });
 });
 
-it('list fails when something is there, and nothing of it can be read', async () => {
+it('`backup list` warns about an unreadable manifest, and fails if no other is readable', async () => {
   const { name } = await made('unreadable');
   const from = `--from=${at('unreadable')}`;
   writeFileSync(join(at('unreadable'), name.replace(/db$/, 'json')), '{');
@@ -109,7 +109,7 @@ it('list fails when something is there, and nothing of it can be read', async ()
   });
 });
 
-it('verify passes over what is removed while it reads, unless nothing is left', async () => {
+it('`backup verify` skips backups deleted while it runs, and fails if none remain', async () => {
   const [first, second] = [await made('gone'), await made('gone')];
   let goes = [first.name];
   const { open } = DirectoryStorage.prototype;
@@ -130,7 +130,7 @@ it('verify passes over what is removed while it reads, unless nothing is left', 
   opened.mockRestore();
 });
 
-it('verify reads them whole, and tells which are damaged', async () => {
+it('`backup verify` reports which backups are corrupt or truncated', async () => {
   for (let i = 0; i < 3; i++) await made('verify');
   const [a = '', b = '', c = ''] = namesIn('verify');
   const bytes = readFileSync(join(at('verify'), a));
@@ -149,13 +149,13 @@ it('verify reads them whole, and tells which are damaged', async () => {
   expect(await backup(['verify', from, 'other'])).toMatchObject({ code: 1 });
 });
 
-describe('encrypted', () => {
+describe('a backup encrypted with a key file', () => {
   const key = (name: string, text: string): string => {
     writeFileSync(at(name), text);
     return `--encryption-key-file=${at(name)}`;
   };
 
-  it('only who has the key sees what is in it', async () => {
+  it('contains no plaintext, and is fetched as a valid snapshot with the key', async () => {
     const right = key('right.key', `${'5a'.repeat(32)}\n`);
     const { name } = await made('sealed', right);
     expect(readFileSync(join(at('sealed'), name)).includes('do not tell')).toBe(false);
@@ -186,14 +186,14 @@ describe('encrypted', () => {
     ['a command that fails', () => ['--encryption-key-command=exit 3'], 1],
     ['an empty name', () => ['--encryption-key-file='], 128],
     ['a file and a command', () => [key('right.key', '5a'.repeat(32)), '--encryption-key-command=true'], 128],
-  ])('refuses %s', async (_what, flags, code) => {
+  ])('cannot be fetched with %s', async (_what, flags, code) => {
     expect(await backup(['fetch', at('no.db'), `--from=${at('sealed')}`, ...flags()])).toMatchObject({ code });
     expect(readdirSync(place.dir).filter((n) => n.startsWith('no.db'))).toEqual([]);
   });
 });
 
-describe('an earlier one', () => {
-  it('by its name, or by a time', async () => {
+describe('backup fetch', () => {
+  it('selects an earlier backup by --backup or --at', async () => {
     const first = await made('times');
     await sleep(5);
     const between = new Date().toISOString();
@@ -217,10 +217,10 @@ describe('an earlier one', () => {
   });
 });
 
-describe('encrypted for a public key', () => {
+describe('backups encrypted for an age recipient', () => {
   const identity = (): string => `--identity-file=${at('identity')}`;
 
-  it('is restored with the secret key that the machine never had', async () => {
+  it('are written with only the public key, and read with the identity file', async () => {
     const secret = await generateIdentity();
     const recipient = await identityToRecipient(secret);
     writeFileSync(at('identity'), `# created: today\n${secret}\n`);
@@ -252,7 +252,7 @@ describe('encrypted for a public key', () => {
   });
 
   it.skipIf(reference('age') === undefined || reference('etcdutl') === undefined)(
-    'is restored by age and etcdutl alone',
+    'can be restored with only age and etcdutl',
     async () => {
       const [name = ''] = namesIn('age');
       expect(
@@ -271,7 +271,7 @@ describe('encrypted for a public key', () => {
     },
   );
 
-  it('is no place for a backup that is not encrypted', async () => {
+  it('cannot be substituted by an unencrypted backup without --allow-unencrypted', async () => {
     const { name } = await made('age');
     const from = `--from=${at('age')}`;
     const refused = await desk.failure(['backup', 'restore', from, identity(), `--data-dir=${at('never')}`]);
@@ -280,7 +280,7 @@ describe('encrypted for a public key', () => {
     expect((await backup(['verify', from, identity(), '--allow-unencrypted'])).code).toBe(0);
   });
 
-  it('takes one kind of key', async () => {
+  it('are not written when key flags are empty, invalid or conflicting', async () => {
     for (const words of [
       ['--recipient='],
       ['--recipient=age1x'],
@@ -304,14 +304,17 @@ describe('encrypted for a public key', () => {
   });
 });
 
-it.each(['s3:bucket', 'S3://bucket', 'https://s3.example.com'])('%s is no folder to be made', async (to) => {
-  expect(await desk.failure(['backup', 'run', `--to=${to}`])).toEqual(
-    exitsWith(1, 'backupLocationNotFound', to, 's3://BUCKET/PREFIX'),
-  );
-  expect(existsSync(to)).toBe(false);
-});
+it.each(['s3:bucket', 'S3://bucket', 'https://s3.example.com'])(
+  '`backup run` does not create a directory for the mistyped S3 location %s',
+  async (to) => {
+    expect(await desk.failure(['backup', 'run', `--to=${to}`])).toEqual(
+      exitsWith(1, 'backupLocationNotFound', to, 's3://BUCKET/PREFIX'),
+    );
+    expect(existsSync(to)).toBe(false);
+  },
+);
 
-it('a backup goes on from those of early versions, which noted no history', async () => {
+it('a new backup supersedes backups of early versions whose manifests have no history', async () => {
   const folder = at('early');
   const early = (name: string): void => {
     const file = join(folder, name.replace(/db$/, 'json'));
@@ -333,8 +336,8 @@ it('a backup goes on from those of early versions, which noted no history', asyn
   expect(namesIn('early')).toHaveLength(1);
 });
 
-describe('a place that was copied in part', () => {
-  it('keeps backups without entries, and lists them again', async () => {
+describe('backup relist', () => {
+  it('rebuilds the manifests of backup files that were copied without them', async () => {
     const first = await made('origin');
     await desk.put({ b: '2' });
     const second = await made('origin');
@@ -367,7 +370,7 @@ describe('a place that was copied in part', () => {
     expect(await backup(['relist', from, 'x'])).toMatchObject({ code: 1 });
   });
 
-  it('does not list what is damaged', async () => {
+  it('fails for a truncated backup and writes no manifest', async () => {
     const { name } = await made('damaged-copy');
     writeFileSync(join(at('damaged-copy'), name.replace(/db$/, 'json')), '');
     expect((await backup(['list', `--from=${at('damaged-copy')}`])).stderr).toContain('is not a valid backup manifest');
@@ -378,8 +381,8 @@ describe('a place that was copied in part', () => {
   });
 });
 
-describe('old ones', () => {
-  it('go when no rule keeps them, after a question or by --keep of a run', async () => {
+describe('expired backups', () => {
+  it('are removed by `backup prune` after confirmation, or by `backup run --keep`', async () => {
     for (let i = 0; i < 3; i++) await made('old');
     const from = [`--from=${at('old')}`, '--keep=7d'];
     const [a = '', b = '', c = ''] = namesIn('old');
@@ -398,7 +401,7 @@ describe('old ones', () => {
   });
 });
 
-it('an old backup stays when the later one goes while the user decides', async () => {
+it('`backup prune` keeps an old backup if the newer one is deleted during the prompt', async () => {
   const first = await made('decided');
   const second = await made('decided');
   const ask = vi.spyOn(confirm, 'confirmWithPreview').mockImplementation(async () => {
@@ -416,8 +419,8 @@ it('an old backup stays when the later one goes while the user decides', async (
   expect(namesIn('decided')).toEqual([first.name]);
 });
 
-describe('run', () => {
-  it('says when a cluster that was backed up before has no backup in a place, as when its disk is not mounted', async () => {
+describe('backup run', () => {
+  it('warns when a previously backed-up cluster has no backup in the location', async () => {
     await made('share');
     const again = (): Promise<RanBytes> => backup(['run', `--to=${at('share')}`]);
     expect((await again()).stderr).toBe('');
@@ -427,7 +430,7 @@ describe('run', () => {
     expect((await again()).stderr).toBe('');
   });
 
-  it('goes on until it is stopped', async () => {
+  it('--every repeats until interrupted, and does not recreate a directory that disappears', async () => {
     mkdirSync(at('every'));
     const running = desk.start(['backup', 'run', `--to=${at('every')}`, '--every=1s']);
     await expect.poll(() => namesIn('every').length, { timeout: 30_000 }).toBeGreaterThan(1);
@@ -442,7 +445,7 @@ describe('run', () => {
     expect(readdirSync(place.dir)).not.toContain('every');
   });
 
-  it('tells of a failure, and leaves nothing of it', async () => {
+  it('exits with status 1 and leaves no files when the cluster is unreachable', async () => {
     const ran = await commandLine([
       'backup',
       'run',

@@ -29,39 +29,43 @@ const flagsFor = (dir: string, endpoints: readonly string[]): object => ({
   strings: (name: string) => (name === 'endpoints' ? endpoints : []),
 });
 
-it('ends a minute after the signal at the latest, although nothing answers', { timeout: 60_000 }, async () => {
-  vi.useFakeTimers({ toFake: ['setTimeout'] });
-  const place = scratch();
-  const stop = new AbortController();
-  const told: unknown[] = [];
-  let begun = (): void => undefined;
-  const asked = new Promise<void>((resolve) => (begun = resolve));
-  const client = (): Promise<never> => {
-    begun();
-    return new Promise(() => undefined);
-  };
-  const flags = { has: () => false, given: () => false, string: (name: string) => (name === 'to' ? place.dir : '') };
-  const inv = { flags, program: { env: {} }, client } as unknown as CommandInvocation;
-  const running = runContinuousBackup(inv, {
-    key: undefined,
-    stop: stop.signal,
-    everyMs: 1000,
-    makeBase: () => Promise.reject(new Error('no backup is due')),
-    report: (error) => {
-      told.push(error);
-      if (!stop.signal.aborted) throw error;
-    },
-    clock: new RealClock(),
-  });
-  await Promise.race([asked, running]);
-  stop.abort();
-  await vi.advanceTimersByTimeAsync(60_000);
-  expect(await running).toBe(false);
-  expect(told).toEqual([withReason('storageTimeoutAtStop')]);
-  place.remove();
-});
+it(
+  'continuous backup exits within a minute of the stop signal when the storage hangs',
+  { timeout: 60_000 },
+  async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout'] });
+    const place = scratch();
+    const stop = new AbortController();
+    const told: unknown[] = [];
+    let begun = (): void => undefined;
+    const asked = new Promise<void>((resolve) => (begun = resolve));
+    const client = (): Promise<never> => {
+      begun();
+      return new Promise(() => undefined);
+    };
+    const flags = { has: () => false, given: () => false, string: (name: string) => (name === 'to' ? place.dir : '') };
+    const inv = { flags, program: { env: {} }, client } as unknown as CommandInvocation;
+    const running = runContinuousBackup(inv, {
+      key: undefined,
+      stop: stop.signal,
+      everyMs: 1000,
+      makeBase: () => Promise.reject(new Error('no backup is due')),
+      report: (error) => {
+        told.push(error);
+        if (!stop.signal.aborted) throw error;
+      },
+      clock: new RealClock(),
+    });
+    await Promise.race([asked, running]);
+    stop.abort();
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(await running).toBe(false);
+    expect(told).toEqual([withReason('storageTimeoutAtStop')]);
+    place.remove();
+  },
+);
 
-it('logs in again when the cluster does not answer: a restored etcd waits for the raft index in the token', async () => {
+it('continuous backup discards its auth token when a call to the cluster times out', async () => {
   const place = scratch();
   const stop = new AbortController();
   const forgetToken = vi.fn(() => true);
@@ -84,7 +88,7 @@ it('logs in again when the cluster does not answer: a restored etcd waits for th
   place.remove();
 });
 
-describe('with a member', () => {
+describe('runContinuousBackup', () => {
   const place = scratch();
   let inv: CommandInvocation;
   beforeAll(async () => {
@@ -105,7 +109,7 @@ describe('with a member', () => {
     throw stop.reason;
   }
 
-  it('says in words that it was stopped during its first whole backup', async () => {
+  it('reports stoppedBeforeFullBackup when stopped during its first full backup', async () => {
     const stop = new AbortController();
     const told: unknown[] = [];
     const isWhole = await runContinuousBackup(inv, {
@@ -123,7 +127,7 @@ describe('with a member', () => {
     expect([isWhole, told]).toEqual([false, [withReason('stoppedBeforeFullBackup')]]);
   });
 
-  it('asks the cluster on while the place does not answer, so that changes do not count as late', async () => {
+  it("keeps polling the cluster's revision while the storage hangs", async () => {
     const stop = new AbortController();
     const asked = vi.spyOn(ReplicationLag.prototype, 'saw');
     let answer = (): void => undefined;
@@ -145,7 +149,7 @@ describe('with a member', () => {
     await running;
   });
 
-  it('does not blame the connection for a watch that is refused once, as during an election', async () => {
+  it('retries without reporting an error when the watch fails once during an election', async () => {
     const stop = new AbortController();
     const told: unknown[] = [];
     const follow = vi.spyOn(ChangeStream.prototype, 'follow');
@@ -166,7 +170,7 @@ describe('with a member', () => {
     expect(told).toEqual([withReason('stoppedBeforeFullBackup')]);
   });
 
-  it('soon tries again to make the first whole backup', async () => {
+  it('retries a failed first full backup without waiting for the backup interval', async () => {
     const stop = new AbortController();
     let attempts = 0;
     await runContinuousBackup(inv, {

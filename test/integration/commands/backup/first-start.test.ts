@@ -30,7 +30,7 @@ async function start(dir: string, flags: readonly string[]): Promise<unknown[]> 
   return lines.map(({ fields }) => fields['event']);
 }
 
-it('refuses only the first start after backup restore when its flags name other members', async () => {
+it('a member refuses only its first start after `backup restore` if flags name other members', async () => {
   await run(['backup', 'restore', from, `--data-dir=${at('own')}`]);
   for (let attempt = 0; attempt < 2; attempt++)
     await expect(start('own', twoMembers)).rejects.toThrow(withReason('restoredWithoutMembers', 'names b,'));
@@ -38,19 +38,19 @@ it('refuses only the first start after backup restore when its flags name other 
   expect(await start('own', twoMembers)).toContain('initialClusterDiffers');
 });
 
-it('refuses other members when the directory has the stored sample of the marker', async () => {
+it('a member with a stored version 1 `restored` marker refuses flags naming other members', async () => {
   await start('sample', ['--name=a']);
   copyFileSync(new URL('../../../data/stores/restored-1', import.meta.url), at('sample/member/restored'));
   await expect(start('sample', twoMembers)).rejects.toThrow(withReason('restoredWithoutMembers'));
 });
 
-it('warns after snapshot restore when the flags name other members', async () => {
+it('a member only warns after `snapshot restore` when its flags name other members', async () => {
   await run(['backup', 'fetch', at('snapshot.db'), from]);
   await run(['snapshot', 'restore', at('snapshot.db'), `--data-dir=${at('etcdutl')}`]);
   expect(await start('etcdutl', twoMembers)).toContain('initialClusterDiffers');
 });
 
-it('prints the command for each former member when a cluster is restored without --initial-cluster', () => {
+it('a restore without --initial-cluster prints the command for each former member', () => {
   const flags = { given: (name: string) => name === 'data-dir', string: () => '/data/b.etcd' };
   const former = ['a', 'b'].map((name) => ({
     id: 1n,

@@ -26,7 +26,7 @@ const backup = async (...words: string[]): Promise<unknown> => (await desk.run([
 const hardwareRecipient = 'age1tag1q2l9wdnevlmwn4lezkndwqtdf3as20lcn0v2ruuh43xym57y7ekgklsawmm';
 
 it.each(['passphrase-file', 'encryption-key-file'])(
-  'opens a backup with the typed text of a UTF-16 --%s',
+  'a backup encrypted with a UTF-16 --%s opens with the same text in UTF-8',
   async (flag) => {
     const [dir, secret] = [newDir(), 'seven green doors and eleven red windows'];
     expect(await backup('run', `--to=${dir}`, `--${flag}=${fileWith(utf16(secret))}`)).toBe(0);
@@ -34,19 +34,19 @@ it.each(['passphrase-file', 'encryption-key-file'])(
   },
 );
 
-it('tries the passphrases that earlier releases read from such files', () => {
+it('passphraseCandidates includes how earlier releases read UTF-16, BOM and Latin-1 files', () => {
   const windows1252 = Buffer.from('ab\xe4\xf6cd', 'latin1');
   for (const file of [utf16('doors'), Buffer.from('\ufeffdoors'), windows1252])
     expect(passphraseCandidates(file)).toContain(file.toString());
   expect(passphraseCandidates(Buffer.from('doors\n'))).toEqual(['doors', '\ufeffdoors', utf16('doors').toString()]);
 });
 
-it('makes no backup with a passphrase that is not text', async () => {
+it('`backup run` rejects a passphrase file in Latin-1, or UTF-16 without a BOM', async () => {
   for (const bytes of [Buffer.from('ab\xe4\xf6cd', 'latin1'), Buffer.from('doors', 'utf16le')])
     expect(await backup('run', `--to=${newDir()}`, `--passphrase-file=${fileWith(bytes)}`)).toBe(ExitCode.InvalidInput);
 });
 
-it('refuses post-quantum and classic recipients together', async () => {
+it('`backup run` rejects a mix of post-quantum and classic age recipients', async () => {
   const recipients = await Promise.all(
     [generateHybridIdentity, generateX25519Identity].map(async (make) => identityToRecipient(await make())),
   );
@@ -55,7 +55,7 @@ it('refuses post-quantum and classic recipients together', async () => {
   );
 });
 
-it('accepts a hardware key alone only for full backups', async () => {
+it('`backup run` accepts a hardware key as the only recipient for full backups only', async () => {
   const [dir, identity] = [newDir(), await generateX25519Identity()];
   const run = ['run', `--recipient=${hardwareRecipient}`];
   for (const flag of ['--continuous', '--whole-every=24h'])

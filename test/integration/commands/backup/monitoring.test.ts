@@ -38,28 +38,31 @@ it.each([
   [['--cacert=missing.crt'], 128],
   [['--user=u', '--password-file=missing'], 128],
   [['--listen-metrics-urls=2382'], 128],
-])('a service with %j exits at once', async (words, code) => {
+])('a long-running `backup run` exits immediately on the invalid flags %j', async (words, code) => {
   for (const mode of ['--continuous', '--every=1h'])
     expect((await desk.run(['backup', 'run', `--to=${newDir()}`, mode, ...words])).code).toBe(code);
 });
 
-it('a service with an invalid endpoint exits at once', async () => {
+it('`backup run --every` exits with status 128 on an invalid endpoint', async () => {
   expect((await commandLine(['backup', 'run', `--to=${newDir()}`, '--every=1h', '--endpoints=http://'])).code).toBe(
     128,
   );
 });
 
-it.each(['--continuous', '--every=1h'])('%s serves readiness and metrics until it is stopped', async (mode) => {
-  const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
-  const running = desk.run(['backup', 'run', `--to=${newDir()}`, mode, `--listen-metrics-urls=${url}`]);
-  await until('the job is ready', async () => (await fetch(`${url}/readyz`).catch(() => undefined))?.status === 200);
-  expect(await (await fetch(`${url}/metrics`)).text()).toMatch(
-    /^tsetcd_backup_last_full_backup_timestamp_seconds [1-9]/m,
-  );
-  stop.abort();
-  expect((await running).code).toBe(0);
-  await expect(fetch(`${url}/livez`)).rejects.toThrow();
-});
+it.each(['--continuous', '--every=1h'])(
+  '`backup run %s` serves readiness and metrics until it is stopped',
+  async (mode) => {
+    const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+    const running = desk.run(['backup', 'run', `--to=${newDir()}`, mode, `--listen-metrics-urls=${url}`]);
+    await until('the job is ready', async () => (await fetch(`${url}/readyz`).catch(() => undefined))?.status === 200);
+    expect(await (await fetch(`${url}/metrics`)).text()).toMatch(
+      /^tsetcd_backup_last_full_backup_timestamp_seconds [1-9]/m,
+    );
+    stop.abort();
+    expect((await running).code).toBe(0);
+    await expect(fetch(`${url}/livez`)).rejects.toThrow();
+  },
+);
 
 it('verify --max-age fails without a recent backup', async () => {
   const dir = newDir();
@@ -70,7 +73,7 @@ it('verify --max-age fails without a recent backup', async () => {
     expect(await verify(dir, ...words)).toBe(128);
 });
 
-it('verify --restore writes to a restored member, even one with users, and leaves nothing', async () => {
+it('verify --restore test-restores a backup with auth enabled, and leaves no temporary files', async () => {
   const [dir, temporary] = [newDir(), newDir()];
   for (const line of [
     'user add root:pw',

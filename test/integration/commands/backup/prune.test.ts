@@ -68,29 +68,37 @@ function use(store: ModelStore, word = 'x'): void {
 
 const names = (): string[] => [...place.files.keys()].filter((name) => name.endsWith('.db')).sort();
 
-it('one cluster with compactions and elections keeps exactly what the rules name', { timeout: 60_000 }, async () => {
-  const store = new ModelStore();
-  const made: { readonly name: string; readonly day: string; readonly weekday: number }[] = [];
-  while (made.length < 8 * 37) {
-    use(store);
-    if (made.length % 50 === 0) store.elect();
-    const time = new Date(nowMs);
-    made.push({ name: await run(store, '24h,7d,4w'), day: time.toISOString().slice(0, 10), weekday: time.getUTCDay() });
-    // `run` took one.
-    nowMs += 2 * hourMs;
-  }
-  const lastOfDay = made.filter(({ day }, i) => made[i + 1]?.day !== day);
-  // The current week is not over.
-  const lastOfWeek = [...lastOfDay.filter(({ weekday }) => weekday === 0), made.at(-1)];
-  const stay = new Set([...made.slice(-24), ...lastOfDay.slice(-7), ...lastOfWeek.slice(-4)].map((one) => one?.name));
-  expect(names()).toEqual([...stay].sort());
-  expect(stay.size).toBe(24 + 4 + 2);
-  expect(told.filter((line) => !line.startsWith('removed'))).toEqual([]);
-  // The marks do not pile up in the cluster.
-  expect(store.leases).toHaveLength(1);
-});
+it(
+  'pruning keeps exactly the backups that --keep selects, across compactions and elections',
+  { timeout: 60_000 },
+  async () => {
+    const store = new ModelStore();
+    const made: { readonly name: string; readonly day: string; readonly weekday: number }[] = [];
+    while (made.length < 8 * 37) {
+      use(store);
+      if (made.length % 50 === 0) store.elect();
+      const time = new Date(nowMs);
+      made.push({
+        name: await run(store, '24h,7d,4w'),
+        day: time.toISOString().slice(0, 10),
+        weekday: time.getUTCDay(),
+      });
+      // `run` took one.
+      nowMs += 2 * hourMs;
+    }
+    const lastOfDay = made.filter(({ day }, i) => made[i + 1]?.day !== day);
+    // The current week is not over.
+    const lastOfWeek = [...lastOfDay.filter(({ weekday }) => weekday === 0), made.at(-1)];
+    const stay = new Set([...made.slice(-24), ...lastOfDay.slice(-7), ...lastOfWeek.slice(-4)].map((one) => one?.name));
+    expect(names()).toEqual([...stay].sort());
+    expect(stay.size).toBe(24 + 4 + 2);
+    expect(told.filter((line) => !line.startsWith('removed'))).toEqual([]);
+    // The marks do not pile up in the cluster.
+    expect(store.leases).toHaveLength(1);
+  },
+);
 
-it('what only the lost members had stays, however far the member that was behind went since', async () => {
+it('pruning keeps a backup with writes that were lost when a lagging member took over', async () => {
   const store = new ModelStore();
   use(store);
   await run(store, '1h');
@@ -108,7 +116,7 @@ it('what only the lost members had stays, however far the member that was behind
   expect([await run(behind, '1h')].concat(last).sort()).toEqual(names());
 });
 
-it('a cluster that was restored twice from one backup has lost the first attempt, and its backup stays', async () => {
+it('pruning keeps the backup of a first restore after the same backup is restored again', async () => {
   const store = new ModelStore();
   use(store);
   await run(store, '1h');
@@ -126,7 +134,7 @@ it.each([
   ['with', true],
   ['without', false],
 ])(
-  'a lost cluster that a script filled anew, but for one value, does not replace the backup of the old one, %s a mark',
+  "pruning keeps a lost cluster's backup (%s a marker lease) if its rebuild differs in a value",
   async (_with, marked) => {
     const filled = (password: string): ModelStore => {
       const store = new ModelStore();
@@ -142,7 +150,7 @@ it.each([
   },
 );
 
-it('a cluster whose keys all come and go stays one cluster', async () => {
+it('pruning still removes old backups when all keys are replaced between backups', async () => {
   const store = new ModelStore();
   const made: string[] = [];
   for (let i = 0; i < 5; i++) {
@@ -154,7 +162,7 @@ it('a cluster whose keys all come and go stays one cluster', async () => {
   expect(names()).toEqual(made.slice(-2));
 });
 
-it('backups of a cluster that is out of space do not pile up, however large its values are', async () => {
+it('pruning removes old backups of an out-of-space cluster with large values', async () => {
   const store = new ModelStore();
   for (let i = 0; i < 5; i++) store.put(`large/${i}`, String(i).repeat(100_000));
   for (let i = 0; i < 3; i++) await run(store, '1h', false);
@@ -169,7 +177,7 @@ it('backups of a cluster that is out of space do not pile up, however large its 
   expect([last, await run(other, '1h')]).toEqual(names());
 });
 
-it('a backup without a mark that is listed again is replaced like before', async () => {
+it('pruning removes a superseded backup with a rebuilt manifest and no marker lease', async () => {
   const store = new ModelStore();
   use(store);
   const first = await run(store, '1y', false);
@@ -187,7 +195,7 @@ it('a backup without a mark that is listed again is replaced like before', async
   expect(names()).toEqual([next]);
 });
 
-it('another file in place of a continuous backup does not get its changes when it is listed again', async () => {
+it("rebuildManifest does not attach a substituted backup file to the original's chain", async () => {
   const keys = await backups.DecryptionKeyRing.of({
     key: undefined,
     identities: [],
@@ -214,7 +222,7 @@ it('another file in place of a continuous backup does not get its changes when i
   expect(await relist()).toBeUndefined();
 });
 
-it('where the cluster takes no marks, all rows are proof, as long as no compaction removed one', async () => {
+it('without marker leases, pruning removes a backup only if a newer one has all its records', async () => {
   const store = new ModelStore();
   use(store);
   await run(store, '1h', false);
@@ -227,7 +235,7 @@ it('where the cluster takes no marks, all rows are proof, as long as no compacti
   expect(told.at(-1)).toContain(`continues the history of ${second}, `);
 });
 
-it('backups of early versions go in their order, but for the last ones', async () => {
+it('pruning applies --keep separately to backups written by early versions', async () => {
   const store = new ModelStore();
   const early: string[] = [];
   for (let i = 0; i < 5; i++) {
@@ -253,7 +261,7 @@ it('backups of early versions go in their order, but for the last ones', async (
   expect(names()).toEqual([...early.slice(-2), ...made.slice(-2)]);
 });
 
-it('the backup of a corrupt member replaces none, and the next sound one goes on from the one before it', async () => {
+it("a corrupt member's backup supersedes no healthy one, but the next healthy backup does", async () => {
   const store = new ModelStore();
   use(store);
   const sound = await run(store, '1y');
@@ -269,7 +277,7 @@ it('the backup of a corrupt member replaces none, and the next sound one goes on
   expect(told).toEqual(['removed 1 old backup\n']);
 });
 
-it('the backup of a corrupt member does not take the place of a sound one of the same day', async () => {
+it("daily retention keeps a healthy backup despite a corrupt member's later one that day", async () => {
   const store = new ModelStore();
   use(store);
   const sound = await run(store, '7d');
@@ -282,7 +290,7 @@ it('the backup of a corrupt member does not take the place of a sound one of the
   expect(names()).toEqual([sound, corrupt, next]);
 });
 
-it('a backup of a corrupt member replaces none either after its entry was made anew', async () => {
+it('rebuildManifest marks a backup as corrupt again if its member had a CORRUPT alarm', async () => {
   const store = new ModelStore();
   use(store);
   const sound = await run(store, '1y');
@@ -310,7 +318,7 @@ it('a backup of a corrupt member replaces none either after its entry was made a
   expect(await backups.rebuildManifest(place, corrupt, { keys, clusterId, check })).not.toHaveProperty('corrupt');
 });
 
-it('where nobody may remove files, a backup that lost its entry is no remainder of a run', async () => {
+it('cleanup keeps a backup that lost its manifest in storage that had refused deletes', async () => {
   place.locked = true;
   const store = new ModelStore();
   use(store);
@@ -329,7 +337,7 @@ it('where nobody may remove files, a backup that lost its entry is no remainder 
   expect([...place.files.keys()].filter((name) => name.endsWith('.run'))).toEqual([]);
 });
 
-it('after a change of versions, only what was compared is called another cluster', async () => {
+it('among legacy manifests, backup warns only about the one from a different history', async () => {
   const lost = new ModelStore();
   for (let i = 0; i < 3; i++) use(lost);
   const last = await run(lost, '9h');
@@ -347,7 +355,7 @@ it('after a change of versions, only what was compared is called another cluster
   expect(told).toEqual([expect.stringContaining(`this cluster does not continue the history of ${last}, revision `)]);
 });
 
-it('a cluster that was out of space, and whose keys were all replaced, is not called another one', async () => {
+it('backup reports unproven, not different, history after an out-of-space cluster replaces all keys', async () => {
   const store = new ModelStore();
   store.put('large', 'x');
   const full = await run(store, '1h', false);

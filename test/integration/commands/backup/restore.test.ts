@@ -40,7 +40,7 @@ beforeAll(async () => {
 });
 afterEach(() => void vi.restoreAllMocks());
 
-it('makes a data directory, and says from what, and what has more', async () => {
+it('`backup restore` creates a data directory, names the backup, and refuses to overwrite', async () => {
   const dir = at('new');
   expect(await restore(`--data-dir=${dir}`, `--at=${first.time}`)).toMatchObject({
     code: 0,
@@ -54,7 +54,7 @@ it('makes a data directory, and says from what, and what has more', async () => 
   expect(await restore(`--data-dir=${dir}`, `--at=${first.time}`)).toMatchObject({ code: 1, stdout: '' });
 });
 
-it('takes the backup that contains all others, though a clock gave another one a later time', async () => {
+it('`backup restore` prefers the backup that contains the others to one dated later', async () => {
   expect(await restore(`--data-dir=${at('furthest')}`, key)).toMatchObject({
     code: 0,
     stderr:
@@ -63,7 +63,7 @@ it('takes the backup that contains all others, though a clock gave another one a
   });
 });
 
-it('takes the newest of the cluster that took the place of a lost one, and never hides it', async () => {
+it("`backup restore` takes a replacement cluster's newest backup, and mentions the old cluster's", async () => {
   const name = 'etcd-20260102T030405Z-0000000b.db';
   const time = new Date(Date.parse(first.time) - 3_600_000).toISOString();
   const files = [join(backups, name), join(backups, name.replace(/db$/, 'json'))] as const;
@@ -100,7 +100,7 @@ it('takes the newest of the cluster that took the place of a lost one, and never
   }
 });
 
-it('says that the one of an earlier time may have later writes, when a clock was wrong', async () => {
+it("`backup restore --at` warns of possible later writes when a backup's clock was wrong", async () => {
   const before = new Date(Date.parse(first.time) - 1).toISOString();
   expect(await restore(`--data-dir=${at('before')}`, `--at=${before}`, key)).toMatchObject({
     code: 0,
@@ -110,7 +110,7 @@ it('says that the one of an earlier time may have later writes, when a clock was
   });
 });
 
-it('says that a backup has a time that has not come yet', async () => {
+it('`backup restore` warns when the selected backup is dated in the future', async () => {
   const file = join(backups, further.name.replace(/db$/, 'json'));
   const text = readFileSync(file, 'utf8');
   const time = new Date(Date.now() + 86_400_000).toISOString();
@@ -127,7 +127,7 @@ it('says that a backup has a time that has not come yet', async () => {
   }
 });
 
-it('passes over a time that has not come yet, and says so', async () => {
+it('`backup restore` skips a future-dated backup when another reaches a later revision', async () => {
   const file = join(backups, first.name.replace(/db$/, 'json'));
   const text = readFileSync(file, 'utf8');
   const time = new Date(Date.now() + 86_400_000).toISOString();
@@ -145,7 +145,7 @@ it('passes over a time that has not come yet, and says so', async () => {
   }
 });
 
-it('says that a backup comes from a corrupt member, and names one that does not', async () => {
+it("`backup restore` warns about a corrupt member's backup, and names an alternative", async () => {
   const file = join(backups, first.name.replace(/db$/, 'json'));
   const text = readFileSync(file, 'utf8');
   writeFileSync(file, text.replace('"format": 1,', '"format": 1, "corrupt": true,'));
@@ -162,7 +162,7 @@ it('says that a backup comes from a corrupt member, and names one that does not'
 
 const peer = 'http://127.0.0.1:1';
 
-it('lets no member of another backup, nor one that still runs from before, into the new cluster', async () => {
+it("`backup restore` derives a multi-member cluster's token from the backup unless one is given", async () => {
   const into = vi
     .spyOn(offline, 'restoreSnapshot')
     .mockResolvedValue({ dataDir: 'm.etcd', revision: 9, sizeBytes: 1, alarms: [] } as never);
@@ -181,7 +181,7 @@ it('lets no member of another backup, nor one that still runs from before, into 
   expect(await token()).toEqual([0, 'etcd-cluster', false]);
 });
 
-it('refuses what cannot work before it fetches the backup', async () => {
+it('`backup restore` and `fetch` reject an unusable destination before opening the backup', async () => {
   const check = vi.spyOn(offline, 'checkSnapshotRestorable');
   const open = vi.spyOn(DirectoryStorage.prototype, 'open');
   expect((await restore(`--data-dir=${backups}`, key)).stderr).toContain(
@@ -196,7 +196,7 @@ it('refuses what cannot work before it fetches the backup', async () => {
   expect([check, open].map((one) => one.mock.calls)).toEqual([[], []]);
 });
 
-it('fetch leaves a whole file when two write to it', async () => {
+it('`backup fetch` leaves no partial result when another process writes the same file', async () => {
   const file = at('fetched.db');
   const fetched = (): Promise<RanBytes> =>
     desk.run(['backup', 'fetch', file, `--from=${backups}`, `--backup=${first.name}`]);
@@ -215,7 +215,7 @@ it('fetch leaves a whole file when two write to it', async () => {
   expect(readFileSync(file)).toEqual(readFileSync(join(backups, first.name)));
 });
 
-it('says that the new cluster takes no writes as long as it has the alarm of the former one', async () => {
+it('`backup restore` warns that restored alarms block writes until `alarm disarm`', async () => {
   vi.spyOn(offline, 'restoreSnapshot').mockResolvedValue({
     dataDir: 'm.etcd',
     revision: 9,
@@ -227,7 +227,7 @@ it('says that the new cluster takes no writes as long as it has the alarm of the
   );
 });
 
-it('hands on what the new member is to be, and checks the backup before', async () => {
+it('`backup restore` verifies the backup, then passes the member flags to restoreSnapshot', async () => {
   const check = vi.spyOn(offline, 'checkSnapshotRestorable');
   const into = vi
     .spyOn(offline, 'restoreSnapshot')
@@ -260,7 +260,7 @@ it('hands on what the new member is to be, and checks the backup before', async 
   expect(into).toHaveBeenCalledOnce();
 });
 
-it('says that a newer one was left out, as where a place was copied in part', async () => {
+it('`backup restore` warns when it skips a newer backup that has no manifest', async () => {
   const later = 'etcd-20990102T030405Z-0000000c';
   writeFileSync(join(backups, `${later}.db`), '');
   try {
@@ -275,7 +275,7 @@ it('says that a newer one was left out, as where a place was copied in part', as
   }
 });
 
-it('says what it leaves out, and refuses what cannot be meant', async () => {
+it('`backup restore` rejects invalid arguments, and reports manifests that it skips', async () => {
   const into = vi.spyOn(offline, 'restoreSnapshot');
   const why = async (...words: string[]): Promise<Failure> => failureOf(await restore(jsonErrors, ...words));
   expect(await why('x')).toEqual(exitsWith(128, 'unexpectedArguments', '--backup'));

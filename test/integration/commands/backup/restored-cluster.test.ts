@@ -92,7 +92,7 @@ beforeAll(async () => {
   expect(await running).toBe(true);
 }, 120_000);
 
-it('leaves out the history that was compacted at the chosen moment, unless it is asked for', async () => {
+it('restore omits history compacted at the target, unless --compact-revision overrides it', async () => {
   const all = [2, 3, 4, 5, 6, 7, 8];
   for (const [i, [words, rows]] of (
     [
@@ -114,14 +114,14 @@ it('leaves out the history that was compacted at the chosen moment, unless it is
   expect((await restore('beyond', `--compact-revision=${last + 1}`)).code).toBe(128);
 });
 
-it('applies a compaction that followed the base without a change, unless exactly the base is selected', async () => {
+it('restore applies a compaction recorded after the base backup, unless --backup selects it', async () => {
   await withEdited('.line', { compaction: { compacted: base.revision, revision: base.revision } }, async () => {
     expect((await restore('at-base', `--revision=${base.revision}`)).stderr).toContain('--compact-revision=0');
     expect((await restore('only-base', `--backup=${base.name}`)).stderr).not.toContain('--compact-revision');
   });
 });
 
-it('prints a command for each other member that gives the same state, and refuses one that would not', async () => {
+it('restore prints commands that restore the other members to the same state', async () => {
   const cluster = [
     '--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3',
     '--initial-cluster-token=own',
@@ -133,7 +133,7 @@ it('prints a command for each other member that gives the same state, and refuse
   expect((await restore('older', ...own, `--backup=${base.name}`)).code).toBe(128);
 });
 
-it('names --bump-revision when clients have seen later revisions, until the bump passes them', async () => {
+it('restore suggests --bump-revision while the result is below the last known revision', async () => {
   const earlier = `--revision=${last - 3}`;
   const advises = async (dir: string, ...words: string[]): Promise<boolean> =>
     (await restore(dir, ...words)).stderr.includes('--bump-revision');
@@ -143,7 +143,7 @@ it('names --bump-revision when clients have seen later revisions, until the bump
   expect(await advises('newest')).toBe(false);
 });
 
-it('warns when the store does not fit into the quota of the former cluster', async () => {
+it("restore warns when the database exceeds the original cluster's quota", async () => {
   expect(base.quotaBytes).toBeGreaterThan(0);
   expect((await restore('fits')).stderr).not.toContain('--quota-backend-bytes');
   await withEdited('.json', { quotaBytes: 1000 }, async () =>
@@ -151,7 +151,7 @@ it('warns when the store does not fit into the quota of the former cluster', asy
   );
 });
 
-it('reports a continuous backup that has stopped getting changes, and verify fails', async () => {
+it('restore warns and verify fails when the continuous backup has stalled', async () => {
   const fault = 'user name is empty';
   await withEdited('.line', { fault }, async () => {
     expect(await restore('stalled')).toMatchObject({ code: 0, stderr: expect.stringContaining(fault) as string });
@@ -171,7 +171,7 @@ it('reports a continuous backup that has stopped getting changes, and verify fai
   });
 });
 
-it('counts the keys whose TTL it has to guess, and names the full backup that a differential one needs', async () => {
+it("restore counts keys with a guessed TTL; run and list name a differential's full backup", async () => {
   const { client } = desk.member;
   const other = `--from=${at('other')}`;
   const run = ['backup', 'run', `--to=${at('other')}`, '--whole-every=24h'];

@@ -37,7 +37,7 @@ beforeEach(() => {
 afterEach(() => void vi.restoreAllMocks());
 const run = (...words: string[]): Promise<RanBytes> => commandLine(['backup', 'run', `--to=${dir}`, ...words]);
 
-it('waits for the rest of the time after a backup, and after a failure a minute, then longer and longer', async () => {
+it('`backup run --every` keeps its interval, and backs off from one minute after failures', async () => {
   let now = 0;
   const waits: unknown[] = [];
   const fails = (): never => {
@@ -69,7 +69,7 @@ it('waits for the rest of the time after a backup, and after a failure a minute,
   expect(make.mock.calls[0]?.[0]).toMatchObject({ silenceMs: 20_000, key: undefined });
 });
 
-it('tells a backup that was made from old ones that could not be removed', async () => {
+it('`backup run --keep` distinguishes a pruning failure from a failed backup', async () => {
   vi.spyOn(backups, 'makeBackup').mockResolvedValue({ entry, cleared: 0 });
   const read = vi.spyOn(backups, 'readBackupCatalog').mockRejectedValue(new BackupError('SlowDown'));
   const once = await run('--keep=1d', jsonErrors);
@@ -92,7 +92,7 @@ it('tells a backup that was made from old ones that could not be removed', async
   expect(failureOf(await run('--keep=1d', jsonErrors))).toEqual(withReason('newBackupMissing', entry.name, dir));
 });
 
-it('once, it ends with what came of it', async () => {
+it('a single `backup run` exits with 0 on success, 1 on failure and 5 when interrupted', async () => {
   const make = vi.spyOn(backups, 'makeBackup').mockResolvedValue({ entry, cleared: 1 });
   expect(await run()).toMatchObject({ code: 0, stdout: line, stderr: 'cleared what 1 unfinished backup had left\n' });
   make.mockRejectedValue(new BackupError('no room'));
@@ -102,7 +102,7 @@ it('once, it ends with what came of it', async () => {
   expect([failureOf(interrupted), interrupted.stdout]).toEqual([exitsWith(5, 'backupInterrupted'), '']);
 });
 
-it('fails when a continuous run is stopped before its first whole backup', async () => {
+it('`backup run --continuous` fails when stopped before its first full backup', async () => {
   const desk = await Desk.open();
   vi.spyOn(backups, 'makeBackup').mockImplementation(async () => {
     stop.abort();
@@ -113,7 +113,7 @@ it('fails when a continuous run is stopped before its first whole backup', async
   expect([ran.code, ran.stderr]).toEqual([1, mentioning('"reason":"stoppedBeforeFullBackup"')]);
 });
 
-it('removes old backups first when there is no room, and tries once more', async () => {
+it('`backup run --keep` prunes old backups and retries once on ENOSPC', async () => {
   const full = Object.assign(new Error('no space'), { code: 'ENOSPC', syscall: 'write', path: 'x.part' });
   const make = vi.spyOn(backups, 'makeBackup').mockRejectedValue(full);
   vi.spyOn(members, 'fetchClusterIdHex').mockResolvedValue('c1');
@@ -138,7 +138,7 @@ it('removes old backups first when there is no room, and tries once more', async
   expect(make).toHaveBeenCalledTimes(5);
 });
 
-it('removes no more old backups after a signal to stop', async () => {
+it('`backup run --keep` stops pruning on the stop signal', async () => {
   vi.spyOn(backups, 'makeBackup').mockResolvedValue({ entry, cleared: 0 });
   const old = ['1', '2', '3'].map((n) => ({
     ...entry,
@@ -160,7 +160,7 @@ it('removes no more old backups after a signal to stop', async () => {
   expect(removed).toHaveBeenCalledOnce();
 });
 
-it('takes its lease back from the cluster when no backup came of the snapshot', async () => {
+it('`backup run` revokes its marker lease when the backup fails after the snapshot', async () => {
   const taken = { clusterId: 'c1', memberId: 'm1', version: '3.7.0' };
   const take = vi.spyOn(members, 'fetchSnapshotFromBestMember').mockResolvedValue(taken);
   const revoked = vi.spyOn(marks, 'revokeMarkerLeases').mockResolvedValue();

@@ -16,7 +16,7 @@ beforeAll(async () => {
   expect([day(99), day(100), day(101)]).toContain(/valid until (\S+)\n$/.exec(made.stdout)?.[1]);
 });
 
-it('issues for members, servers and users', async () => {
+it('`cert issue` creates member and client certificates that `cert check` validates', async () => {
   expect(await cert('issue', 'm1', '--host=m1.test,10.0.0.1')).toMatchObject({ code: 0, stderr: '' });
   const user = await cert('issue', 'ann', '--for=client', '--cn=root', '--days=7', '-w', 'json');
   expect(JSON.parse(user.stdout)).toMatchObject({ cert: join(dir, 'ann.crt'), key: join(dir, 'ann.key') });
@@ -47,7 +47,7 @@ it.each([
   [['issue', 'a', '--for=client', '-w', 'table'], 4],
   [['check'], 128],
   [['check', 'a', 'b', 'c'], 128],
-])('%j ends with %d and changes nothing', async (words, code) => {
+])('`cert` with %j exits with status %d and creates no files', async (words, code) => {
   const before = readdirSync(dir);
   expect((await cert(...words)).code).toBe(code);
   expect(readdirSync(dir)).toEqual(before);

@@ -33,7 +33,7 @@ const refused = async (...argv: string[]): Promise<string> =>
     (error: Error & { exit?: number }) => `${error.exit}: ${error.message}`,
   );
 
-it('has defaults, and takes what is given', async () => {
+it('client options have defaults that the global flags override', async () => {
   expect(await options()).toMatchObject({
     endpoints: ['127.0.0.1:2379'],
     tls: undefined,
@@ -63,7 +63,7 @@ it('has defaults, and takes what is given', async () => {
   expect(await refused('--endpoints=')).toBe('2: etcdclient: no available endpoints');
 });
 
-describe('certificates', () => {
+describe('TLS flags', () => {
   let authority: Authority;
   let one: Pair;
   let other: Pair;
@@ -72,7 +72,7 @@ describe('certificates', () => {
     [one, other] = [authority.issue('one'), authority.issue('other')];
   });
 
-  it('are read, and asked for when TLS is', async () => {
+  it('load the certificate files and enable TLS', async () => {
     const { tls } = await options(`--cert=${one.cert}`, `--key=${one.key}`, `--cacert=${authority.ca}`);
     expect(tls).toEqual({
       cert: readFileSync(one.cert),
@@ -89,7 +89,7 @@ describe('certificates', () => {
     expect((await options('--insecure-skip-tls-verify')).tls).toEqual({ insecureSkipVerify: true });
   });
 
-  it('that do not belong together, or are none, are refused in the words of Go', async () => {
+  it("reject mismatched, invalid or missing files with Go's error messages", async () => {
     const pair = (cert: string, key: string): Promise<string> => refused(`--cert=${cert}`, `--key=${key}`);
     expect(await pair(one.cert, other.key)).toBe('128: tls: private key does not match public key');
     expect(await pair(one.key, one.cert)).toMatch(/but did find a private key; PEM inputs may have been switched$/);
@@ -118,10 +118,10 @@ describe('certificates', () => {
   });
 });
 
-describe('a login', () => {
+describe('authentication flags', () => {
   const password = async ({ password: p }: ClientOptions): Promise<unknown> => (typeof p === 'function' ? p() : p);
 
-  it('is a name with a password, or a token', async () => {
+  it('resolve to a user name and password, or to a token', async () => {
     expect(await options('--user=a:b:c')).toMatchObject({ username: 'a', password: 'b:c' });
     expect(await options('--user=a:b', '--password=c')).toMatchObject({ username: 'a:b', password: 'c' });
     expect(await options('--user=a:b', '--auth-jwt-token=t')).toMatchObject({ token: 't' });
@@ -132,7 +132,7 @@ describe('a login', () => {
     expect(await resolveUserAndPassword('a:b', '')).toEqual({ username: 'a', password: 'b' });
   });
 
-  it('finds its password in a file or by a command, when it is needed and once', async () => {
+  it('read --password-file or run --password-command lazily, and only once', async () => {
     const file = at('password', '\ufefffrom file\r\nmore');
     expect(await password(await options('--user=a', `--password-file=${file}`))).toBe('from file');
     const flags = flagsOf('--user=a', `--password-command=echo x >> ${at('asked')}; echo "from command"`);
@@ -144,7 +144,7 @@ describe('a login', () => {
     expect(await password(await options('--user=a:own', `--password-file=${file}`))).toBe('own');
   });
 
-  it('has a first line with something in it', () => {
+  it('reject an empty password, a missing password file and a failing password command', () => {
     expect(() => readPasswordFile(at('empty', '\nx'))).toThrow(withReason('emptyPassword'));
     expect(() => readPasswordFile(at('none'))).toThrow(`open ${at('none')}: no such file or directory`);
     expect(() => runPasswordCommand('exit 3')).toThrow(withReason('passwordCommandFailed', 3));
@@ -152,7 +152,7 @@ describe('a login', () => {
   });
 });
 
-describe('the token of a context', () => {
+describe('the cached auth token of a context', () => {
   const env = { XDG_CACHE_HOME: dir };
   const of = (name: string, keepsLogin = true, ...argv: string[]): ParsedFlags => {
     const flags = flagsOf('--user=ops', ...argv);
@@ -160,7 +160,7 @@ describe('the token of a context', () => {
     return flags;
   };
 
-  it('is kept for its owner alone, for this user at this place', () => {
+  it('is stored in an owner-only file, per context, user and endpoints', () => {
     const kept = openContextTokenStore(of('a/b'));
     expect(kept?.load()).toBeUndefined();
     kept?.save('secret');
@@ -176,7 +176,7 @@ describe('the token of a context', () => {
     expect(kept?.load()).toBeUndefined();
   });
 
-  it('is not kept for what the command line gives, nor without a home', () => {
+  it('is not stored for command-line credentials or without a home directory', () => {
     expect(openContextTokenStore(of('a', false))).toBeUndefined();
     expect(openContextTokenStore(flagsOf('--user=ops'))).toBeUndefined();
     const homeless = of('a');

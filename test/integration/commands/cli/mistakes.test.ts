@@ -20,7 +20,7 @@ it('get --prefix lists all keys, except as etcdctl; del --prefix deletes none', 
   expect(await desk.pairs('app/')).toEqual({ 'app/port': '80' });
 });
 
-describe('extra words', () => {
+describe('extra arguments', () => {
   it.each([
     [['put', 'words', 'a', 'b'], undefined],
     [['get', 'words', 'a', 'b'], undefined],
@@ -43,7 +43,7 @@ describe('extra words', () => {
   );
 });
 
-it('shell takes pasted commands and comments', async () => {
+it('`shell` accepts comments and lines that start with tsetcd or etcdctl', async () => {
   const stdin = "# it's a file\ntsetcd put p 1 # that's one\netcdctl get p\n./bin/tsetcd get p\n";
   expect(await desk.ok(['shell'], { stdin })).toBe('OK\np\n1\np\n1\n');
 });
@@ -68,13 +68,13 @@ it.each([
   expect(await hints({ terminal: true, program: 'etcdctl' })).toBe('');
 });
 
-it('endpoints that look wrong are told from usual ones', () => {
+it('diagnoseEndpointTypo flags mistyped endpoints and accepts valid ones', () => {
   const wrong = ['db1', '2379', 'a:2379 b:2379', 'm1=http://a:2379', 'http://a:2380', 'tcp://a:2379', 'http:/a:2379'];
   const usual = ['a:2379', 'https://a:2379/', '[::1]:2379', 'unix://socket', 'httpd:2379'];
   expect([...wrong, ...usual].filter((endpoint) => diagnoseEndpointTypo(endpoint) !== undefined)).toEqual(wrong);
 });
 
-it('a command of watch that cannot take the value is one line of error', async () => {
+it('`watch -- COMMAND` prints a one-line error when the value is too large to pass', async () => {
   const revision = await desk.put({ large: 'x'.repeat(1_100_000) });
   const { code, stderr } = await desk.run(['watch', 'large', `--rev=${revision}`, '--', 'true']);
   expect({ code, lines: stderr.trimEnd().split('\n') }).toEqual({

@@ -51,23 +51,26 @@ describe('a command that prints values', () => {
     `backup show w/ --from=${backups}`,
   ];
 
-  it.each([...lines, 'put w/1 other --prev-kv', 'del w/1 --prev-kv'])('decodes and selects them: %s', async (line) => {
-    for (const [flags, text] of [
-      [[], 'Widget'],
-      [['-w', 'json'], '{"kind":"Widget"}'],
-      [['-w', 'yaml'], 'kind: Widget'],
-      [['--columns=key,value'], 'w/1\t{"kind":"Widget"}'],
-      [['--columns=value', '-w', 'csv'], '"{""kind"":""Widget""}"'],
-      [['--template={{json .}}'], '"key":"w/1"'],
-    ] as const) {
-      await desk.member.client.put('w/1', widget);
-      const { stdout, out } = await desk.run([...line.split(' '), '--decode=auto', ...flags], { stdin: txn });
-      expect(stdout, flags.join(' ')).toContain(text);
-      expect(out.includes(widget)).toBe(false);
-    }
-  });
+  it.each([...lines, 'put w/1 other --prev-kv', 'del w/1 --prev-kv'])(
+    'applies --decode with each output format and --columns: %s',
+    async (line) => {
+      for (const [flags, text] of [
+        [[], 'Widget'],
+        [['-w', 'json'], '{"kind":"Widget"}'],
+        [['-w', 'yaml'], 'kind: Widget'],
+        [['--columns=key,value'], 'w/1\t{"kind":"Widget"}'],
+        [['--columns=value', '-w', 'csv'], '"{""kind"":""Widget""}"'],
+        [['--template={{json .}}'], '"key":"w/1"'],
+      ] as const) {
+        await desk.member.client.put('w/1', widget);
+        const { stdout, out } = await desk.run([...line.split(' '), '--decode=auto', ...flags], { stdin: txn });
+        expect(stdout, flags.join(' ')).toContain(text);
+        expect(out.includes(widget)).toBe(false);
+      }
+    },
+  );
 
-  it('shows one that nests too deep as it is', async () => {
+  it('does not fail on deeply nested JSON with --decode=auto', async () => {
     for (const depth of [399, 499, 50_000]) {
       await desk.put({ deep: '['.repeat(depth) + ']'.repeat(depth) });
       for (const format of ['yaml', 'jsonpath={.kvs[0].key}'])
@@ -75,7 +78,7 @@ describe('a command that prints values', () => {
     }
   });
 
-  it('does not take two encrypted values of one size for equal', async () => {
+  it('`diff --decode` distinguishes two encrypted values of the same size', async () => {
     await desk.put({ 'a/secret': 'k8s:enc:aescbc:v1:key1:one', 'b/secret': 'k8s:enc:aescbc:v1:key1:two' });
     expect((await desk.run(['diff', 'a/', 'b/', '--decode=auto'])).code).toBe(1);
   });
@@ -91,7 +94,7 @@ function commandNames(spec: CommandSpec, above = ''): string[] {
   });
 }
 
-describe('on a terminal', () => {
+describe('control characters in terminal output', () => {
   const formats = [
     'simple',
     'json',
@@ -263,29 +266,29 @@ describe('on a terminal', () => {
     ];
   }
 
-  it('every command is run here, or excused', () => {
+  it('are tested for every command that is not explicitly exempt', () => {
     const covered = new Set([...listing, ...others].map(([command]) => command));
     expect([...covered, ...Object.values(excused).flat()].sort()).toEqual(commandNames(clientRootCommand).sort());
   });
 
-  it.each(listing)('data stays text in every format: %s %#', async (...line) => {
+  it.each(listing)('are escaped in every output format of %s (%#)', async (...line) => {
     const words = await wordsOf(line);
     const texts: string[] = [];
     for (const format of formats) texts.push((await expectText([...words, '-w', format])).text);
     expect(texts.join('')).toContain('TITLE');
   });
 
-  it.each(others)('data stays text: %s', async (...line) => {
+  it.each(others)('are escaped by %s', async (...line) => {
     const { text, code } = await expectText(await wordsOf(line));
     expect(text).not.toContain('Usage:');
     expect(code, text).not.toBe(ExitCode.BadArgs);
   });
 
-  it('so does the log of offline tools', async () => {
+  it('are escaped in the log of offline tools', async () => {
     expect((await expectText(['util', 'defrag', `--data-dir=${restored}`])).text).toContain('TITLE');
   });
 
-  it("so does a backup's manifest", async () => {
+  it('are escaped in manifest fields printed by `backup list`', async () => {
     for (const name of readdirSync(backups).filter((file) => file.endsWith('.json')))
       writeFileSync(
         join(backups, name),
@@ -294,10 +297,11 @@ describe('on a terminal', () => {
     expect((await expectText(['backup', 'list', from])).text).toContain('TITLE');
   });
 
-  it('so do unknown commands and flags', async () => {
+  it('are escaped in errors about unknown commands and flags', async () => {
     for (const words of [[evil], ['util', evil], ['get', `--${evil}`], ['util', 'defrag', `--${evil}`]])
       await expectText(words);
   });
 
-  it('but pipes get the bytes', async () => expect(await desk.ok(['find', 'evil/\x1b'])).toBe(`${key}\n`));
+  it('are left unescaped when stdout is a pipe', async () =>
+    expect(await desk.ok(['find', 'evil/\x1b'])).toBe(`${key}\n`));
 });

@@ -11,7 +11,7 @@ it.each([
   ['status', 'endpoint status'],
   ['restore', 'util snapshot restore'],
   ['elext', 'elect'],
-])('who types %s may mean %s', async (word, meant) => {
+])('the unknown command `%s` gets the suggestion `%s`', async (word, meant) => {
   const { code, stdout, stderr } = await line([word]);
   expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
   expect(stderr).toBe(
@@ -19,13 +19,13 @@ it.each([
   );
 });
 
-it('names of other programs are not known to etcdctl', async () => {
+it('etcdctl suggests no alternative for the unknown command `ls`', async () => {
   expect((await line(['ls'], { program: 'etcdctl' })).stderr).toBe(
     'Error: unknown command "ls" for "etcdctl"\nRun \'etcdctl --help\' for usage.\n',
   );
 });
 
-describe('a hint', () => {
+describe('a usage hint', () => {
   const hintOf = async (words: readonly string[], program = 'tsetcd'): Promise<string | undefined> =>
     /hint: .*/.exec((await line(words, { program, terminal: true })).stderr)?.[0];
 
@@ -35,7 +35,7 @@ describe('a hint', () => {
     [['watch', 'a', 'echo', '-n'], 'hint: did you mean tsetcd watch a -- echo …?'],
     [['lease', 'rewoke'], 'hint: did you mean revoke?'],
     [['get', 'a', '--nothing-like-it'], undefined],
-  ])('for %j', async (words, hint) => {
+  ])('is printed only if one applies to %j', async (words, hint) => {
     expect(await hintOf(words)).toBe(hint);
   });
 
@@ -57,7 +57,7 @@ it.each([
   expect(stderr.startsWith(`Error: ${why}\nRun 'tsetcd `)).toBe(true);
 });
 
-it('a group says what there is in it, as does --help', async () => {
+it('a bare command group, --help, --version and `options` print their help text', async () => {
   const group = await line(['lease']);
   expect(group).toMatchObject({ code: 0, stderr: '' });
   expect(group.stdout).toContain('keep-alive');
@@ -70,7 +70,7 @@ it('a group says what there is in it, as does --help', async () => {
   expect((await line(['options'])).stdout).toContain('env: ETCDCTL_ENDPOINTS');
 });
 
-describe('a failure', () => {
+describe('a command failure', () => {
   let desk: Desk;
   beforeAll(async () => {
     desk = await Desk.open();
@@ -80,7 +80,7 @@ describe('a failure', () => {
     [['get', 'a', '--rev=9999'], 'futureRev', 'no such revision yet'],
     [['put', '', 'x'], 'emptyKey', 'a key needs at least one byte'],
     [['lease', 'revoke', '123'], 'leaseNotFound', 'the lease has expired'],
-  ])('of %j is told as JSON when asked for, and explained', async (words, reason, hint) => {
+  ])('of %j includes a hint with --error-format=json or on a terminal', async (words, reason, hint) => {
     const { code, stderr } = await desk.run([...words, '--error-format=json']);
     expect(JSON.parse(stderr)).toMatchObject({ exit: code, reason, hint: expect.stringContaining(hint) as string });
     const plain = await desk.run(words);
@@ -90,7 +90,7 @@ describe('a failure', () => {
     );
   });
 
-  it('says in every case that nobody could be reached', async () => {
+  it('names the unreachable endpoint, both as tsetcd and as etcdctl', async () => {
     const words = ['get', 'a', `--endpoints=${nobody}`, '--command-timeout=300ms'];
     expect((await line(words)).stderr).toMatch(
       new RegExp(
@@ -102,7 +102,7 @@ describe('a failure', () => {
     );
   });
 
-  it('is in colour where that is wanted', async () => {
+  it('is coloured according to the terminal, NO_COLOR and FORCE_COLOR', async () => {
     const colour = async (env: NodeJS.ProcessEnv, terminal = true): Promise<boolean> =>
       (await line(['put'], { terminal, env: { NO_COLOR: '', TERM: 'xterm', ...env } })).stderr.includes('\x1b[');
     expect(await colour({})).toBe(true);
@@ -114,8 +114,8 @@ describe('a failure', () => {
   });
 });
 
-describe('variables', () => {
-  it('are as good as flags, but not beside them', async () => {
+describe('ETCDCTL_* environment variables', () => {
+  it('cause a fatal error when the same flag is also given', async () => {
     const { code, stderr } = await line(['get', 'a', '--command-timeout=1s'], {
       env: { ETCDCTL_COMMAND_TIMEOUT: '1s' },
     });
@@ -123,7 +123,7 @@ describe('variables', () => {
     expect(JSON.parse(stderr)).toMatchObject({ level: 'fatal', 'environment-variable': 'ETCDCTL_COMMAND_TIMEOUT' });
   });
 
-  it('that nobody knows are told, those of watch are not', async () => {
+  it('cause a warning when unknown, except ETCDCTL_WATCH_KEY', async () => {
     const env = {
       ETCDCTL_NOPE: '1',
       ETCDCTL_WATCH_KEY: 'k',

@@ -41,8 +41,8 @@ const shell = (flags: readonly string[], lines: readonly string[], env: NodeJS.P
     env: { ETCDCTL_ENDPOINTS: a.endpoint, XDG_CONFIG_HOME: dir, XDG_CACHE_HOME: dir, ...env },
   });
 
-describe('a line of a shell', () => {
-  it('uses its connection and its login, unless it gives a place of its own', async () => {
+describe('a command in `tsetcd shell`', () => {
+  it("reuses the shell's connection and login unless it sets --endpoints", async () => {
     expect(
       await shell(['--user=u:p'], ['get k', `get k --endpoints=${b.endpoint}`, 'get k --command-timeout=9s']),
     ).toMatchObject({
@@ -53,7 +53,7 @@ describe('a line of a shell', () => {
     expect(seen).toEqual(['u:p@a', 'k@a', 'u:p@b', 'k@b', 'k@a']);
   });
 
-  it('that names a user has nothing of the other login', async () => {
+  it("does not inherit the shell's password when it sets --user", async () => {
     expect(
       (
         await shell(
@@ -65,7 +65,7 @@ describe('a line of a shell', () => {
     expect(seen).toEqual(['u:filed@a', 'k@a', 'w:x@a', 'k@a', 'u:filed@a', 'k@a']);
   });
 
-  it('sees the same keys, and prints in the same way, unless told otherwise', async () => {
+  it('inherits --namespace and the output format unless it overrides them', async () => {
     const { stdout } = await shell(
       ['--namespace=n/', '-w=fields'],
       ['get k', 'get k -w simple', 'get k --namespace=m/ -w simple', 'get k --hex'],
@@ -74,15 +74,15 @@ describe('a line of a shell', () => {
     expect(stdout).toMatch(/^"ClusterID" : 0\n[^]*"Count" : 1\nk\nv\nk\nv\n"ClusterID" : 0\n/);
   });
 
-  it('hears nothing of variables again', async () => {
+  it('does not repeat the warnings about unknown environment variables', async () => {
     const env = { ETCDCTL_NOPE: '1', ETCDCTL_CLUSTER: 'x' };
     const { stderr } = await shell([], ['get k', 'get k'], env);
     expect(stderr.match(/unrecognized environment variable/g)).toHaveLength(2);
   });
 });
 
-describe('a login', () => {
-  it('that fails ends the line with 2', async () => {
+describe('authentication', () => {
+  it('makes the shell exit with status 2 on a wrong password', async () => {
     expect(await shell(['--user=u:wrong'], ['get k'])).toMatchObject({
       code: 2,
       stderr: `Error: ${errors.authFailed.message}\n`,
@@ -90,7 +90,7 @@ describe('a login', () => {
     expect(seen).toEqual([]);
   });
 
-  it('of a context is kept for the next command, until the context is changed', async () => {
+  it("reuses a context's token in later commands until the context changes", async () => {
     const line = (...words: string[]): Promise<RanBytes> =>
       commandLine(words, { env: { XDG_CONFIG_HOME: dir, XDG_CACHE_HOME: dir } });
     const context = ['context', 'add', 'c', `--endpoints=${a.endpoint}`, '--user=u', `--password-file=${password}`];

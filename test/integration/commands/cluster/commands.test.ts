@@ -23,14 +23,14 @@ beforeAll(async () => {
 });
 
 describe('doctor', () => {
-  it('prints the command of a remedy alone on its line, to be pasted into any shell', async () => {
+  it('prints a suggested command on its own line, without a trailing comment', async () => {
     await desk.ok(['user', 'add', 'ops', '--no-password']);
     const { stdout } = await desk.run(['doctor']);
     await desk.ok(['user', 'delete', 'ops']);
     expect(stdout).toMatch(/ auth enable --confirm[^#\n]*\n {10}requests without a user are then rejected\n/);
   });
 
-  it('sums up on the first line, and ends with what monitoring knows', async () => {
+  it('prints a summary line and sets the exit status by severity', async () => {
     expect(await desk.run(['doctor'])).toMatchObject({ code: 0, stdout: 'healthy: 1 member, 0 may fail\n' });
     const fake = await FakeCluster.start([{ status: { version: '3.4.0' } }, {}]);
     try {
@@ -48,7 +48,7 @@ describe('doctor', () => {
     }
   });
 
-  it('says that nobody was there, and refuses what it does not know', async () => {
+  it('reports an unreachable endpoint or invalid settings as critical', async () => {
     const away = await commandLine(['doctor', `--endpoints=${nobody}`, '--command-timeout=1s']);
     expect(away.code).toBe(2);
     expect(away.stdout).toContain(`critical: 1 problem\ncritical  ${nobody}: nothing listens there`);
@@ -66,7 +66,7 @@ describe('doctor', () => {
 });
 
 describe('top', () => {
-  it('prints one interval with what changed in it', async () => {
+  it('--once prints the activity of one interval, and rejects invalid arguments', async () => {
     const top = desk.start(['top', '--once', '--interval=1500ms', '-w', 'json']);
     const writing = setInterval(() => void desk.put({ 'hot/a': 'x', 'hot/b': 'x' }), 20);
     const { code, stdout } = await top.done;
@@ -109,7 +109,7 @@ describe('top', () => {
   } as const;
   const changes = { seconds: 2, keys: [hot('k/1', 20), hot('k/2', 1)], folders: [hot('k/', 21)] };
 
-  it('shows figures in columns, and gives up the least missed on a narrow terminal', () => {
+  it('renders metrics in columns, dropping the least important on a narrow terminal', () => {
     const lines = renderTopLines({ load, changes }, { rows: 40, columns: 200 });
     expect(lines[0]).toBe('members: 2  revision: 12  leases: 3');
     const cells = lines.slice(2, 5).map((l) => l.trim().split(/ {2,}/));
@@ -156,7 +156,7 @@ describe('top', () => {
     expect((narrow[2] ?? '').length).toBeLessThanOrEqual(70);
   });
 
-  it('keeps to the lines that there are', () => {
+  it('fits its output to the terminal height', () => {
     const many = {
       ...changes,
       keys: Array.from({ length: 20 }, (_, i) => hot(`k/${i}`, 40)),
@@ -174,7 +174,7 @@ describe('top', () => {
 });
 
 describe('snapshot save', () => {
-  it('leaves a whole file for its owner, and nothing beside it', async () => {
+  it('writes an owner-only file, and keeps the old file when the download fails', async () => {
     await desk.put({ a: '1' });
     const file = join(dir, 'snap.db');
     expect(await desk.ok(['snapshot', 'save', file])).toMatch(
@@ -198,7 +198,7 @@ describe('snapshot save', () => {
   });
 });
 
-describe('a member that is to join', () => {
+describe('adding or replacing a member', () => {
   const member = (name: string, i: number, scheme = 'http'): Member => ({
     ID: BigInt(i),
     name,
@@ -207,7 +207,7 @@ describe('a member that is to join', () => {
     isLearner: false,
   });
 
-  it('is started by lines that a shell takes', () => {
+  it('prints shell-quoted commands that start the new member', () => {
     const lines = formatMemberStartCommands(
       "new one's",
       ['http://10.0.0.3:2380'],
@@ -243,7 +243,7 @@ describe('a member that is to join', () => {
     ).toContain('--join http://localhost:2379,');
   });
 
-  it('has the quota of the cluster, unless that is the default', () => {
+  it('includes --quota-backend-bytes in the start command unless the quota is the default', () => {
     const flags = (quotaBytes: number): unknown =>
       formatMemberStartCommands('m2', ['http://10.0.0.2:2380'], [member('m1', 1)], undefined, [], quotaBytes).match(
         /--quota-backend-bytes=\S+/g,
@@ -254,7 +254,7 @@ describe('a member that is to join', () => {
     ]);
   });
 
-  it('has a client port that no other member on its machine has', () => {
+  it('suggests a client port that no other member on the same host uses', () => {
     const at = (host: string, port: number): Member => ({
       ...member('m', port),
       peerURLs: [`http://${host}:${port}`],
@@ -267,7 +267,7 @@ describe('a member that is to join', () => {
     expect(portFor('http://10.0.0.2:3380', at('10.0.0.1', 2380))).toBe('2379');
   });
 
-  it('has the client port of the member that it replaces, unless that still has it', () => {
+  it("reuses the replaced member's client port unless it is still in use", () => {
     const replaced = ['http://10.0.0.2:5000', 'http://localhost:5001'];
     const others = [member('m1', 1), { ...member('m2', 2), clientURLs: replaced }];
     const line = (peerUrl: string, members: readonly Member[]): string =>
@@ -277,7 +277,7 @@ describe('a member that is to join', () => {
     expect(line('http://10.0.0.2:2381', others)).toContain('--listen-client-urls http://10.0.0.2:1234\n');
   });
 
-  it('comes after a note of the one that was taken out', () => {
+  it('saves a record of the removed member in the cache directory and reads it back', () => {
     const env = { XDG_CACHE_HOME: dir };
     const removal = { cluster: 'c1', old: 'm/1', urls: ['http://a:1', 'http://b:1'] };
     const noted = {
@@ -306,7 +306,7 @@ describe('a member that is to join', () => {
     rmSync(join(dir, 'tsetcd'), { recursive: true });
   });
 
-  it('replaces one that there is, at another place', async () => {
+  it('`cluster replace` validates the old member and new URL, and prints its plan with --dry-run', async () => {
     const replace = (...words: string[]) =>
       desk.fails(['cluster', 'replace', ...words], { env: { XDG_CACHE_HOME: dir } });
     const [own = ''] = (await desk.member.client.members())[0]?.peerURLs ?? [];
@@ -323,7 +323,7 @@ describe('a member that is to join', () => {
       );
   });
 
-  it('is added as a learner, and the rest is for later when nobody waits', async () => {
+  it('`cluster replace --for=0s` adds the learner once and returns without waiting', async () => {
     const words = ['cluster', 'replace', 'embedded', '--name=n', `--peer-urls=http://${nobody}`, '--for=0s'];
     for (const added of ['added n as a learner\n', '']) {
       const ran = await desk.run(words, { env: { XDG_CACHE_HOME: dir } });

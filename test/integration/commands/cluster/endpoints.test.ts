@@ -47,7 +47,7 @@ const timeless = (text: string): string =>
   text.replace(/took( =)? [\d.]+(ns|µs|ms|s)/g, 'took$1 T').replace(/"took":"[^"]*"/g, '"took":"T"');
 
 describe('endpoint health', () => {
-  it('tells who can commit, and of alarms who cannot', async () => {
+  it('reports an endpoint with active alarms as unhealthy', async () => {
     b.on(Maintenance.alarm, () => ({
       alarms: [
         { memberID: 1n, alarm: AlarmType.NOSPACE },
@@ -69,7 +69,7 @@ describe('endpoint health', () => {
     ]);
   });
 
-  it('who may not read the key or the alarms has seen the cluster work', async () => {
+  it('treats permission denied as healthy, and other errors as unhealthy', async () => {
     a.on(KV.range, refuse(errors.permissionDenied)).on(Maintenance.alarm, refuse(errors.permissionDenied));
     expect((await line(['endpoint', 'health'])).code).toBe(0);
     a.on(KV.range, refuse(errors.corrupt));
@@ -90,7 +90,7 @@ describe('endpoint status and hashkv', () => {
   const row = (endpoint: string, id: string, leads: boolean): string =>
     `${endpoint}, ${id}, 3.7.1, 3.7.0, 2.0 MB, 1.0 MB, 50%, 4.0 GB, ${leads}, false, 3, 8, 7, , , false\n`;
 
-  it('show those that answer, and fail for the others', async () => {
+  it('status prints the endpoints that respond, and exits with status 1 if one fails', async () => {
     expect(await line(['endpoint', 'status'])).toMatchObject({
       code: 0,
       stdout: row(a.endpoint, 'a', false) + row(b.endpoint, 'b', true),
@@ -104,7 +104,7 @@ describe('endpoint status and hashkv', () => {
     });
   });
 
-  it('name the release of tsetcd in formats that etcdctl does not have', async () => {
+  it("status includes the tsetcd version in CSV, but not in etcdctl's JSON format", async () => {
     a.pages['/metrics'] = () => 'tsetcd_build_info{version="0.9.1"} 1\n';
     b.pages['/metrics'] = () => 'etcd_server_has_leader 1\n';
     const last = (text: string): (string | undefined)[] =>
@@ -116,7 +116,7 @@ describe('endpoint status and hashkv', () => {
     expect((await line(['endpoint', 'status', '-w', 'json'])).stdout).not.toContain('0.9.1');
   });
 
-  it('hash up to a revision', async () => {
+  it('hashkv passes --rev to each endpoint and reports those that fail', async () => {
     const revisions: number[] = [];
     a.on(Maintenance.hashKV, ({ revision }) => {
       revisions.push(revision);
@@ -131,7 +131,7 @@ describe('endpoint status and hashkv', () => {
     expect(revisions).toEqual([5]);
   });
 
-  it('--cluster asks all that the members tell of', async () => {
+  it('--cluster queries the client URLs from the member list', async () => {
     a.on(Cluster.memberList, () => ({ members: [{ ID: 11n, clientURLs: [b.url] }, { ID: 12n }] }));
     const env = { ETCDCTL_ENDPOINTS: a.endpoint };
     expect(await line(['endpoint', 'status', '--cluster'], { env })).toMatchObject({
@@ -147,7 +147,7 @@ describe('endpoint status and hashkv', () => {
 });
 
 describe('defrag', () => {
-  it('goes on with the next endpoint after one that failed', async () => {
+  it('continues with the next endpoint after one fails', async () => {
     a.on(Maintenance.defragment, refuse(errors.corrupt));
     const ran = await line(['defrag']);
     expect([ran.code, timeless(ran.stdout), timeless(ran.stderr)]).toEqual([
@@ -160,7 +160,7 @@ describe('defrag', () => {
     expect((await line(['defrag'])).code).toBe(0);
   });
 
-  it('never begins with a member while another one may still be at it', async () => {
+  it('does not start on the next member while a timed-out one may still be defragmenting', async () => {
     a.hold(Maintenance.defragment);
     const ran = await line(['defrag', '--command-timeout=300ms']);
     expect([ran.code, timeless(ran.stderr)]).toEqual([
@@ -203,7 +203,7 @@ describe('defrag', () => {
   });
 });
 
-it('behind a gRPC proxy nobody can say what a removal leaves', async () => {
+it('`member remove` and `cluster replace` refuse --dry-run through a gRPC proxy', async () => {
   a.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy', clientURLs: [a.url] }] }));
   const env = { ETCDCTL_ENDPOINTS: a.endpoint };
   for (const words of [
@@ -215,14 +215,14 @@ it('behind a gRPC proxy nobody can say what a removal leaves', async () => {
     );
 });
 
-it('--cluster says when a gRPC proxy lists itself, so that the members are left out', async () => {
+it('`defrag --cluster` prints a hint when the endpoint is a gRPC proxy', async () => {
   a.on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy', clientURLs: [a.url] }] }));
   const { code, stderr } = await line(['defrag', '--cluster'], { env: { ETCDCTL_ENDPOINTS: a.endpoint } });
   expect([code, stderr]).toEqual([0, expect.stringContaining('hint: a gRPC proxy answers')]);
 });
 
 describe('move-leader', () => {
-  it('asks the leader among the endpoints', async () => {
+  it('sends the request to the endpoint that is the leader, and validates the member id', async () => {
     let target = 0n;
     b.on(Maintenance.moveLeader, ({ targetID }) => {
       target = targetID;
@@ -255,7 +255,7 @@ describe('move-leader', () => {
   });
 });
 
-it('member remove believes the others when the removed member has stopped before it answered', async () => {
+it('`member remove` confirms success by the member list when the member stops before replying', async () => {
   const members = [{ ID: 10n }, { ID: 11n }];
   for (const member of [a, b])
     member.on(Cluster.memberRemove, refuse(errors.stopped)).on(Cluster.memberList, () => ({ members }));
@@ -271,7 +271,7 @@ it('member remove believes the others when the removed member has stopped before
   expect(await line(['member', 'remove', 'a'])).toMatchObject({ code: 1, stdout: '' });
 });
 
-it('move-leader passes over a member that is away', async () => {
+it('`move-leader` skips an unreachable endpoint', async () => {
   b.on(Maintenance.moveLeader, () => ({}));
   await a.close();
   expect(await line(['move-leader', 'fe', '--command-timeout=500ms'])).toMatchObject({
@@ -319,14 +319,14 @@ describe('alarms', () => {
   });
 });
 
-describe('members', () => {
+describe('member', () => {
   const header = { clusterId: 0xcn };
   const both = [
     { ID: 1n, name: 'm1', peerURLs: ['http://10.0.0.1:2380'], clientURLs: ['http://10.0.0.1:2379'] },
     { ID: 0xabcn, peerURLs: ['http://10.0.0.2:1', 'http://10.0.0.2:2'] },
   ];
 
-  it('are added with what to start them with', async () => {
+  it('`add` sends the peer URLs and prints the settings that start the new member', async () => {
     const asked: unknown[] = [];
     for (const member of [a, b])
       member.on(Cluster.memberAdd, (request) => {
@@ -358,12 +358,12 @@ describe('members', () => {
     [['promote', '1', '2'], 'member ID is not provided'],
     [['update', 'xyz'], 'bad member ID arg (strconv.ParseUint: parsing "xyz": invalid syntax), expecting ID in Hex'],
     [['update', '1'], 'member peer urls not provided'],
-  ])('%j is refused', async (words, why) => {
+  ])('%j exits with status 128 and sends no request', async (words, why) => {
     expect(await line(['member', ...words])).toMatchObject({ code: 128, stdout: '', stderr: `Error: ${why}\n` });
     expect([...a.asked, ...b.asked]).toEqual([]);
   });
 
-  it('are changed by their ids', async ({ onTestFinished }) => {
+  it('`update`, `promote` and `remove` address a member by its hex id', async ({ onTestFinished }) => {
     // The commands look for the members at the addresses that these advertise.
     const sockets = onlyOwnSockets([a, b].map(({ url }) => Number(new URL(url).port)));
     onTestFinished(() => sockets.restore());
@@ -396,7 +396,7 @@ describe('members', () => {
     );
   });
 
-  it('a list says how it is to be read', async () => {
+  it('`list --consistency` selects a linearizable or serializable read', async () => {
     const linear: boolean[] = [];
     for (const member of [a, b])
       member.on(Cluster.memberList, ({ linearizable }) => {
@@ -413,7 +413,7 @@ describe('members', () => {
 });
 
 describe('downgrade', () => {
-  it('names its action and its target', async () => {
+  it('sends the action and target version, and requires exactly one version', async () => {
     const asked: unknown[] = [];
     for (const member of [a, b])
       member.on(Maintenance.downgrade, (request) => {

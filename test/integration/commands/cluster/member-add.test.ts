@@ -4,7 +4,7 @@ import { Cluster } from '../../../../src/api/gen/methods.ts';
 import { Desk } from '../../../support/command-line.ts';
 import { freePorts } from '../../../support/member.ts';
 
-describe('of a cluster of one', () => {
+describe('member commands on a single-member cluster', () => {
   let desk: Desk;
   let add: string[];
   beforeEach(async () => {
@@ -20,7 +20,7 @@ describe('of a cluster of one', () => {
       () => false,
     );
 
-  it('asks with --confirm, and a no leaves it as it is', async () => {
+  it('`add --confirm` changes nothing when the prompt is declined', async () => {
     const { code, stdout, stderr } = await desk.run([...add, '--confirm'], { terminal: true, stdin: 'n\n' });
     expect({ code, stdout }).toEqual({ code: 0, stdout: '' });
     expect(stderr).toMatch(
@@ -29,7 +29,7 @@ describe('of a cluster of one', () => {
     expect(await writes()).toBe(true);
   });
 
-  it('refuses a URL that it cannot have, with --dry-run too', async () => {
+  it('`add` and `update` with --dry-run reject a peer URL without a scheme', async () => {
     const wrong = ['--peer-urls=127.0.0.1:2380', '--dry-run'];
     const { ID: id } = (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members[0] ?? {
       ID: 0n,
@@ -41,7 +41,7 @@ describe('of a cluster of one', () => {
       expect(await desk.run(['member', ...words, ...wrong])).toMatchObject({ code: 1, stdout: '' });
   });
 
-  it('refuses an unknown id and the peer URL of a member with --dry-run, as the run does', async () => {
+  it('--dry-run fails like a real run for an unknown id or a peer URL in use', async () => {
     const [url = ''] =
       (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members[0]?.peerURLs ?? [];
     for (const words of [
@@ -52,20 +52,20 @@ describe('of a cluster of one', () => {
       expect(await desk.fails(['member', ...words, '--dry-run'])).toEqual(await desk.fails(['member', ...words]));
   });
 
-  it('asks at a terminal, since all writes stop', async () => {
+  it('`add` prompts on a terminal because a second voter stops writes', async () => {
     const { stdout, stderr } = await desk.run(add, { terminal: true, stdin: '\n' });
     expect([stdout, stderr]).toEqual(['', expect.stringMatching(/nothing can be written until.*\nContinue\?/)]);
     expect(await writes()).toBe(true);
   });
 
-  it('warns at a terminal and goes on with --yes', async () => {
+  it('`add --yes` warns on a terminal and adds the voter', async () => {
     const { code, stdout, stderr } = await desk.run([...add, '--yes'], { terminal: true });
     expect([code, stdout.split(' ')[0]]).toEqual([0, 'Member']);
     expect(stderr).toMatch(/^Warning: 0 of 1 voters may fail now, nothing can be written until the new member runs/);
     expect(await writes()).toBe(false);
   });
 
-  it('says the same of a removal before it happens, and refuses a vote for a learner that never ran', async () => {
+  it('--dry-run shows the fault tolerance of `remove`, and rejects promoting an unstarted learner', async () => {
     const { ID: id } = (await desk.member.client.call(Cluster.memberList, { linearizable: true })).members[0] ?? {
       ID: 0n,
     };
@@ -82,7 +82,10 @@ describe('of a cluster of one', () => {
     });
   });
 
-  it.each([{ program: 'etcdctl', terminal: true }, {}])('is silent for scripts and as etcdctl: %j', async (options) => {
-    expect(await desk.run(add, options)).toMatchObject({ code: 0, stderr: '' });
-  });
+  it.each([{ program: 'etcdctl', terminal: true }, {}])(
+    '`add` prints no warning in scripts or as etcdctl: %j',
+    async (options) => {
+      expect(await desk.run(add, options)).toMatchObject({ code: 0, stderr: '' });
+    },
+  );
 });

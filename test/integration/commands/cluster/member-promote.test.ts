@@ -11,14 +11,18 @@ import { ScriptedMember } from '../scripted-member.ts';
 import { exitsWith, failureOf, jsonErrors, mentioning } from '../../../support/error-reason.ts';
 
 it.each<[string, { readonly leader: bigint; readonly hasUrl: boolean }, object]>([
-  ['follows', { leader: 7n, hasUrl: true }, { hint: mentioning("it has 5 of the leader's 5 log entries") }],
   [
-    'is cut off',
+    'is still catching up',
+    { leader: 7n, hasUrl: true },
+    { hint: mentioning("it has 5 of the leader's 5 log entries") },
+  ],
+  [
+    'has no leader',
     { leader: 0n, hasUrl: true },
     { reason: 'learnerNotParticipating', message: mentioning('m7', 'no leader') },
   ],
   ['has never started', { leader: 7n, hasUrl: false }, { hint: mentioning('it does not answer: is it running?') }],
-])('one that %s', async (_, { leader, hasUrl }, failure) => {
+])('`member promote` explains the refusal for a learner that %s', async (_, { leader, hasUrl }, failure) => {
   const one = await ScriptedMember.start();
   const header = { clusterId: 1n, memberId: 7n };
   one
@@ -44,7 +48,7 @@ it.each<[string, { readonly leader: bigint; readonly hasUrl: boolean }, object]>
   }
 });
 
-it('one that hangs gets no vote either', async () => {
+it('`member promote` refuses a learner that does not respond', async () => {
   const one = await ScriptedMember.start();
   const mute = createServer().listen(0, '127.0.0.1');
   await once(mute, 'listening');
@@ -65,7 +69,7 @@ it('one that hangs gets no vote either', async () => {
   }
 });
 
-it('one that has never started gets no vote, says a dry run, too', async () => {
+it('`member promote --dry-run` refuses a learner that has never started', async () => {
   const one = await ScriptedMember.start();
   const header = { clusterId: 1n, memberId: 7n };
   const members = [
@@ -86,7 +90,7 @@ it('one that has never started gets no vote, says a dry run, too', async () => {
   }
 });
 
-it('one that has stopped gets no vote, since it would be missed at once', async () => {
+it('`member promote` refuses a stopped learner, except as etcdctl', async () => {
   const one = await ScriptedMember.start();
   const header = { clusterId: 1n, memberId: 7n };
   const members = [
@@ -112,7 +116,7 @@ it('one that has stopped gets no vote, since it would be missed at once', async 
   }
 });
 
-it('through a gRPC proxy, which does not tell whether the learner runs, nobody gets a vote without --yes', async () => {
+it('`member promote` through a gRPC proxy requires --yes, except as etcdctl', async () => {
   const proxy = await ScriptedMember.start();
   proxy
     .on(Cluster.memberList, () => ({ members: [{ ID: 0n, name: 'proxy', clientURLs: [proxy.url] }] }))
@@ -132,7 +136,7 @@ it('through a gRPC proxy, which does not tell whether the learner runs, nobody g
   }
 });
 
-it('is asked of the leader itself when that one refuses what a follower passes on', async () => {
+it('`member promote` retries on the leader when the request forwarded by a follower fails', async () => {
   const [follower, leader] = [await ScriptedMember.start(), await ScriptedMember.start()];
   const members = [follower, leader].map(({ url }, i) => ({
     ID: BigInt(i + 1),

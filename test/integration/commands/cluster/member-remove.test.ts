@@ -36,14 +36,17 @@ afterEach(() => Promise.all(three.map((m) => m.close())));
 const remove = (words: readonly string[], options: LineOptions = {}): Promise<RanBytes> =>
   commandLine(['member', 'remove', ...words, `--endpoints=${three[0]?.url}`], options);
 
-it.each([[[]], [['--yes']], [['--dry-run']]])('is refused when no majority would be left: %j', async (more) => {
-  expect(failureOf(await remove(['2', ...more, jsonErrors]))).toEqual(
-    exitsWith(1, 'quorumAtRisk', '--writes-may-stop'),
-  );
-  expect(removed).toEqual([]);
-});
+it.each([[[]], [['--yes']], [['--dry-run']]])(
+  '`member remove` refuses a removal that would lose quorum: %j',
+  async (more) => {
+    expect(failureOf(await remove(['2', ...more, jsonErrors]))).toEqual(
+      exitsWith(1, 'quorumAtRisk', '--writes-may-stop'),
+    );
+    expect(removed).toEqual([]);
+  },
+);
 
-it('is not sent unchecked when the list of members comes too late, as during an election', async () => {
+it('`member remove` does nothing when MemberList times out, unless --writes-may-stop is set', async () => {
   three[0]?.hold(Cluster.memberList);
   const { code, stderr } = await remove(['2', '--command-timeout=300ms']);
   expect([code, stderr]).toEqual([1, expect.stringContaining('nothing was done: the members could not be listed')]);
@@ -52,7 +55,7 @@ it('is not sent unchecked when the list of members comes too late, as during an 
   expect(removed).toEqual([2n]);
 });
 
-it('is not sent to an endpoint that is cut off', async () => {
+it('`member remove` avoids sending the request to a partitioned endpoint', async () => {
   three[2]?.hold(Cluster.memberRemove);
   // Calls take turns at the endpoints, beginning with the one that connects first.
   for (const order of [
@@ -65,12 +68,12 @@ it('is not sent to an endpoint that is cut off', async () => {
   expect(removed).toEqual([3n, 3n]);
 }, 30_000);
 
-it('is left to the cluster behind a gRPC proxy, which does not list the members', async () => {
+it('`member remove` skips its quorum check behind a gRPC proxy', async () => {
   three[0]?.on(Cluster.memberList, () => ({ members: [{ name: 'proxy' }] }));
   expect([(await remove(['2'])).code, removed]).toEqual([0, [2n]]);
 });
 
-it('goes on for the voter that is missed anyway, with --writes-may-stop, and as etcdctl', async () => {
+it('`member remove` proceeds for an unavailable voter, with --writes-may-stop, or as etcdctl', async () => {
   await remove(['3']);
   await remove(['2', '--writes-may-stop']);
   await remove(['1'], { program: 'etcdctl' });

@@ -92,8 +92,8 @@ const may = (now: number, then = now): string => `${now} of 3 voters may fail no
 const notes = (): string[] => readdirSync(join(dir, 'tsetcd/replacing'));
 const ids = (): string[] => members.map((m) => `${m.ID} ${m.name}${m.isLearner ? ', a learner' : ''}`);
 
-describe('a member that serves', () => {
-  it('goes last', async () => {
+describe('`cluster replace` of a running member', () => {
+  it('adds and promotes the new member before removing the old one', async () => {
     expect(await replace()).toMatchObject({
       code: 0,
       stdout: 'm4 is in the place of m2\n',
@@ -108,26 +108,26 @@ describe('a member that serves', () => {
     expect([old.asked.includes('MoveLeader'), movedTo]).toEqual([false, undefined]);
   });
 
-  it('goes last also when it had no leader for a moment', async () => {
+  it('still removes it last if it was only briefly leaderless', async () => {
     let looks = 0;
     old.on(Maintenance.status, () => ({ header: { memberId: 2n }, leader: looks++ === 0 ? 0n : leader }));
     expect((await replace()).stderr).toBe(`${may(0)}added m4 as a learner\nremoved m2 (2)\n`);
   });
 
-  it('goes first when it is cut off, and has to be stopped', async () => {
+  it('removes it first if it is partitioned, and warns that it must be stopped', async () => {
     old.on(Maintenance.status, () => ({ header: { memberId: 2n }, leader: 0n }));
     expect((await replace()).stderr).toBe(
       `${may(0)}removed m2 (2)\nm2 is still running, and may not learn of its removal: stop it, or its clients will read stale data\nadded m4 as a learner\n`,
     );
   });
 
-  it('hands over before, when it leads', async () => {
+  it('transfers leadership to the new member before removing the leader', async () => {
     leader = 2n;
     expect((await replace()).code).toBe(0);
     expect([old.asked.at(-1), movedTo]).toEqual(['MoveLeader', 4n]);
   });
 
-  it('stays while the new one has stopped again', async () => {
+  it('keeps it until the stopped new member is running again', async () => {
     runs = false;
     const line = startLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`], {
       env: { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir },
@@ -141,7 +141,7 @@ describe('a member that serves', () => {
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
   });
 
-  it('is asked about anew when the cluster changes while the question is open', async () => {
+  it('aborts if the membership changes during the confirmation prompt', async () => {
     one.on(Cluster.memberList, () => {
       const answer = { header: { clusterId: 0xc1n, memberId: 1n }, members };
       members = members.filter((m) => m.ID !== 3n);
@@ -161,7 +161,7 @@ describe('a member that serves', () => {
     expect(ids()).toEqual(['1 m1', '2 m2']);
   });
 
-  it('goes first when it turns out to be down while the cluster takes no new one', async () => {
+  it('removes it first if it goes down while the cluster rejects MemberAdd', async () => {
     one.on(Cluster.memberAdd, ({ peerURLs, isLearner }) => {
       if (members.some((m) => m.ID === 2n)) {
         void away();
@@ -177,7 +177,7 @@ describe('a member that serves', () => {
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
   });
 
-  it('stays while another one is away, which is named', async () => {
+  it('waits and names another member whose outage blocks MemberAdd', async () => {
     refusals = [errors.unhealthy, errors.unhealthy];
     const ran = await replace();
     expect(ran.stderr).toMatch(
@@ -186,7 +186,7 @@ describe('a member that serves', () => {
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
   });
 
-  it('that only refuses to answer is there too', async () => {
+  it('treats a member that returns permission denied as running', async () => {
     old.on(Maintenance.status, () => {
       throw new RpcError(errors.permissionDenied);
     });
@@ -198,10 +198,10 @@ describe('a member that serves', () => {
   });
 });
 
-describe('a dead member', () => {
+describe('`cluster replace` of a dead member', () => {
   beforeEach(away);
 
-  it('goes first, and nothing is noted once all is done', async () => {
+  it('removes it before adding the new one, and leaves no removal record', async () => {
     expect((await replace('--dry-run')).stdout).toBe(
       `would change a cluster of 3, in this order\n  remove m2, which does not answer\n  add m4 at ${newUrl} as a learner, and promote it when it has caught up\n  ${may(0)}`,
     );
@@ -219,7 +219,7 @@ describe('a dead member', () => {
     expect(notes()).toEqual([]);
   });
 
-  it('is known to have been taken out when the rest failed', async () => {
+  it('resumes from the removal record after MemberAdd failed', async () => {
     refusals = [errors.memberBadURLs];
     expect(await replace()).toMatchObject({
       code: 1,
@@ -234,32 +234,35 @@ describe('a dead member', () => {
   });
 });
 
-it.each(['serves', 'is gone'])('a mistyped URL can be corrected when the old member %s', async (state) => {
-  const { url } = old;
-  if (state === 'is gone') await away();
-  startsAs = '';
-  const wrong = 'http://127.0.0.1:1';
-  const env = { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir };
-  runs = false;
-  await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
-  expect(ids()).toContain('4 , a learner');
-  // The new member still gets the client port of the old one, which clients know.
-  const again = await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--for=0s'], {
-    env,
-  });
-  if (state === 'is gone') expect(again.stdout).toContain(`--listen-client-urls ${url}`);
-  await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
-  [startsAs, runs] = ['m4', true];
-  const ran = await replace();
-  expect(ran).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
-  expect(ran.stderr).toContain(
-    `removed 4 at ${wrong}, which was added before and never started\nadded m4 as a learner\n`,
-  );
-  expect([ids(), notes()]).toEqual([['1 m1', '3 m3', '4 m4'], []]);
-});
+it.each(['is running', 'is down'])(
+  'rerunning `cluster replace` corrects a mistyped peer URL when the old member %s',
+  async (state) => {
+    const { url } = old;
+    if (state === 'is down') await away();
+    startsAs = '';
+    const wrong = 'http://127.0.0.1:1';
+    const env = { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir };
+    runs = false;
+    await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
+    expect(ids()).toContain('4 , a learner');
+    // The new member still gets the client port of the old one, which clients know.
+    const again = await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--for=0s'], {
+      env,
+    });
+    if (state === 'is down') expect(again.stdout).toContain(`--listen-client-urls ${url}`);
+    await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
+    [startsAs, runs] = ['m4', true];
+    const ran = await replace();
+    expect(ran).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
+    expect(ran.stderr).toContain(
+      `removed 4 at ${wrong}, which was added before and never started\nadded m4 as a learner\n`,
+    );
+    expect([ids(), notes()]).toEqual([['1 m1', '3 m3', '4 m4'], []]);
+  },
+);
 
-describe('the new member', () => {
-  it('is waited for while the cluster cannot take it', async () => {
+describe('cluster replace', () => {
+  it('retries MemberAdd after transient errors', async () => {
     // The last one is what an etcd answers that stops just then.
     refusals = [
       errors.tooManyLearners,
@@ -276,7 +279,7 @@ describe('the new member', () => {
     expect(one.asked.filter((name) => name === 'MemberAdd')).toHaveLength(5);
   });
 
-  it('is to be started by what is printed, and is waited for no longer than wanted', async () => {
+  it('prints the start command, times out after --for, and resumes when rerun', async () => {
     startsAs = '';
     const ran = await replace('--for=100ms', jsonErrors);
     expect(failureOf(ran)).toEqual(exitsWith(1, 'replacementTimedOut', '0 s', 'm4 to start'));
@@ -293,7 +296,7 @@ describe('the new member', () => {
     });
   });
 
-  it('gets its vote later where nobody waits', async () => {
+  it('leaves the new member a learner with --for=0s', async () => {
     startsAs = '';
     away();
     expect((await replace('--for=0s')).stderr).toBe(
@@ -302,13 +305,13 @@ describe('the new member', () => {
     expect(ids()).toEqual(['1 m1', '3 m3', '4 , a learner']);
   });
 
-  it('of a name that several have is meant by its id alone', async () => {
+  it('rejects an old member name that several members share', async () => {
     members = [...members, named(5n, 'm2', [])];
     expect(failureOf(await replace(jsonErrors))).toEqual(exitsWith(128, 'ambiguousMemberName', 'm2', ' 2 '));
   });
 });
 
-describe('nothing is changed', () => {
+describe('`cluster replace` safety checks', () => {
   const refusal = async (...words: string[]): Promise<Failure> => {
     const before = ids();
     const ran = await commandLine(['cluster', 'replace', 'm2', ...words, jsonErrors], {
@@ -318,9 +321,9 @@ describe('nothing is changed', () => {
     return failureOf(ran);
   };
   it.each([
-    ['serves', false],
-    ['is gone', true],
-  ])('when the URL or the name of the new member is that of another one, and the old one %s', async (_, isGone) => {
+    ['is running', false],
+    ['is down', true],
+  ])("reject another member's URL or name when the old member %s", async (_, isGone) => {
     if (isGone) await away();
     expect(await refusal('--name=m4', `--peer-urls=${peerUrls[2]}`)).toEqual(withReason('peerUrlsTaken', 'm3'));
     expect(await refusal('--name=m4', `--peer-urls=${newUrl},${peerUrls[2]}`)).toEqual(
@@ -331,7 +334,7 @@ describe('nothing is changed', () => {
     );
     expect(await refusal('--name=m3', `--peer-urls=${newUrl}`)).toEqual(withReason('nameTaken', 'm3'));
   });
-  it('when the old one is an unset variable, although a member without a name has been added', async () => {
+  it('reject an empty member name, even if an unnamed member exists', async () => {
     members = [...members, { ...named(5n, '', []), peerURLs: ['http://127.0.0.1:1'] }];
     const before = ids();
     const ran = await commandLine(['cluster', 'replace', '', '--name=m4', `--peer-urls=${newUrl}`], {
@@ -339,7 +342,7 @@ describe('nothing is changed', () => {
     });
     expect([ran.code, ids()]).toEqual([128, before]);
   });
-  it('while an endpoint leads to a member that was rescued, and leads a cluster of its own', async () => {
+  it('reject endpoints that include a rescued member leading its own cluster', async () => {
     const own = { clusterId: 0xc1n, memberId: 2n };
     old
       .on(Maintenance.status, () => ({ header: own, leader: 2n }))
@@ -359,7 +362,7 @@ describe('nothing is changed', () => {
     expect((await at(one.endpoint)).code).toBe(0);
     expect(old.asked).not.toContain('MemberAdd');
   });
-  it('while the old one serves under the URL or the name that the new one is to have', async () => {
+  it('reject reusing the URL or name of an old member that is still running', async () => {
     expect(await refusal('--name=m4', `--peer-urls=${peerUrls[1]}`)).toEqual(
       withReason('oldMemberMayBeRunning', `${peerUrls[1]}`),
     );
@@ -369,7 +372,7 @@ describe('nothing is changed', () => {
   });
 });
 
-it('a new disk in the same machine: the successor has the name and the URLs of the old member', async () => {
+it("`cluster replace` lets the new member reuse a dead member's name and URLs", async () => {
   await away();
   startsAs = 'm2';
   const again = ['cluster', 'replace', 'm2', '--name=m2', `--peer-urls=${peerUrls[1]}`];
@@ -380,10 +383,10 @@ it('a new disk in the same machine: the successor has the name and the URLs of t
   expect(ids()).toEqual(['1 m1', '3 m3', '4 m2']);
 });
 
-describe('an earlier replacement that ended without the command', () => {
+describe('`cluster replace` with a stale record of an earlier run', () => {
   const env = (): NodeJS.ProcessEnv => ({ ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir });
 
-  it('does not count when the disk of the successor is lost, too', async () => {
+  it('replaces the successor when it has failed too', async () => {
     await away();
     const words = ['cluster', 'replace', 'm2', '--name=m2', `--peer-urls=${peerUrls[1]}`];
     [startsAs, runs] = ['', false];
@@ -397,7 +400,7 @@ describe('an earlier replacement that ended without the command', () => {
     expect([steps, notes()]).toEqual([['MemberRemove', 'MemberAdd', 'MemberPromote'], []]);
   });
 
-  it('does not count for another member that has the name of the old one', async () => {
+  it('replaces a different member that reuses the old name', async () => {
     [startsAs, runs] = ['', false];
     expect((await replace('--for=0s')).code).toBe(0);
     // m4 got its vote and was replaced by a new m2 in its turn.
@@ -408,7 +411,7 @@ describe('an earlier replacement that ended without the command', () => {
   });
 });
 
-describe('the only member', () => {
+describe('`cluster replace` of the only member', () => {
   const typed = (endpoint: string): Promise<RanBytes> =>
     commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${newUrl}`, '--command-timeout=1s'], {
       env: { ETCDCTL_ENDPOINTS: endpoint, XDG_CACHE_HOME: dir },
@@ -437,13 +440,13 @@ describe('the only member', () => {
       });
   });
 
-  it('is not taken for removed when the cluster has refused that', async () => {
+  it('retries the removal when the cluster refuses it', async () => {
     refusals = [errors.unhealthy, errors.unhealthy];
     expect(await typed(old.endpoint)).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
     expect(ids()).toEqual(['4 m4']);
   });
 
-  it('was replaced already, says the repeated command; one with the same name elsewhere was not', async () => {
+  it('succeeds when repeated with the same endpoint, but not with an unrelated one', async () => {
     nextUrls = [one.url];
     one.on(Maintenance.status, () => ({ header: { clusterId: 0xc1n, memberId: 4n }, leader: 4n }));
     const endpoint = old.endpoint;

@@ -74,8 +74,8 @@ async function refusal(...words: string[]): Promise<Failure> {
   return failureOf(ran);
 }
 
-describe('the report', () => {
-  it('tells of each log, the newest first, and of all that would be lost', async () => {
+describe('the report of `cluster rescue`', () => {
+  it('lists the logs newest first, and what would be lost', async () => {
     const members = [...three, member(0xabcn, ''), member(5n, 'm5', { isLearner: true })];
     logs = [log(1n, [1, 1, 2, 3, 3], { members, commit: 3 }), log(2n, [1, 1, 2, 2, 2, 2], { members })];
     expect(await rescue(['/m2', '/m1', '--dry-run'])).toMatchObject({
@@ -98,21 +98,21 @@ Forcing a new cluster from m1:
     });
   });
 
-  it('says which log lacks acknowledged writes', async () => {
+  it('flags a log that lacks acknowledged writes', async () => {
     logs = [log(1n, [1, 1], { lost: 'an old copy was put in its place' })];
     expect((await rescue(['/m1', '--dry-run'])).stdout).toContain(
       'm1: log up to index 2 of term 1 (/m1)\n    It lacks writes that were acknowledged: an old copy was put in its place\n',
     );
   });
 
-  it('says whose log --wal-dir has named', async () => {
+  it('names the member that the log in --wal-dir belongs to', async () => {
     logs = [log(2n, [1, 1], { dataDir: '/m1' })];
     expect((await rescue(['/m1', '--wal-dir=/wal', '--dry-run'])).stdout).toContain(
       'The log in /wal is that of m2: check that /m1 is',
     );
   });
 
-  it('says when a majority is left after all', async () => {
+  it('points out when the surviving members still form a majority', async () => {
     logs = [log(1n, [1, 1], { commit: 1 }), log(3n, [1, 1])];
     expect((await rescue(['/m1', '/m3', '--dry-run'])).stdout).toBe(`Cluster c, 3 members:
   m1: log up to index 2 of term 1, the newest (/m1)
@@ -136,7 +136,7 @@ Forcing a new cluster from m1:
     expect((await rescue(['/m1', '/m2', '--dry-run'])).stdout).not.toContain('majority:');
   });
 
-  it('does not call members a majority of which one was rescued already', async () => {
+  it('does not count an already rescued member towards a majority', async () => {
     logs = [log(1n, [1, 1], { rescuedFrom: '/m1.before-rescue' }), log(2n, [1, 1])];
     const { stdout } = await rescue(['/m1', '/m2', '--dry-run']);
     expect(stdout).toContain(
@@ -145,7 +145,7 @@ Forcing a new cluster from m1:
     expect(stdout).not.toContain('majority');
   });
 
-  it('of a member that was alone says little', async () => {
+  it('has no data loss warning for a single-member cluster', async () => {
     logs = [log(1n, [1, 1], { members: three.slice(0, 1) })];
     expect((await rescue(['/m1', '--dry-run'])).stdout).toBe(`Cluster c, 1 members:
   m1: log up to index 2 of term 1 (/m1)
@@ -157,13 +157,13 @@ Forcing a new cluster from m1:
   });
 });
 
-describe('after the report', () => {
+describe('cluster rescue', () => {
   const sole = { dataDir: '/m1', walDir: '', copy: '/m1.before-rescue', peerUrls: [`http://${nobody}`] };
   beforeEach(() => {
     logs = [log(1n, [1, 2]), log(2n, [1])];
   });
 
-  it('the newest goes on alone, and it is said how the others come back', async () => {
+  it('forces a new cluster from the newest log, and prints how the others rejoin', async () => {
     const { code, stdout } = await rescue(['/m2', '/m1', '--yes']);
     expect([code, made]).toEqual([0, [sole]]);
     expect(stdout.slice(stdout.indexOf('\n/m1 is'))).toBe(`
@@ -183,14 +183,14 @@ ${otherSettingsHint}
     expect(made[1]).toEqual({ ...sole, walDir: '/wal' });
   });
 
-  it.each(['.', './/', '../.'])('the copy lies beside the directory that is given as %s', async (dir) => {
+  it.each(['.', './/', '../.'])('saves its copy next to the data directory given as %s', async (dir) => {
     const dataDir = resolve(dir);
     logs = [log(1n, [1], { dataDir })];
     expect((await rescue([dir, '--yes'])).code).toBe(0);
     expect(made).toEqual([{ ...sole, dataDir, copy: `${dataDir}.before-rescue` }]);
   });
 
-  it('nothing happens without a yes', async () => {
+  it('changes nothing without --yes or interactive confirmation', async () => {
     expect(failureOf(await rescue(['/m1', '/m2', jsonErrors]))).toEqual(exitsWith(1, 'confirmationRequired', '--yes'));
     const no = await rescue(['/m1', '/m2'], { terminal: true, stdin: 'n\n' });
     expect([no.code, no.stderr, made]).toEqual([0, 'Force a new cluster with m1 as its only member? [y/N] ', []]);
@@ -198,7 +198,7 @@ ${otherSettingsHint}
     expect(made).toEqual([sole]);
   });
 
-  it('nothing happens when a member has run while the question was open', async () => {
+  it("aborts if the member's log grew during the confirmation prompt", async () => {
     let reads = 0;
     vi.mocked(offline.readSurvivingMember).mockImplementation(() =>
       Promise.resolve(log(1n, ++reads === 1 ? [1, 2] : [1, 2, 2])),
@@ -210,14 +210,14 @@ ${otherSettingsHint}
   });
 });
 
-describe('it is refused', () => {
+describe('`cluster rescue` safety checks', () => {
   it.each<readonly [readonly string[], unknown]>([
     [[], exitsWith(128, 'missingArgument')],
     [['/m1', '/m2', '--wal-dir=/wal'], exitsWith(128, 'walDirWithMultipleDataDirs', '--wal-dir')],
     [['/m1', '/other'], exitsWith(128, 'dataDirsOfDifferentClusters', '/other', ' d,', '/m1 to c')],
     [['/m1', '/copy'], exitsWith(128, 'dataDirsOfSameMember', '/copy', '/m1')],
     [['/none'], { code: 1, message: 'no /none' }],
-  ])('for %j', async (words, failure) => {
+  ])('reject the arguments %j', async (words, failure) => {
     logs = [
       log(1n, [1, 2]),
       log(2n, [1]),
@@ -228,7 +228,7 @@ describe('it is refused', () => {
     expect(made).toEqual([]);
   });
 
-  it('when one has gone on without the other: both may have acknowledged writes', async () => {
+  it('reject survivors whose logs diverged after one removed the other', async () => {
     logs = [log(1n, [1, 1, 2], { removed: new Set([2n]), members: three.slice(0, 1) }), log(2n, [1, 1, 1, 1])];
     for (const dirs of [
       ['/m1', '/m2'],
@@ -239,7 +239,7 @@ describe('it is refused', () => {
     expect((await rescue(['/m1', '--yes'])).code).toBe(0);
   });
 
-  it('for a member that was removed: it would never start again', async () => {
+  it("reject a removed member's directory, and suggest `snapshot restore`", async () => {
     logs = [log(2n, [1, 1], { removed: new Set([2n]), members: three.filter((m) => m.id !== 2n) }), log(1n, [1, 1, 1])];
     for (const dirs of [['/m2'], ['/m1', '/m2']]) {
       const restore = 'tsetcd util snapshot restore /m2/member/snap/db --skip-hash-check --data-dir NEW';
@@ -247,7 +247,7 @@ describe('it is refused', () => {
     }
   });
 
-  it('while another member runs, or serves even', async () => {
+  it('refuse while another member may be running, unless --end-other-members is set', async () => {
     const running = await ScriptedMember.start();
     try {
       const members = [...three.slice(0, 2), member(3n, 'm3', { clientUrls: [running.url] })];
@@ -282,7 +282,7 @@ describe('it is refused', () => {
     }
   });
 
-  it('while another member runs that only its peers reach: the one that answers is named', async () => {
+  it('refuse and name the responding member when its metrics show a leader', async () => {
     const running = await ScriptedMember.start();
     try {
       logs = [
@@ -297,7 +297,7 @@ describe('it is refused', () => {
     }
   });
 
-  it('while members serve that have founded the cluster again: this may be the only copy of its data', async () => {
+  it('refuse when the other members run without the survivor or were bootstrapped again', async () => {
     const running = await ScriptedMember.start();
     try {
       const members = [...three.slice(0, 2), member(3n, 'm3', { clientUrls: [running.url] })];
@@ -326,7 +326,7 @@ describe('it is refused', () => {
     }
   });
 
-  it('while members serve that have founded the cluster again with the member that this one has replaced', async () => {
+  it("refuse when the cluster was bootstrapped again with the survivor's predecessor", async () => {
     const running = await ScriptedMember.start();
     try {
       const said = (): Promise<Failure> => refusal('/m1', `--endpoints=${running.endpoint}`);
@@ -346,11 +346,11 @@ describe('it is refused', () => {
     }
   });
 
-  it('for an empty argument, as of a variable that is not set', async () => {
+  it('reject an empty directory argument', async () => {
     expect(await refusal('')).toEqual(exitsWith(128, 'emptyArgument'));
   });
 
-  it('while members serve that this one has left: started with its data, it would end them', async () => {
+  it('refuse while members that the survivor has removed are still serving', async () => {
     const running = await ScriptedMember.start();
     try {
       running.on(Maintenance.status, () => ({ header: { clusterId: 0xcn, memberId: 3n }, leader: 3n, raftIndex: 2 }));
@@ -371,7 +371,7 @@ describe('it is refused', () => {
     }
   });
 
-  it('while a given endpoint has a member of the cluster, whatever the others advertise', async () => {
+  it('refuse when --endpoints reaches a running member of the same cluster', async () => {
     const running = await ScriptedMember.start();
     try {
       logs = [log(1n, [1])];
@@ -395,7 +395,7 @@ describe('it is refused', () => {
     }
   });
 
-  it('where the address of a member belongs to another cluster now, unless the others may be ended', async () => {
+  it("require --end-other-members when another cluster answers at a member's address", async () => {
     const other = await ScriptedMember.start();
     try {
       const url = other.endpoint.replace(/^(?!http)/, 'http://');
@@ -413,7 +413,7 @@ describe('it is refused', () => {
     }
   });
 
-  it('where a name leads nowhere from here, unless the others may be ended', async () => {
+  it("require --end-other-members when a member's host name does not resolve", async () => {
     const members = [...three.slice(0, 2), member(3n, 'm3', { peerUrls: ['http://m3.invalid:2380'] })];
     logs = [log(1n, [1], { members })];
     const dryRun = await rescue(['/m1', '--dry-run']);
@@ -426,7 +426,7 @@ describe('it is refused', () => {
     expect((await rescue(['/m1', '--yes', '--end-other-members'])).code).toBe(0);
   });
 
-  it('for a format that it does not have', async () => {
+  it('reject an unsupported output format before changing anything', async () => {
     logs = [log(1n, [1])];
     expect(await rescue(['/m1', '--yes', '-w=table'])).toMatchObject({
       code: 4,

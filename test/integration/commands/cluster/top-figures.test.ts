@@ -15,7 +15,7 @@ import { nobody } from '../../../support/nobody.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 import { sleep } from '../../../support/wait.mjs';
 
-describe('figures', () => {
+describe('`top` metrics', () => {
   let one: ScriptedMember;
   let two: ScriptedMember;
   let client: Client;
@@ -84,7 +84,7 @@ describe('figures', () => {
   const loads = ({ members: of }: ClusterLoad): unknown[] =>
     of.map(({ name, role, lag, watchers, dbBytes, away }) => [name, role, lag, watchers, dbBytes, away]);
 
-  it('of the first reading are those that need no other', async () => {
+  it('include gauges but no rates in the first sample', async () => {
     const load = await readings.next();
     expect(load).toMatchObject({ revision: 42, leases: 2 });
     expect(loads(load)).toEqual([
@@ -96,7 +96,7 @@ describe('figures', () => {
     expect(load.members.map((m) => m.id)).toEqual(['1', '2', '3']);
   });
 
-  it('are per second from the second one on', async () => {
+  it('include per-second rates and latencies from the second sample on', async () => {
     await readings.next();
     nowMs += 2000;
     samples = {
@@ -131,7 +131,7 @@ describe('figures', () => {
     ]);
   });
 
-  it('are none after a restart, when a member counts from the beginning', async () => {
+  it('omit rates for the sample after a member restart', async () => {
     await readings.next();
     samples = { ...samples, process_start_time_seconds: 6 };
     expect((await readings.next()).members[0]).not.toHaveProperty('requests');
@@ -139,7 +139,7 @@ describe('figures', () => {
     expect((await readings.next()).members[0]).toMatchObject({ eventsPerSecond: 0 });
   });
 
-  it('go on without the list of members, and count leases seldom', async () => {
+  it('reuse the last member list on failure, and count leases every 10 seconds', async () => {
     await readings.next();
     one.on(Cluster.memberList, () => {
       throw new RpcError(errors.corrupt);
@@ -159,7 +159,7 @@ describe('figures', () => {
     expect((await readings.next()).leases).toBeUndefined();
   });
 
-  it('behind a load balancer are those of the member itself, not of the one that answers there next', async () => {
+  it('are attributed to the right member behind a load balancer', async () => {
     const three = await ScriptedMember.start();
     try {
       members = [member(1n, 'm1', three.url)];
@@ -174,14 +174,14 @@ describe('figures', () => {
     }
   });
 
-  it('are none at all when nobody lists the members', async () => {
+  it('fail when the first MemberList call fails', async () => {
     one.on(Cluster.memberList, () => {
       throw new RpcError(errors.corrupt);
     });
     await expect(readings.next()).rejects.toThrow(errors.corrupt.message);
   });
 
-  it('are none of members when a gRPC proxy lists itself, which replaces no list of members either', async () => {
+  it('ignore a member list that contains only a gRPC proxy', async () => {
     const own = members;
     members = [member(0n, 'proxy', one.url)];
     expect((await readings.next()).members).toEqual([]);
@@ -191,7 +191,7 @@ describe('figures', () => {
     expect((await readings.next()).members).toHaveLength(3);
   });
 
-  it('of a member that does not answer there are none but the reason', async () => {
+  it('contain only the error for a member whose Status fails', async () => {
     two.on(Maintenance.status, () => {
       throw new RpcError(errors.corrupt);
     });
@@ -204,7 +204,7 @@ describe('figures', () => {
   });
 });
 
-describe('at a terminal', () => {
+describe('`top` on a terminal', () => {
   class Keyboard extends EventEmitter {
     static last: Keyboard;
     readonly raw: boolean[] = [];
@@ -246,7 +246,7 @@ describe('at a terminal', () => {
     await desk.close();
   });
 
-  it('it draws over itself until q, and p halts it', async () => {
+  it('redraws in place, pauses on p, and restores the terminal on q', async () => {
     const listeners = process.stdout.listenerCount('resize');
     const top = desk.start(['top', '--interval=500ms'], { terminal: true });
     await top.says('\x1b[?1049h\x1b[?25l\x1b[?7l\x1b[Hreading …\x1b[K\r\nevery 0.5 s: p pauses, q quits\x1b[K\x1b[J');
@@ -270,7 +270,7 @@ describe('at a terminal', () => {
     expect(process.stdout.listenerCount('resize')).toBe(listeners);
   });
 
-  it('Ctrl-C ends it with 130, however it comes', async () => {
+  it('exits with status 130 on a typed Ctrl-C or SIGINT', async () => {
     const typed = desk.start(['top'], { terminal: true });
     await typed.says('reading');
     Keyboard.last.type('\x03');

@@ -26,7 +26,7 @@ it.each([
   [[], 10],
   [['--ttl=30'], 30],
   [['--ttl=2m'], 120],
-])('lock %j is free %d seconds after its holder is gone', async (words, seconds) => {
+])('`lock` with flags %j uses a lease TTL of %d seconds', async (words, seconds) => {
   const held = desk.start(['lock', 'l', ...words]);
   await held.says(/^l\/[0-9a-f]+\n\n$/);
   expect(await grantedTo(await leaseAt('l/'))).toBe(seconds);
@@ -34,14 +34,14 @@ it.each([
   expect(await held.done).toMatchObject({ code: 0, stderr: '' });
 });
 
-it('a lock that is lost ends the command', async () => {
+it('`lock` exits with "session expired" when its lease is revoked', async () => {
   const held = desk.start(['lock', 'l', '--ttl=2']);
   await held.says('l/');
   await desk.member.client.call(Lease.leaseRevoke, { ID: await leaseAt('l/') });
   expect(await held.done).toMatchObject({ code: 1, stderr: 'Error: session expired\n' });
 });
 
-it('so does a lost leadership', async () => {
+it('`elect` exits with "session expired" when its lease is revoked', async () => {
   const create = Session.create.bind(Session);
   vi.spyOn(Session, 'create').mockImplementation((client) => create(client, { ttlSeconds: 2 }));
   const leader = desk.start(['elect', 'e', 'me']);
@@ -53,14 +53,14 @@ it('so does a lost leadership', async () => {
 it.each([
   [['lock', 'gone'], ''],
   [['elect', 'gone', 'me'], 'elect: '],
-])('%j ends when somebody deletes the key', async (words, what) => {
+])('%j exits with status 1 when its key is deleted', async (words, what) => {
   const held = desk.start([jsonErrors, ...words]);
   await held.says('gone/');
   await desk.member.client.delete('gone/', { prefix: true });
   expect(failureOf(await held.done)).toEqual(exitsWith(1, 'lockKeyDeleted', what));
 });
 
-it('who is not elected yet can be interrupted', async () => {
+it('`elect` removes its candidate key when interrupted while waiting', async () => {
   const { ID } = await desk.member.client.grantLease(600);
   await desk.member.client.put(`e/${ID.toString(16)}`, 'other', { lease: ID });
   const waiting = desk.start(['elect', 'e', 'me']);
@@ -72,7 +72,7 @@ it('who is not elected yet can be interrupted', async () => {
   expect(Object.values(await desk.pairs('e/'))).toEqual(['other']);
 });
 
-it('a lock that is taken is given up at once, or after a time, and the command is not run', async () => {
+it('`lock --try` and `--timeout` do not run the command while the lock is held', async () => {
   const held = desk.start(['lock', 'l']);
   await held.says('l/');
   const { kvs } = await desk.member.client.get('l/', { prefix: true });
@@ -95,7 +95,7 @@ it('a lock that is taken is given up at once, or after a time, and the command i
   for (const flag of ['--try', '--timeout=1m']) expect(await desk.ok(['lock', flag, 'l', ...command])).toBe('ran\n');
 });
 
-it('a lock that is lost while a command runs is told', async () => {
+it('`lock` warns when the lock is lost while its command runs', async () => {
   const running = desk.start(
     ['lock', 'l', '--', 'sh', '-c', 'echo runs; while [ ! -e "$STOP" ]; do sleep 0.05; done; exit 3'],
     {

@@ -19,17 +19,17 @@ it.each([
   ['1.5M', 1_500_000],
   ['64Ki', 65_536],
   ['2MiB', 2_097_152],
-])('%s are %d bytes', (text, bytes) => {
+])('parseByteSizeFlag parses %s as %d bytes', (text, bytes) => {
   expect(parseByteSizeFlag('larger', text)).toBe(bytes);
 });
 
-it.each(['', 'k', '1g', '-1', '1.', '.5k', '1 k', '1kk'])('%j is no size', (text) => {
+it.each(['', 'k', '1g', '-1', '1.', '.5k', '1 k', '1kk'])('parseByteSizeFlag rejects %j', (text) => {
   expect(() => parseByteSizeFlag('larger', text)).toThrow(
     badArgsError(`bad size for --larger: ${JSON.stringify(text)}; write 100k or 1.5M`),
   );
 });
 
-it('files are found in folders up to 32 deep', async () => {
+it('`apply` reads directories up to 32 levels deep and rejects deeper ones', async () => {
   const desk = await Desk.open();
   try {
     const folder = (deep: number): string => join(place.dir, ...Array<string>(deep).fill('d'));

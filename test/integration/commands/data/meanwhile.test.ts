@@ -50,8 +50,8 @@ const lines = (pairs: Readonly<Record<string, string>>): string =>
 /** The lines of standard error above the error. */
 const listed = ({ stderr }: Ran): string[] => stderr.split('\n').slice(0, -2);
 
-describe('a key that somebody else has written', () => {
-  it('is left alone by an import, and the others are written', async () => {
+describe('a key written concurrently by another client', () => {
+  it('is skipped by `import`, which writes the other keys', async () => {
     before(once(writes), () => desk.put({ b: 'theirs' }));
     const ran = await desk.run([jsonErrors, 'import'], { stdin: lines({ a: '1', b: '2', c: '3' }) });
     expect([ran.stdout.split('\n')[1], listed(ran)]).toEqual(['created 2, changed 0', ['  b']]);
@@ -59,7 +59,7 @@ describe('a key that somebody else has written', () => {
     expect(await desk.pairs('')).toEqual({ a: '1', b: 'theirs', c: '3' });
   });
 
-  it('is left alone by apply and copy', async () => {
+  it('is skipped by `apply` and `copy`', async () => {
     const file = join(dir, 'a.env');
     writeFileSync(file, 'A=1\nB=2\n');
     before(once(writes), () => desk.put({ A: 'theirs', B: 'theirs' }));
@@ -75,14 +75,14 @@ describe('a key that somebody else has written', () => {
     expect(await desk.pairs('to/')).toEqual({ 'to/a': '1', 'to/b': 'theirs' });
   });
 
-  it('is not moved away from under him', async () => {
+  it('is not moved by `rename`', async () => {
     await desk.put({ 'from/a': '1' });
     before(once(writes), () => desk.put({ 'from/a': 'newer' }));
     expect(await desk.run(['rename', 'from/', 'to/'])).toMatchObject({ code: 1, stdout: 'nothing to do\n' });
     expect(await desk.pairs('')).toEqual({ 'from/a': 'newer' });
   });
 
-  it('keeps what he wrote, and the text of an editor stays in its file', async () => {
+  it('is not overwritten by `edit`, which keeps the edited text in a file', async () => {
     await desk.put({ k: 'old' });
     before(once(writes), () => desk.put({ k: 'theirs' }));
     const env = { PATH: process.env['PATH'], EDITOR: `sh -c 'printf mine > "$1"' sh` };
@@ -93,7 +93,7 @@ describe('a key that somebody else has written', () => {
     rmSync(join(kept, '..'), { recursive: true });
   });
 
-  it('is one of twenty that are named', async () => {
+  it('is listed by `import`, up to 20 keys', async () => {
     const pairs = Object.fromEntries(Array.from({ length: 21 }, (_, i) => [`k${10 + i}`, '1']));
     before(once(writes), async () => {
       for (const key of Object.keys(pairs)) await desk.put({ [key]: 'theirs' });
@@ -120,7 +120,7 @@ describe('an import', () => {
     );
   };
 
-  it('goes on when the revision of its plan is compacted', async () => {
+  it('continues when the revision of its plan is compacted', async () => {
     await desk.put({ k100: 'old', k249: 'old' });
     atSecondLook(() => desk.put({ elsewhere: '' }));
     expect(await desk.run(['import', '--overwrite'], { stdin: lines(many(150)) })).toMatchObject({
@@ -131,7 +131,7 @@ describe('an import', () => {
     expect(await desk.pairs('')).toEqual({ ...many(150), elsewhere: '' });
   });
 
-  it('leaves alone what was written after it was looked up, also when the history is compacted since', async () => {
+  it('skips keys changed after planning, even if the history was compacted since', async () => {
     await desk.put({ k100: 'old', k101: 'old' });
     atSecondLook(async () => {
       await desk.member.client.delete('k101');
@@ -144,7 +144,7 @@ describe('an import', () => {
     expect(await desk.pairs('')).toEqual({ ...others, k100: 'theirs' });
   });
 
-  it('grants leases for a second at least, one for each of the file', async () => {
+  it('grants one lease per lease id in the file, with a TTL of at least one second', async () => {
     const stdin = [
       { key: 'a', value: '1', lease: 'ff', ttl: 0 },
       { key: 'b', value: '1', lease: 'ff', ttl: 0 },

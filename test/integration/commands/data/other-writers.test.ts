@@ -91,7 +91,7 @@ class Others {
 }
 
 it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i) => [name, firstSeed + i] as const)))(
-  '%s beside others, seed %d',
+  '%s loses no concurrent write, and completes when rerun (seed %d)',
   async (name, seed) => {
     const next = random(seed);
     const { client } = desk.member;

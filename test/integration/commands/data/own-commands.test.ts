@@ -33,7 +33,7 @@ const many = (n: number, prefix: string, value = 'v'): Record<string, string> =>
   Object.fromEntries(Array.from({ length: n }, (_, i) => [`${prefix}${String(i).padStart(4, '0')}`, value]));
 
 describe('export', () => {
-  it('says prefix and revision, each pair with its lease, and the end', async () => {
+  it('writes a header with prefix and revision, each record with its lease, and an end marker', async () => {
     const { client } = desk.member;
     const { ID } = await client.grantLease(600);
     await client.put('x/a', 'ü', { lease: ID });
@@ -54,7 +54,7 @@ describe('export', () => {
     expect(before).toHaveLength(4);
   });
 
-  it('as YAML, also without any key', async () => {
+  it('--format=yaml writes YAML, even for an empty prefix', async () => {
     const revision = await desk.put({ a: '1', b: 'two\nlines' });
     expect(await desk.ok(['export', '--format=yaml'])).toMatch(
       new RegExp(
@@ -66,7 +66,7 @@ describe('export', () => {
     );
   });
 
-  it('as YAML that import reads again in parts, whatever stands in the values', async () => {
+  it('round-trips values that look like YAML syntax through `import`', async () => {
     const tricky = [
       '  - key: x',
       'end: true',
@@ -96,14 +96,14 @@ describe('export', () => {
     expect(await desk.fails(['import'], { stdin: stdin.slice(0, -'end: true\n'.length) })).toMatchObject({ code: 3 });
   });
 
-  it('says which flag chooses its format', async () => {
+  it('ignores -w and suggests --format', async () => {
     expect(await desk.run(['export', '-w', 'yaml'])).toMatchObject({
       code: 0,
       stderr: 'hint: export ignores -w; use --format to choose jsonl or yaml\n',
     });
   });
 
-  it('into a file, for its owner alone, that is there only when it is whole', async () => {
+  it('-o writes an owner-only file atomically, following symlinks', async () => {
     const revision = await desk.put({ a: '1' });
     const file = at('out.jsonl');
     writeFileSync(at('behind'), 'old');
@@ -127,7 +127,7 @@ describe('export', () => {
     expect(readdirSync(dir).sort()).toEqual(['behind', 'link', 'out.jsonl']);
   });
 
-  it('two at once to one file do not mix: the later writes it', async () => {
+  it('-o fails when another export starts writing the same file', async () => {
     await desk.put({ a: '1' });
     const file = at('both.jsonl');
     // The other one begins when this one has opened its file, and is still writing when it ends.
@@ -152,7 +152,7 @@ describe('export', () => {
     }
   });
 
-  it('refuses what it does not know', async () => {
+  it('rejects an unknown format and extra arguments', async () => {
     expect(await desk.failure(['export', '--format=xml'])).toEqual(
       exitsWith(4, 'unknownExportFormat', 'xml', 'jsonl', 'yaml'),
     );
@@ -167,7 +167,7 @@ describe('import', () => {
       .join('');
   const plan = (text: string): string => text.replace(/revision \d+/, 'revision R');
 
-  it('plans, says what is in the way, and writes nothing then', async () => {
+  it('writes nothing when values conflict, unless a flag resolves the conflict', async () => {
     await desk.put({ b: 'mine', c: 'same' });
     const stdin = lines({ a: '1', b: '2', c: 'same' });
     expect(plan(await desk.ok(['import', '--dry-run'], { stdin }))).toBe(
@@ -186,7 +186,7 @@ describe('import', () => {
     expect(await desk.pairs('')).toEqual({ a: '1', b: '2', c: 'same' });
   });
 
-  it('names twenty of the keys in the way, and how many more there are', async () => {
+  it('lists 20 conflicting keys and counts the rest', async () => {
     await desk.put(many(21, 'w/'));
     const ran = await desk.run([jsonErrors, 'import'], { stdin: lines(many(21, 'w/', 'new')) });
     const named = ran.stderr.split('\n').filter((l) => l.startsWith('  w/'));
@@ -197,7 +197,7 @@ describe('import', () => {
     expect((await desk.run(['import'], { stdin: lines(many(20, 'w/', 'new')) })).stderr).not.toContain('more\n');
   });
 
-  it('more pairs than one transaction takes, also where the server takes few', async () => {
+  it('splits many keys into transactions, even with a low --max-txn-ops', async () => {
     const small = await Desk.open({ 'max-txn-ops': 3 });
     try {
       const pairs = many(205, 'n/');
@@ -213,14 +213,14 @@ describe('import', () => {
     }
   });
 
-  it('pairs that are large together go in several transactions', async () => {
+  it('splits large values across transactions', async () => {
     const value = 'v'.repeat(300 * 1024);
     await desk.ok(['import'], { stdin: lines({ a: value, b: value, c: value }) });
     const { kvs } = await desk.member.client.get('', { prefix: true });
     expect(kvs.map((kv) => kv.modRevision - (kvs[0]?.modRevision ?? 0))).toEqual([0, 0, 1]);
   });
 
-  it('one new lease for each of the file, or none, or without such pairs', async () => {
+  it('recreates leases, drops them or skips leased keys according to --leases', async () => {
     const stdin = [
       { key: 'a', value: '1', lease: '1', ttl: 500 },
       { key: 'b', value: '1', lease: '1', ttl: 500 },
@@ -246,7 +246,7 @@ describe('import', () => {
     expect(await desk.fails(['import', '--leases=old'], { stdin })).toMatchObject({ code: 4 });
   });
 
-  it('--overwrite takes a key off its lease when the file has none', async () => {
+  it('--overwrite detaches a key from its lease when the file has none', async () => {
     const { client } = desk.member;
     const { ID } = await client.grantLease(600);
     await client.put('a', '1', { lease: ID });
@@ -257,7 +257,7 @@ describe('import', () => {
     expect(await desk.ok(['import', at('stays.json'), '--overwrite'])).toContain('unchanged 1');
   });
 
-  it('a key that comes twice is refused with both lines, in order or not', async () => {
+  it('rejects a duplicate key and reports both line numbers', async () => {
     const twice = '{"key":"b","value":"1"}\n{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n';
     expect(await desk.failure(['import'], { stdin: twice })).toEqual(
       exitsWith(3, 'duplicateKeyInInput', 'standard input:3:', 'key b', 'line 1'),
@@ -269,7 +269,7 @@ describe('import', () => {
     expect(await desk.ok(['import'], { stdin: lines({ b: '1', a: '1' }) })).toContain('created 2');
   });
 
-  it('to another prefix than was exported', async () => {
+  it('--to replaces the exported prefix', async () => {
     await desk.put({ 'x/a': '1' });
     const file = at('x.jsonl');
     await desk.run(['export', 'x/', '-o', file]);
@@ -286,7 +286,7 @@ describe('import', () => {
     expect(await desk.fails(['import', file, file])).toMatchObject({ code: 128 });
   });
 
-  it('asks at a terminal when told to, and only a yes goes on', async () => {
+  it('prompts before writing with --confirm or TSETCD_CONFIRM', async () => {
     const file = at('asked.jsonl');
     writeFileSync(file, lines({ a: '1' }));
     expect(await desk.run(['import', file, '--confirm'], { terminal: true, stdin: 'n\n' })).toMatchObject({
@@ -311,7 +311,7 @@ describe('apply', () => {
     }
   };
 
-  it('brings keys to what the files of a folder say, and leaves alone what is so already', async () => {
+  it('writes only the keys that differ from the files in a directory', async () => {
     write({
       'a.yaml': 'app/a: 1\n',
       'b/c.json': '{"app/b":"2"}\n',
@@ -330,7 +330,7 @@ describe('apply', () => {
     expect(await desk.pairs('')).toEqual({ Z: '9', 'app/a': '1', 'app/b': '2' });
   });
 
-  it('--prune deletes no key of a file that is not read with its folder', async () => {
+  it('--prune does not delete keys defined in a file that the directory scan skips', async () => {
     const folder = at('mixed');
     mkdirSync(folder);
     writeFileSync(join(folder, 'a.yaml'), 'm/a: 1\n');
@@ -344,7 +344,7 @@ describe('apply', () => {
     expect(await desk.pairs('m/')).toEqual({ 'm/a': '1', 'm/b': '2' });
   });
 
-  it('a key on a lease loses it: the files say that it is there', async () => {
+  it('detaches a key from its lease even if the value is unchanged', async () => {
     const { client } = desk.member;
     const { ID } = await client.grantLease(600);
     await client.put('k', 'v', { lease: ID });
@@ -353,7 +353,7 @@ describe('apply', () => {
     expect((await client.get('k')).kvs[0]?.lease).toBe(0n);
   });
 
-  it('what cannot be meant is refused', async () => {
+  it('rejects duplicate keys, leases and a directory without input files', async () => {
     write({ 'a.yaml': 'k: v\n', 'b.yaml': 'k: w\n', 'c.txt': '' });
     const first = join(folder, 'a.yaml');
     expect(await desk.failure(['apply', '-f', folder])).toEqual(
@@ -369,7 +369,7 @@ describe('apply', () => {
     });
   });
 
-  it('more keys than one look-up or one transaction takes', async () => {
+  it('splits 201 keys into three transactions', async () => {
     write({ 'a.json': JSON.stringify(many(201, 'm/')) });
     expect(await desk.ok(['apply', '-f', folder])).toBe('created 201\n');
     expect(Object.keys(await desk.pairs('m/'))).toHaveLength(201);
@@ -378,7 +378,7 @@ describe('apply', () => {
     expect(await desk.ok(['apply', '-f', folder])).toBe('nothing to do\n');
   });
 
-  it('deleting asks at a terminal, and names twenty keys', async () => {
+  it('--prune prompts on a terminal and lists up to 20 keys', async () => {
     write({ 'a.yaml': 'p/kept: v\n' });
     await desk.put(many(21, 'p/'));
     const { stderr, code } = await desk.run(['apply', '-f', folder, '--prune=p/'], { terminal: true, stdin: '\n' });
@@ -419,7 +419,7 @@ async function withUser(rights: Readonly<Record<string, readonly string[]>>, wor
 }
 
 describe('copy and rename', () => {
-  it('copy leaves the originals and their leases; what is there already is left alone', async () => {
+  it('copy keeps the source keys, preserves leases and skips identical destination keys', async () => {
     const { client } = desk.member;
     const { ID } = await client.grantLease(600);
     await client.put('a/1', 'x', { lease: ID });
@@ -430,7 +430,7 @@ describe('copy and rename', () => {
     expect((await client.get('b/1')).kvs[0]?.lease).toBe(ID);
   });
 
-  it('another value is changed only when told to', async () => {
+  it('replace a different destination value only with --overwrite', async () => {
     await desk.put({ 'a/1': 'new', 'b/1': 'old' });
     for (const command of ['copy', 'rename']) {
       expect(await desk.failure([command, 'a/', 'b/'])).toEqual(
@@ -444,7 +444,7 @@ describe('copy and rename', () => {
     expect(await desk.pairs('')).toEqual({ 'b/1': 'new' });
   });
 
-  it('rename moves each key at once, and finishes what was begun', async () => {
+  it('rename moves keys, including those already copied to the destination', async () => {
     await desk.put({ 'a/1': 'x', 'a/2': 'y', 'b/2': 'y' });
     const { client } = desk.member;
     expect(await desk.ok(['rename', 'a/', 'b/', '--dry-run'])).toBe('would move 2\n  > a/1\n  > a/2\n');
@@ -454,7 +454,7 @@ describe('copy and rename', () => {
     expect(await desk.ok(['rename', 'a/', 'b/'])).toBe('nothing to do\n');
   });
 
-  it('rename leaves nothing under a lease that the key did not have', async () => {
+  it('rename requires --overwrite when the destination key has a different lease', async () => {
     const { client } = desk.member;
     const { ID } = await client.grantLease(600);
     await desk.put({ 'a/1': 'x' });
@@ -466,7 +466,7 @@ describe('copy and rename', () => {
     expect(await desk.pairs('')).toEqual({ 'b/1': 'x' });
   });
 
-  it('leave out only the keys whose lease also has keys that the user may not write', async () => {
+  it('skip only keys whose lease also has keys that the user may not write', async () => {
     const { client } = desk.member;
     const { ID } = await client.grantLease(600);
     await client.put('a/1', '1', { lease: ID });
@@ -486,7 +486,7 @@ describe('copy and rename', () => {
     expect(await desk.pairs('')).toEqual({ 'a/1': '1', 'b/2': '2', 'b/3': '3', other: '1' });
   });
 
-  it('one key alone; and nothing into itself', async () => {
+  it('act on a single key with --one, and reject overlapping prefixes', async () => {
     await desk.put({ one: '1', oneMore: '2' });
     expect(await desk.ok(['rename', 'one', 'two', '--one'])).toBe('moved 1\n');
     expect(await desk.pairs('')).toEqual({ oneMore: '2', two: '1' });
@@ -503,7 +503,7 @@ describe('copy and rename', () => {
       expect(await desk.fails(['copy', ...args])).toMatchObject({ code: 128 });
   });
 
-  it('more than a transaction takes', async () => {
+  it('rename splits 101 keys into three transactions', async () => {
     await desk.put(many(101, 'a/'));
     expect(await desk.ok(['rename', 'a/', 'b/'])).toBe('moved 101\n');
     expect(await desk.pairs('')).toEqual(many(101, 'b/'));
@@ -514,7 +514,7 @@ describe('copy and rename', () => {
 });
 
 describe('rollback and undelete', () => {
-  it('bring keys back under their lease, and leave those out whose lease has ended', async () => {
+  it('restore keys with their lease; if it expired, rollback skips and undelete warns', async () => {
     const { client } = desk.member;
     const [{ ID: alive }, { ID: ended }] = [await client.grantLease(600), await client.grantLease(600)];
     await client.put('l/mine', '1', { lease: alive });
@@ -532,7 +532,7 @@ describe('rollback and undelete', () => {
     expect((await client.list('l/')).map(({ lease }) => lease)).toEqual([0n, alive]);
   });
 
-  it('leave a lease alone that has keys of others: members refuse its further keys', async () => {
+  it('do not reuse a lease that has keys the user may not read', async () => {
     const { client } = desk.member;
     const { ID } = await client.grantLease(600);
     await client.put('l/a', '1', { lease: ID });
@@ -549,7 +549,7 @@ describe('rollback and undelete', () => {
     expect(await desk.pairs('l/')).toEqual({ 'l/a': '1', 'l/b': '2' });
   });
 
-  it('brings back what was, and deletes what was not', async () => {
+  it('rollback restores changed and deleted keys, and deletes newer ones', async () => {
     const { client } = desk.member;
     const then = await desk.put({ 'r/a': '1', 'r/b': '2', 'r/c': '3', other: 'x' });
     await desk.put({ 'r/a': 'changed', 'r/new': 'n', other: 'y' });
@@ -564,7 +564,7 @@ describe('rollback and undelete', () => {
     expect(await desk.fails(['rollback', '--to=1'])).toMatchObject({ code: 128 });
   });
 
-  it('a key gets the lease that it had, or none, also when its value is the same', async () => {
+  it("rollback restores a key's former lease, or none, even if the value is unchanged", async () => {
     const { client } = desk.member;
     const [own, expired, faulty] = [
       await client.grantLease(600),
@@ -588,7 +588,7 @@ describe('rollback and undelete', () => {
     ]);
   });
 
-  it('keys of locks are neither restored nor deleted', async () => {
+  it('neither restore nor delete lock keys', async () => {
     const { client } = desk.member;
     const [before, since] = [(await client.grantLease(600)).ID, (await client.grantLease(600)).ID];
     const keyOf = (lease: bigint): string => `locks/job/${lease.toString(16)}`;
@@ -601,7 +601,7 @@ describe('rollback and undelete', () => {
     expect(await desk.pairs('locks/')).toEqual({ [keyOf(since)]: '' });
   });
 
-  it('a deleted key comes back with its last value', async () => {
+  it("undelete restores a deleted key's last value", async () => {
     await desk.put({ u: '1', there: 'x' });
     await desk.put({ u: '2' });
     await desk.member.client.delete('u');
@@ -615,7 +615,7 @@ describe('rollback and undelete', () => {
 });
 
 describe('diff', () => {
-  it('tells what was added, removed and changed, and ends with 1 then', async () => {
+  it('prints added, removed and changed keys, and exits with status 1', async () => {
     await desk.put({ 'l/a': '1', 'l/b': '2', 'l/s': '=', 'r/b': '3', 'r/c': '4', 'r/s': '=' });
     const all = await desk.run(['diff', 'l/', 'r/']);
     expect(all).toMatchObject({ code: 1, stderr: '', stdout: '- a\n    - 1\n~ b\n    - 2\n    + 3\n+ c\n    + 4\n' });
@@ -636,7 +636,7 @@ describe('diff', () => {
     expect((await desk.run(['diff', 'r/', 'l/', '--keys-only'])).stdout).toBe('+ a\n~ b\n- c\n');
   });
 
-  it('between revisions, and clusters', async () => {
+  it('compares two revisions or two clusters', async () => {
     const then = await desk.put({ a: '1' });
     await desk.put({ b: '2' });
     expect((await desk.run(['diff', `--rev=${then}`])).stdout).toBe('+ b\n    + 2\n');
@@ -648,7 +648,7 @@ describe('diff', () => {
     expect(await desk.fails(['diff', 'a', 'b', '-w', 'table'])).toMatchObject({ code: 4 });
   });
 
-  it('decoded, only the lines that say something else', async () => {
+  it('--decode prints only the changed lines with context', async () => {
     const lines = Array.from({ length: 20 }, (_, i) => `"l${String(i).padStart(2, '0')}": ${i}`);
     const text = (some: readonly string[]): string => `{${some.join(', ')}}`;
     await desk.put({
@@ -671,7 +671,7 @@ describe('history, du and find', () => {
   const history = async (...words: string[]): Promise<string> =>
     (await desk.ok(['history', '--times', ...words])).replaceAll(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, 'T');
 
-  it('history shows changes in columns, the newest of them when there is a limit', async () => {
+  it('history prints changes in columns, and only the newest with --limit', async () => {
     const first = await desk.put({ h: 'one' });
     const { client } = desk.member;
     const { ID } = await client.grantLease(600);
@@ -695,7 +695,7 @@ describe('history, du and find', () => {
     expect(await desk.fails(['history', 'a', '-w', 'table'])).toMatchObject({ code: 4 });
   });
 
-  it('what compaction left is still told, also when nothing was written since', async () => {
+  it('history prints the surviving version after a compaction at the latest revision', async () => {
     const last = await desk.put({ h: '1', other: 'x' });
     await desk.member.client.compact(last);
     expect(await history('h')).toBe(`${last - 1}  put  version 1  T  1\n`);
@@ -703,7 +703,7 @@ describe('history, du and find', () => {
     expect(await desk.failure(['undelete', 'h'])).toEqual(exitsWith(1, 'keyExists'));
   });
 
-  it('du counts names and values by folder, now and with what was before', async () => {
+  it('du sums key and value sizes by prefix, with and without history', async () => {
     await desk.put({ 'd/a/1': '12345', 'd/a/2': '1', 'd/b/x/1': '1', 'd/top': '' });
     const last = await desk.put({ 'd/a/1': '1' });
     const json = async (...words: string[]): Promise<unknown> =>
@@ -748,7 +748,7 @@ describe('history, du and find', () => {
     expect(await desk.fails(['du', 'a', 'b'])).toMatchObject({ code: 128 });
   });
 
-  it('find takes all conditions together', async () => {
+  it('find prints the keys that match all given conditions', async () => {
     await desk.put({
       's/a/port': '80',
       's/b/port': '8080',
@@ -781,7 +781,7 @@ describe('edit', () => {
   const edit = (script: string, ...words: string[]): ReturnType<Desk['run']> =>
     desk.run(['edit', ...words], { env: { PATH: process.env['PATH'], EDITOR: `sh -c '${script}' sh` } });
 
-  it('writes what the editor left, under the lease that the key has', async () => {
+  it("writes the edited value and keeps the key's lease", async () => {
     const { client } = desk.member;
     const { ID } = await client.grantLease(600);
     await client.put('e/app.yaml', 'old', { lease: ID });
@@ -798,7 +798,7 @@ describe('edit', () => {
     expect(await desk.pairs('e/new')).toEqual({ 'e/new': 'made' });
   });
 
-  it('adds no line end to a value that has none, and takes none from one that has', async () => {
+  it('preserves whether the value ends with a newline', async () => {
     const { client } = desk.member;
     /** As vim and nano save: each line has an end. */
     const saving = (change: string): string => `sed -i -e "${change}" -e "\\$a\\\\" "$1"`;
@@ -823,13 +823,13 @@ describe('edit', () => {
     expect(await desk.pairs('e/new')).toEqual({ 'e/new': '9090\n' });
   });
 
-  it('takes keys that no file can be named after', async () => {
+  it('accepts keys that are not valid file names', async () => {
     const keys = ['e/..', 'e/.', `e/${'k'.repeat(300)}.yaml`];
     for (const key of keys) expect(await edit('printf new > "$1"', key)).toMatchObject({ code: 0, stdout: 'OK\n' });
     expect(Object.keys(await desk.pairs('e/')).sort()).toEqual(keys.sort());
   });
 
-  it('an editor that fails writes nothing, and what it saved stays; VISUAL comes first', async () => {
+  it('writes nothing but keeps the saved file when the editor fails, and prefers VISUAL', async () => {
     await desk.put({ e: 'old' });
     const failed = await edit('exit 3', 'e', jsonErrors);
     expect(failureOf(failed)).toEqual(exitsWith(1, 'editorFailed', 3));
@@ -846,7 +846,7 @@ describe('edit', () => {
     expect(await desk.fails(['edit', ''])).toMatchObject({ code: 128 });
   });
 
-  it('decoded, JSON of one line gets lines and is one line again; the text stays when it is no JSON any more', async () => {
+  it('--decode=json pretty-prints for the editor, stores one line, and rejects invalid JSON', async () => {
     await desk.put({ 'e/j': '{"a":1,"b":2}' });
     expect(await edit('sed -i "s/2/3/" "$1"; test $(wc -l < "$1") -gt 2', 'e/j', '--decode=json')).toMatchObject({
       code: 0,

@@ -17,13 +17,13 @@ beforeEach(async () => {
 });
 
 describe('put', () => {
-  it('only where there is no such key', async () => {
+  it('--if-absent fails when the key exists', async () => {
     expect(await desk.ok(['put', 'a', '1', '--if-absent'])).toBe('OK\n');
     expect(await desk.failure(['put', 'a', '2', '--if-absent'])).toEqual(exitsWith(1, 'keyExists'));
     expect(await desk.pairs('')).toEqual({ a: '1' });
   });
 
-  it('and del only when the key was changed last at a revision', async () => {
+  it("--if-rev makes put and del conditional on the key's mod_revision", async () => {
     const then = await desk.put({ a: '1' });
     expect(await desk.ok(['put', 'a', '2', `--if-rev=${then}`])).toBe('OK\n');
     for (const words of [
@@ -40,7 +40,7 @@ describe('put', () => {
     expect(await desk.pairs('')).toEqual({});
   });
 
-  it('under a lease of its own, which goes when nothing was written', async () => {
+  it('--ttl grants a lease, and revokes it if nothing is written', async () => {
     const { client } = desk.member;
     await desk.ok(['put', 'a', '1', '--ttl=5m']);
     const [kv] = (await client.get('a')).kvs;
@@ -54,7 +54,7 @@ describe('put', () => {
     expect((await client.get('a')).kvs[0]?.lease).toBe(0n);
   });
 
-  it('a file as it is', async () => {
+  it("--file stores the file's content unchanged", async () => {
     const file = join(dir, 'value');
     writeFileSync(file, 'two\nlines');
     await desk.ok(['put', 'a', `--file=${file}`]);
@@ -69,7 +69,7 @@ describe('put', () => {
 });
 
 describe('get', () => {
-  it('one value as its bytes', async () => {
+  it('--raw prints exactly the bytes of a single value', async () => {
     await desk.put({ a: 'x', ab: 'y' });
     expect(await desk.ok(['get', 'a', '--raw'])).toBe('x');
     expect(await desk.failure(['get', 'none', '--raw'])).toEqual(exitsWith(1, 'noSuchKey'));
@@ -77,7 +77,7 @@ describe('get', () => {
     expect(await desk.fails(['get', 'a', '--columns=key', '--raw'])).toMatchObject({ code: 128 });
   });
 
-  it('chosen columns, in lines, CSV and tables', async () => {
+  it('--columns selects the fields of plain, CSV and table output', async () => {
     const revision = await desk.put({ a: 'x\ty', b: '=1+1', c: '-1.5', d: 'a "b", c', e: "'" });
     expect(await desk.ok(['get', '', '--prefix', '--columns=key,size,mod-revision'])).toBe(
       [4, 3, 2, 1, 0].map((n, i) => `${'abcde'[i]}\t${[3, 4, 4, 8, 1][i]}\t${revision - n}\n`).join(''),
@@ -94,7 +94,7 @@ describe('get', () => {
     expect(await desk.fails(['get', 'a', '--columns=key', '-w', 'json'])).toMatchObject({ code: 4 });
   });
 
-  it('by JSONPath and template, of each pair or of the whole', async () => {
+  it('formats the response with --jsonpath or --template', async () => {
     await desk.put({ a: '1', b: '2' });
     expect(await desk.ok(['get', '', '--prefix', '--jsonpath={.kvs[*].key}'])).toBe('a b');
     expect(await desk.ok(['get', '', '--prefix', '--jsonpath={range .kvs[*]}{.key}={.value};{end}'])).toBe('a=1;b=2;');
@@ -105,7 +105,7 @@ describe('get', () => {
     expect(await desk.fails(['get', 'a', '--jsonpath={.x}', '--template=x'])).toMatchObject({ code: 128 });
   });
 
-  it('values by what they say', async () => {
+  it('--decode pretty-prints JSON values, and rejects invalid flag combinations', async () => {
     await desk.put({ j: '{"a":[1,2]}', t: 'plain' });
     expect(await desk.ok(['get', 'j', '--decode=json'])).toBe('j\n{\n  "a": [\n    1,\n    2\n  ]\n}\n');
     expect(await desk.ok(['get', 'j', '--decode=json', '-w', 'fields'])).toContain('"Value" : "{\\"a\\":[1,2]}"');
@@ -119,7 +119,7 @@ describe('get', () => {
     expect(await desk.fails(['get', 'j', '--decode=json', '--proto-file=x'])).toMatchObject({ code: 128 });
   });
 
-  it('as the store was some time ago; a revision and a time cannot both be meant', async () => {
+  it('--at rejects invalid times and times before the recorded history', async () => {
     await desk.put({ a: '1' });
     expect(await desk.fails(['get', 'a', '--at=soon'])).toMatchObject({
       code: 128,
@@ -139,7 +139,7 @@ describe('get', () => {
     }
   });
 
-  it('by a stream, in one piece and in many', async () => {
+  it('--stream prints the same result as a unary read', async () => {
     await desk.put({ a: 'x'.repeat(700_000), b: 'y'.repeat(700_000), c: 'z' });
     for (const words of [['', '--prefix'], ['a', 'c'], ['c'], ['none'], ['', '--prefix', '--limit=2']]) {
       const plain = await desk.ok(['get', ...words, '-w', 'json']);
@@ -150,7 +150,7 @@ describe('get', () => {
 });
 
 describe('watch', () => {
-  it('ends after so many events; those of one revision stay together', async () => {
+  it('--count exits after that many events, without splitting a revision', async () => {
     const { client } = desk.member;
     const first = await desk.put({ 'w/a': '1', 'w/b': '2' });
     await client.delete('w/', { prefix: true });
@@ -171,12 +171,12 @@ describe('watch', () => {
     expect(await watch('--count=4', '--prev-kv')).toContain('DELETE\nw/a\n1\nw/a\n\n');
   });
 
-  it('ends after a time, and complains only when something was awaited', async () => {
+  it('--for exits after the duration, with status 1 only if --count was not reached', async () => {
     expect(await desk.run(['watch', 'w', '--for=50ms'])).toMatchObject({ code: 0, stdout: '' });
     expect(await desk.run(['watch', 'w', '--for=50ms', '--count=1'])).toMatchObject({ code: 1, stdout: '' });
   });
 
-  it('runs a command for each event, which finds it in its environment', async () => {
+  it('runs a command for each event with ETCD_WATCH_* variables', async () => {
     const revision = await desk.put({ 'w/a': 'v "1"' });
     const script = 'echo "$ETCD_WATCH_REVISION $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY $ETCD_WATCH_VALUE"';
     const words = ['watch', 'w/', '--prefix', `--rev=${revision}`, '--count=1', '--'];
@@ -191,7 +191,7 @@ describe('watch', () => {
     expect(await desk.run([...words, 'no-such-program'], { env })).toMatchObject({ code: 1 });
   });
 
-  it('tells of a compaction, and of a member that is gone', async () => {
+  it('exits with status 5 when the start revision is compacted', async () => {
     const revision = await desk.put({ w: '1', x: '2' });
     await desk.member.client.compact(revision);
     const ran = await desk.run(['watch', 'w', '--rev=1']);
@@ -199,7 +199,7 @@ describe('watch', () => {
     expect(ran.stderr).toMatch(/^watch was canceled \(.*compacted\)\nError: watch is canceled by the server\n/);
   });
 
-  it('in a shell Ctrl-C ends the watch alone', async () => {
+  it('exits with status 130 on Ctrl-C in a non-interactive shell', async () => {
     const revision = await desk.put({ w: '1' });
     const shell = desk.start(['shell'], { stdin: `watch w --rev=${revision}\n` });
     await shell.says('PUT\nw\n1\n');
@@ -209,7 +209,7 @@ describe('watch', () => {
 });
 
 describe('wait', () => {
-  it('ends at once for what is so already', async () => {
+  it('returns immediately when the condition already holds', async () => {
     await desk.put({ k: 'v' });
     for (const words of [['k'], ['k', '--value=v'], ['none', '--deleted']])
       expect(await desk.ok(['wait', ...words])).toBe('');
@@ -230,7 +230,7 @@ describe('wait', () => {
     expect(await waiting.done).toMatchObject({ code: 0, stderr: '' });
   });
 
-  it('looks at the key again when the history was compacted while the connection was away', async () => {
+  it('reads the key again when its watch revision was compacted', async () => {
     const seen = await desk.put({ k: 'v' });
     await desk.member.client.compact(await desk.put({ k: 'w' }), { physical: true });
     const { watchRange } = Client.prototype;
@@ -244,7 +244,7 @@ describe('wait', () => {
     expect(await waiting.done).toMatchObject({ code: 0, stderr: '' });
   });
 
-  it('for a deletion, and no longer than it is told to', async () => {
+  it('--deleted waits for a deletion, and times out after --for', async () => {
     await desk.put({ k: 'v' });
     expect(await desk.failure(['wait', 'k', '--deleted', '--for=50ms'])).toEqual(
       exitsWith(1, 'waitTimedOut', '"k"', '0.05 s'),
@@ -262,7 +262,7 @@ describe('wait', () => {
 });
 
 describe('lock and elect', () => {
-  it('a lock is held until it is let go of', async () => {
+  it('lock holds the lock until interrupted or until its command exits', async () => {
     const first = desk.start(['lock', 'l']);
     await first.says(/^l\/[0-9a-f]+\n/);
     expect(Object.keys(await desk.pairs('l/'))).toHaveLength(1);
@@ -278,7 +278,7 @@ describe('lock and elect', () => {
     expect(await desk.pairs('l/')).toEqual({});
   });
 
-  it('whoever waits for a lock can be interrupted', async () => {
+  it('lock removes its key when interrupted while waiting', async () => {
     const { ID } = await desk.member.client.grantLease(600);
     await desk.member.client.put(`l/${ID.toString(16)}`, '', { lease: ID });
     const waiting = desk.start(['lock', 'l']);
@@ -291,7 +291,7 @@ describe('lock and elect', () => {
     expect(Object.keys(await desk.pairs('l/'))).toHaveLength(1);
   });
 
-  it('who is elected leads until interrupted', async () => {
+  it('elect leads until interrupted, then resigns', async () => {
     const leader = desk.start(['elect', 'e', 'me']);
     await leader.says(/^e\/[0-9a-f]+\nme\n/);
     expect(Object.values(await desk.pairs('e/'))).toEqual(['me']);
@@ -300,7 +300,7 @@ describe('lock and elect', () => {
     expect(await desk.pairs('e/')).toEqual({});
   });
 
-  it('a listener sees who leads', async () => {
+  it('elect --listen prints the leader and each new value', async () => {
     await desk.put({ 'e/1': 'one' });
     const listener = desk.start(['elect', 'e', '--listen']);
     await listener.says('e/1\none\n');
@@ -312,7 +312,7 @@ describe('lock and elect', () => {
 });
 
 describe('leases', () => {
-  it('keep-alive goes on until the lease is gone', async () => {
+  it('keep-alive runs until the lease is revoked', async () => {
     const { ID } = await desk.member.client.grantLease(3);
     const id = ID.toString(16).padStart(16, '0');
     const kept = desk.start(['lease', 'keep-alive', id]);
@@ -323,7 +323,7 @@ describe('leases', () => {
     expect(stdout.endsWith(`lease ${id} expired or revoked.\n`)).toBe(true);
   });
 
-  it('a lease is ended only after a look at its keys', async () => {
+  it('revoke --dry-run lists the attached keys, and grant accepts durations', async () => {
     const { client } = desk.member;
     const { ID } = await client.grantLease(600);
     for (let i = 10; i < 31; i++) await client.put(`k${i}`, '', { lease: ID });

@@ -14,7 +14,7 @@ import { commandLine, Desk, type RanBytes, type RunningLine } from '../../../sup
 import { ScriptedMember } from '../scripted-member.ts';
 import { exitsWith, failureOf, jsonErrors } from '../../../support/error-reason.ts';
 
-describe('a range in parts', () => {
+describe('paginated range reads', () => {
   let member: ScriptedMember;
   let client: Client;
   let requests: RangeRequest[];
@@ -53,7 +53,7 @@ describe('a range in parts', () => {
   }
   const limits = (): number[] => requests.map((r) => r.limit);
 
-  it('comes in pages that grow, all of one revision, where there is no stream', async () => {
+  it('use growing pages at one revision when RangeStream is unavailable', async () => {
     keys = names(600);
     expect(await read()).toEqual(keys.map(String));
     expect(limits()).toEqual([128, 128, 256, 512]);
@@ -63,14 +63,14 @@ describe('a range in parts', () => {
     expect(limits()).toEqual([128, 128, 44]);
   });
 
-  it('in smaller ones when values are large', async () => {
+  it('shrink the page size when values are large', async () => {
     keys = names(384);
     value = Buffer.alloc(70_000);
     expect(await read()).toHaveLength(384);
     expect(limits()).toEqual([128, 128, 64, 64]);
   });
 
-  it('goes on in pages behind what a stream has brought', async () => {
+  it('continue after the last streamed key when RangeStream fails midway', async () => {
     keys = names(400);
     member.onStream(KV.rangeStream, () => ({
       messages: [{ rangeResponse: { kvs: keys.slice(128, 200).map((key) => ({ key, value })) } }],
@@ -84,7 +84,7 @@ describe('a range in parts', () => {
     expect(requests).toHaveLength(1);
   });
 
-  it('is read at once when it is short, or cannot be divided', async () => {
+  it('are not used for a small limit or a request that cannot be paginated', async () => {
     keys = names(300);
     expect(await read(128)).toHaveLength(128);
     expect(limits()).toEqual([128]);
@@ -104,7 +104,7 @@ describe('a range in parts', () => {
   });
 });
 
-describe('a revision by its time', () => {
+describe('resolving a time to a revision', () => {
   let a: ScriptedMember;
   let b: ScriptedMember;
   let read: number[];
@@ -121,7 +121,7 @@ describe('a revision by its time', () => {
   const get = (...words: string[]): Promise<RanBytes> =>
     commandLine(['get', 'k', ...words], { env: { ETCDCTL_ENDPOINTS: `${a.endpoint},${b.endpoint}` } });
 
-  it('is the newest that a member remembers', async () => {
+  it('takes the newest revision that any member reports', async () => {
     const known = (revision: number, since: string) => (): string => JSON.stringify({ revision, since });
     Object.assign(a.pages, {
       '/revision?ago=600': known(5, '2026-01-02'),
@@ -139,14 +139,14 @@ describe('a revision by its time', () => {
     expect(failureOf(await get('--at=2h', jsonErrors))).toEqual(exitsWith(1, 'timeNotRecorded', '2h', '2026-01-01'));
   });
 
-  it('is not asked of members that are down in vain: the message names them', async () => {
+  it('names the unreachable members when no other member knows the time', async () => {
     await b.close();
     expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(
       exitsWith(1, 'revisionTimeUnanswered', `${b.endpoint}: `),
     );
   });
 
-  it('is told while another member hangs', async () => {
+  it('succeeds while another member hangs', async () => {
     a.pages['/revision?ago=600'] = () => '{"revision":5,"since":"2026-01-01"}';
     const waiting = new Set<Socket>();
     const hung = createServer((socket) => {
@@ -163,7 +163,7 @@ describe('a revision by its time', () => {
     hung.close();
   });
 
-  it('is not told by members that have no leader', async () => {
+  it('ignores members that have no leader', async () => {
     const behind = (): string => '{"revision":0,"since":"2026-01-01","inDoubt":true,"isBehind":true}';
     a.pages['/revision?ago=600'] = behind;
     expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'noLeader'));
@@ -172,12 +172,12 @@ describe('a revision by its time', () => {
     expect(read).toEqual([5]);
   });
 
-  it('is not told while the clocks of the members differ', async () => {
+  it("fails when the members' clocks differ", async () => {
     a.pages['/revision?ago=600'] = () => '{"revision":0,"since":"2026-01-01","inDoubt":true,"isApart":true}';
     expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'memberClocksDiffer'));
   });
 
-  it('may be given by the time of day: the last one that was', async () => {
+  it('interprets HH:MM as its most recent occurrence', async () => {
     const asked: string[] = [];
     for (const hours of [-1, 1]) {
       const at = new Date();
@@ -192,7 +192,7 @@ describe('a revision by its time', () => {
     expect(await get('--at=24:00')).toMatchObject({ code: 128 });
   });
 
-  it('is named before keys are brought back: 14:30 may be that of yesterday, or of another time zone', async () => {
+  it('makes `rollback` print the full timestamp that HH:MM resolved to', async () => {
     const at = new Date();
     at.setHours(at.getHours() + 1, at.getMinutes(), 0, 0);
     const text = at.toTimeString().slice(0, 5);
@@ -204,7 +204,7 @@ describe('a revision by its time', () => {
     });
   });
 
-  it('is named with the time at which it was written before keys are brought back', async () => {
+  it('makes `rollback` print when the selected revision was written', async () => {
     a.pages['/revision?ago=600'] = () => '{"revision":5,"written":"2026-01-02T10:00:00.000Z","since":"2026-01-01"}';
     expect(await commandLine(['rollback', 'k', '--to=10m', `--endpoints=${a.endpoint}`])).toMatchObject({
       code: 0,
@@ -212,7 +212,7 @@ describe('a revision by its time', () => {
     });
   });
 
-  it('is not known to an etcd', async () => {
+  it('fails with noRevisionTimes against a server without /revision, such as etcd', async () => {
     expect(failureOf(await get('--at=10m', jsonErrors))).toEqual(
       exitsWith(1, 'noRevisionTimes', '--listen-client-http-urls', '--endpoints'),
     );
@@ -247,7 +247,7 @@ it('watch --times does not wait at each event for members that do not answer', a
   await Promise.all(members.map((member) => member.close()));
 });
 
-it('watch --times neither logs in nor asks again for each event', async () => {
+it('watch --times does not repeat the login or the time lookup for each event', async () => {
   const members = [await ScriptedMember.start(), await ScriptedMember.start()];
   const header = { revision: 4 };
   const events = (modRevision: number): object => ({
@@ -270,7 +270,7 @@ it('watch --times neither logs in nor asks again for each event', async () => {
   await Promise.all(members.map((member) => member.close()));
 });
 
-describe('watches that are typed', () => {
+describe('interactive watch', () => {
   let desk: Desk;
   let typed: PassThrough;
   const own = Object.getOwnPropertyDescriptor(process, 'stdin') as PropertyDescriptor;
@@ -286,7 +286,7 @@ describe('watches that are typed', () => {
   });
   const watching = (env: NodeJS.ProcessEnv = {}): RunningLine => desk.start(['watch', '--interactive'], { env });
 
-  it('follow several keys, and tell how far they are', async () => {
+  it('runs several watches, and prints the revision on `progress`', async () => {
     const revision = await desk.put({ a: '1', b: '2' });
     const line = watching();
     typed.write(`watch a --rev=${revision - 1}\r\nwatch b c --rev=${revision}\n`);
@@ -298,7 +298,7 @@ describe('watches that are typed', () => {
     expect(await line.done).toMatchObject({ code: 3, stderr: 'Error: error reading watch request line: EOF\n' });
   });
 
-  it('are told of lines that make no sense, and go on', async () => {
+  it('reports invalid commands and continues reading', async () => {
     const line = watching();
     typed.end('\nnope\nwatch\nwatch a b --prefix\nwatch a b c\n');
     expect((await line.done).stderr.split('\n')).toEqual([
@@ -314,13 +314,13 @@ describe('watches that are typed', () => {
   it.each([
     ['watch a --nope', 'unknown flag: --nope'],
     ['watch a --', 'bad number of arguments (found separator --, but no commands)'],
-  ])('%s ends them all', async (text, why) => {
+  ])('exits with status 128 on the line `%s`', async (text, why) => {
     const line = watching();
     typed.write(`${text}\n`);
     expect(await line.done).toMatchObject({ code: 128, stderr: `Error: ${why}\n` });
   });
 
-  it('have the key of the environment, and run a command for each event', async () => {
+  it('takes the key from ETCDCTL_WATCH_KEY and runs a command for each event', async () => {
     const revision = await desk.put({ a: '1' });
     const line = watching({ ETCDCTL_WATCH_KEY: 'a', PATH: process.env['PATH'] });
     typed.write(`watch --rev=${revision} -- sh -c 'echo "$ETCD_WATCH_REVISION"; exit 3'\n`);

@@ -42,17 +42,20 @@ async function read(
   return { names, parts, revision: [...revisions][0] ?? 0 };
 }
 
-it.each([0, 300])('in one answer or in many, with a limit of %i', async (limit) => {
-  const wanted = Array.from({ length: limit || keys }, (_, i) => `k/${String(i).padStart(4, '0')} ${i % 100}`);
-  const whole = await read({}, limit);
-  expect(whole.names).toEqual(wanted);
-  expect(whole.parts).toBe(2);
-  const parted = await read({ restBytesMax: 0 }, limit);
-  expect(parted.names).toEqual(wanted);
-  expect(parted.parts).toBeGreaterThan(2);
-});
+it.each([0, 300])(
+  'a paginated range returns the same keys regardless of page size, with a limit of %i',
+  async (limit) => {
+    const wanted = Array.from({ length: limit || keys }, (_, i) => `k/${String(i).padStart(4, '0')} ${i % 100}`);
+    const whole = await read({}, limit);
+    expect(whole.names).toEqual(wanted);
+    expect(whole.parts).toBe(2);
+    const parted = await read({ restBytesMax: 0 }, limit);
+    expect(parted.names).toEqual(wanted);
+    expect(parted.parts).toBeGreaterThan(2);
+  },
+);
 
-it('begins anew when its revision is compacted before anything was handed out', async () => {
+it('a paginated range restarts when its revision is compacted before the first output', async () => {
   const client = Object.create(member.client) as Client;
   let calls = 0;
   client.call = async (...args) => {

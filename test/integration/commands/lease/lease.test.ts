@@ -15,7 +15,7 @@ async function granted(ttl: string, seconds: number): Promise<string> {
   return id;
 }
 
-it('a lease is made, has keys, is renewed and ends with them', async () => {
+it('the `lease` commands grant, list, inspect, renew and revoke a lease with keys', async () => {
   const id = await granted('600', 600);
   expect(await desk.ok(['lease', 'list'])).toBe(`found 1 leases\n${id}\n`);
   await desk.ok(['put', 'b', '1', `--lease=${id}`]);
@@ -38,7 +38,7 @@ it('a lease is made, has keys, is renewed and ends with them', async () => {
   expect(await desk.fails(['lease', 'keep-alive', '--once', id])).toEqual({ code: 2, error: gone });
 });
 
-it('twenty of its keys are named before they go', async () => {
+it('`lease revoke --dry-run` lists 20 attached keys and counts the rest', async () => {
   const id = await granted('600', 600);
   const lease = BigInt(`0x${id}`);
   const keys = Array.from({ length: 21 }, (_, i) => `k${i + 10}`);
@@ -49,7 +49,7 @@ it('twenty of its keys are named before they go', async () => {
   await desk.ok(['lease', 'revoke', id]);
 });
 
-it('its time may have a unit, and is rounded up to seconds', async () => {
+it('`lease grant` accepts a duration and rounds it up to seconds, except as etcdctl', async () => {
   await granted('10m', 600);
   await granted('61001ms', 62);
   expect(await desk.fails(['lease', 'grant', '10m'], { program: 'etcdctl' })).toEqual({
@@ -58,7 +58,7 @@ it('its time may have a unit, and is rounded up to seconds', async () => {
   });
 });
 
-it('it is renewed until it is gone', async () => {
+it('`lease keep-alive` renews the lease until it is revoked', async () => {
   const id = await granted('2', 2);
   const line = desk.start(['lease', 'keep-alive', id]);
   await line.says(`lease ${id} keepalived with TTL(2)\n`);

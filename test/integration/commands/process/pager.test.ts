@@ -24,15 +24,15 @@ it.each([
   [{ PAGER: '' }, undefined],
   [{ PAGER: ' cat ' }, undefined],
   [{ TERM: 'dumb' }, undefined],
-])('with %j it is %s', (env, pager) => {
+])('the environment %j selects the pager %s', (env, pager) => {
   expect(chosen(env)).toBe(pager);
 });
 
-it('there is none for pipes, nor where none is wanted', () => {
+it('no pager is used for a pipe or when paging is disabled', () => {
   expect([chosen({}, false), chosen({}, true, false)]).toEqual([undefined, undefined]);
 });
 
-it('only what is longer than the screen goes through it', () => {
+it('printWithPager pipes text longer than the screen to the pager, with LESS=FRSX', () => {
   const dir = mkdtempSync(join(tmpdir(), 'tsetcd-pager-'));
   const file = join(dir, 'out');
   try {

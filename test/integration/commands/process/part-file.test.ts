@@ -14,7 +14,7 @@ beforeEach(() => {
 afterEach(() => rmSync(dir, { recursive: true }));
 const read = (): string => readFileSync(name, 'utf8');
 
-it('the name is there when the file is whole, and nothing else is left', () => {
+it('AtomicFileWriter publishes the file only on finish(), and leaves no .part file', () => {
   writeFileSync(`${name}.part`, 'left by a killed run');
   const file = new AtomicFileWriter(name);
   file.write(Buffer.from('one '));
@@ -28,7 +28,7 @@ it('the name is there when the file is whole, and nothing else is left', () => {
   expect([readdirSync(dir), read()]).toEqual([['file'], 'one two']);
 });
 
-it('of two that write at once, the later writes the file, whichever ends first', () => {
+it('of two concurrent AtomicFileWriters the later one wins, whichever finishes first', () => {
   for (const laterEndsFirst of [false, true]) {
     const first = new AtomicFileWriter(name);
     first.write(Buffer.from('first'));

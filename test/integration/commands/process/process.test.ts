@@ -42,7 +42,7 @@ function sent(): unknown[] {
   return all;
 }
 
-describe('signals', () => {
+describe('stop signal handlers', () => {
   const before = (['SIGINT', 'SIGTERM'] as const).map((name) => [name, process.listeners(name)] as const);
   const own = (): ((name: NodeJS.Signals) => void)[] =>
     before.flatMap(([name, others]) => process.listeners(name).filter((l) => !others.includes(l))) as ((
@@ -55,7 +55,7 @@ describe('signals', () => {
     }
   });
 
-  it('the first one asks, a later one ends the process, unless it is busy', async () => {
+  it('request a graceful stop first, and kill the process on a later signal unless it is busy', async () => {
     const killed = sent();
     let now = 1000;
     vi.spyOn(performance, 'now').mockImplementation(() => now);
@@ -79,14 +79,14 @@ describe('signals', () => {
     expect([killed, own()]).toEqual([[[process.pid, 'SIGTERM']], []]);
   });
 
-  it('are forgotten when the command is over', () => {
+  it('are removed by removeSignalHandlers', () => {
     createStopSignal();
     removeSignalHandlers();
     expect(own()).toEqual([]);
   });
 });
 
-describe('a child', () => {
+describe('child processes', () => {
   it.each([
     [['true'], undefined],
     [
@@ -107,12 +107,12 @@ describe('a child', () => {
     ],
     [['no-such-program'], [1, 'exec: "no-such-program": executable file not found in $PATH']],
     [['/'], [1, 'spawn / EACCES']],
-  ])('%j ends so', async (words, ending) => {
+  ])('runChildCommand reports the exit status and message of %j', async (words, ending) => {
     const failure = await runChildCommand(words, path);
     expect(failure && [failure.exit, failure.message]).toEqual(ending);
   });
 
-  it('gets words and variables with the bytes that they have', () => {
+  it('byteExactCommand preserves non-UTF-8 bytes in arguments and variables', () => {
     const bytes = (hex: string): string => bytesToArgument(Buffer.from(hex, 'hex'));
     const plain = { words: ['a', "b'c"], env: { A: 'ü' } };
     expect(byteExactCommand(plain.words, plain.env)).toEqual(plain);
@@ -129,7 +129,7 @@ describe('a child', () => {
     );
   });
 
-  it('variables that Node reads well are left alone', () => {
+  it('readRawEnv leaves valid UTF-8 and non-inherited variables unchanged', () => {
     const env = { A: 'ü', B: undefined };
     expect(readRawEnv(env)).toBe(env);
     // Not one that this process was started with: nothing better is known of it.
@@ -137,7 +137,7 @@ describe('a child', () => {
   });
 });
 
-describe('a password', () => {
+describe('askPassword', () => {
   class Keyboard extends EventEmitter {
     static last: Keyboard;
     readonly raw: boolean[] = [];
@@ -195,14 +195,14 @@ describe('a password', () => {
     return answer;
   };
 
-  it('is typed unseen, and can be mended', async () => {
+  it('reads without echo and handles backspace', async () => {
     expect(await asked('abü', 127, 'X', 8, 'c', 13, 'more')).toBe('abc');
     expect([shown, Keyboard.last.raw, Keyboard.last.destroyed]).toEqual(['Password: \n', [true, false], true]);
     expect(await asked('x', 10)).toBe('x');
     expect(await asked('x', 4)).toEqual([1, 'EOF']);
   });
 
-  it('is given up by Ctrl-C', async () => {
+  it('restores the terminal and raises SIGINT on Ctrl-C', async () => {
     const killed = sent();
     const answer = asked('x', 3, 13);
     await vi.waitFor(() => expect(killed).toEqual([[process.pid, 'SIGINT']]));
@@ -212,14 +212,14 @@ describe('a password', () => {
     await answer;
   });
 
-  it('is a line of standard input where nobody types', async () => {
+  it('reads one line from stdin when it is not a terminal', async () => {
     standIn(false, 'first\r\nsecond');
     expect([await askPassword('A: '), await askPassword('B: ')]).toEqual(['first', 'second']);
     expect(shown).toBe('A: \nB: \n');
   });
 });
 
-describe('a process that serves', () => {
+describe('server process helpers', () => {
   it.each([
     ['127.0.0.1:80', { host: '127.0.0.1', port: 80 }],
     ['[::1]:65535', { host: '::1', port: 65_535 }],
@@ -227,11 +227,11 @@ describe('a process that serves', () => {
     ['a:65536', undefined],
     ['a', undefined],
     ['http://a:1', undefined],
-  ])('the address %s', (text, address) => {
+  ])('parseTcpAddress parses %s only if it is a valid host and port', (text, address) => {
     expect(parseTcpAddress(text)).toEqual(address);
   });
 
-  it('says in the words of Go why it cannot listen', () => {
+  it('format listen errors as Go does', () => {
     const failed = (code: string, more: object = { address: '127.0.0.1', port: 1 }): Error =>
       Object.assign(new Error('oh'), { code, ...more });
     expect(['EADDRINUSE', 'EADDRNOTAVAIL', 'EACCES', 'EOTHER'].map((code) => formatListenError(failed(code)))).toEqual([
@@ -253,13 +253,13 @@ describe('a process that serves', () => {
     expect(addressInUseMessage(failed('EACCES'))).toBeUndefined();
   });
 
-  it('tells of its readiness only where somebody wants to know', () => {
+  it('notifySystemdReady only logs when NOTIFY_SOCKET is unset', () => {
     const told: string[] = [];
     notifySystemdReady({ ...silentLog, info: (text: string) => void told.push(text) } as Log, {});
     expect(told).toEqual(['notifying init daemon', 'successfully notified init daemon']);
   });
 
-  it('a line of its log has the time with six digits', () => {
+  it('formatToolLogLine writes timestamps with six fractional digits', () => {
     const line = JSON.parse(formatToolLogLine('warn', 'text', { a: 1 })) as Record<string, string>;
     expect(line).toEqual({ level: 'warn', ts: line['ts'], logger: 'etcd-client', msg: 'text', a: 1 });
     expect(line['ts']).toMatch(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}000Z$/);
@@ -267,7 +267,7 @@ describe('a process that serves', () => {
 });
 
 describe('files', () => {
-  it('that are to be whole are written beside where they belong', () => {
+  it('resolveAtomicWriteTarget follows symlinks and returns undefined for a device', () => {
     mkdirSync(at('folder'));
     writeFileSync(at('file'), '');
     symlinkSync('file', at('to-file'));
@@ -284,7 +284,7 @@ describe('files', () => {
     expect(resolveAtomicWriteTarget('/dev/null')).toBeUndefined();
   });
 
-  it('are complained of in the words of Go', () => {
+  it('formatIoError formats file errors as Go does', () => {
     const failed = (more: object): Error => Object.assign(new Error('oh'), more);
     expect(formatIoError(failed({ code: 'ENOENT', path: '/a' }))).toBe('open /a: no such file or directory');
     expect(formatIoError(failed({ code: 'EACCES', path: '/a', dest: '/b', syscall: 'rename' }))).toBe(

@@ -44,7 +44,7 @@ afterAll(() => {
   for (const server of servers) server.close();
 });
 
-it('a proxy takes those that show a certificate for the domain, or all when told to', async () => {
+it('discoverProxyEndpoints keeps only endpoints certified for the domain, unless insecure', async () => {
   const asked = vi.spyOn(srv, 'discoverClients').mockResolvedValue(found);
   const flags = { domain: 'cluster.test', serviceName: 'of', insecure: false, caFile: ca };
   expect(await discoverProxyEndpoints(flags, silentLog)).toEqual([found[0]]);
@@ -56,7 +56,7 @@ it('a proxy takes those that show a certificate for the domain, or all when told
   expect(asked).toHaveBeenCalledTimes(3);
 });
 
-it('a command takes those with TLS, or all when told to', async () => {
+it('discoverSrvEndpoints keeps only TLS endpoints, unless insecure', async () => {
   const asked = vi.spyOn(srv, 'discoverClients').mockResolvedValue(found);
   expect(await discoverSrvEndpoints('cluster.test', 'of', false)).toEqual([urls[0], urls[1], urls[3]]);
   expect(await discoverSrvEndpoints('cluster.test', 'of', true)).toEqual(urls);

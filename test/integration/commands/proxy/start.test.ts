@@ -64,7 +64,7 @@ async function serves(endpoint: string): Promise<void> {
 describe('the gateway', () => {
   const start = (...words: string[]): Promise<number> => startGateway(invocation(gatewayCommand, words));
 
-  it('leads to a member until it is stopped', async () => {
+  it('forwards client connections to a member', async () => {
     const [port] = await freePorts(1);
     void start(`--listen-addr=127.0.0.1:${port}`, `--endpoints=http://${own()}`);
     await vi.waitFor(() => expect(stops).toHaveLength(1), { timeout: 10_000 });
@@ -85,7 +85,7 @@ describe('the gateway', () => {
     expect([said.out, said.err, stops]).toEqual([why, '', []]);
   });
 
-  it('does not start at a port that is taken', async () => {
+  it('exits with status 1 when its port is in use', async () => {
     expect(await start(`--listen-addr=${own()}`, `--endpoints=${nobody}`)).toBe(1);
     expect(said.err).toBe(`listen tcp ${own()}: bind: address already in use\n`);
   });
@@ -94,7 +94,7 @@ describe('the gateway', () => {
 describe('the gRPC proxy', () => {
   const start = (...words: string[]): Promise<number> => startGrpcProxy(invocation(grpcProxyCommand, words));
 
-  it('serves clients below its prefix, and tells of itself and of a member', async () => {
+  it('serves clients under its namespace, and exposes metrics and health endpoints', async () => {
     const [port, metricsPort] = await freePorts(2);
     const address = `127.0.0.1:${port}`;
     const words = [
@@ -115,7 +115,7 @@ describe('the gRPC proxy', () => {
     }
   });
 
-  it('does not start with files that cannot be used, or without members', async () => {
+  it('exits with status 1 on an invalid address, unusable TLS files or no endpoints', async () => {
     const authority = new Authority(join(place.dir, 'ca'));
     const named = authority.issue('named');
     const none = join(place.dir, 'none');

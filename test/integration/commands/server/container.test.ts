@@ -16,13 +16,13 @@ describe('--container-defaults', () => {
     expect(read([])).toEqual(['/var/lib/tsetcd/data', ['http://0.0.0.0:2379']]);
   });
 
-  it('gives way to flags and variables, one setting at a time', () => {
+  it('is overridden per setting by flags and environment variables', () => {
     expect(read(['--data-dir=/data'])).toEqual(['/data', ['http://0.0.0.0:2379']]);
     const url = 'http://127.0.0.1:12379';
     expect(read([], { ETCD_LISTEN_CLIENT_URLS: url })).toEqual(['/var/lib/tsetcd/data', [url]]);
   });
 
-  it('adds nothing to a configuration file', () => {
+  it('is ignored when a configuration file is used', () => {
     expect(read([], { ETCD_CONFIG_FILE: 'etcd.json' })[0]).toBe('');
   });
 });

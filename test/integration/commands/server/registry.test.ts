@@ -53,7 +53,7 @@ const found = async (more?: Partial<ServerConfig>): Promise<unknown> => {
 };
 const me = ['me', ['http://127.0.0.1:3', 'http://127.0.0.1:4']];
 
-it('the first so many are the cluster, in the order in which they came', async () => {
+it('discovery forms the cluster from the first members to register, up to its size', async () => {
   await desk.put({
     [`${registry}/_config/size`]: '3',
     [`${registry}/members/z`]: 'one=http://127.0.0.1:1',
@@ -68,7 +68,7 @@ it('the first so many are the cluster, in the order in which they came', async (
   expect(await found()).toEqual(cluster);
 });
 
-it('who comes early waits for the others', async () => {
+it('discovery waits until enough members have registered', async () => {
   await desk.put({ [`${registry}/_config/size`]: '2' });
   let over = false;
   const cluster = found().finally(() => (over = true));
@@ -81,10 +81,10 @@ it('who comes early waits for the others', async () => {
 it.each([
   ['is full', { '_config/size': '1', 'members/a': 'one=http://127.0.0.1:1' }, 'discovery: cluster is full'],
   ['has no size', {}, 'discovery: size key not found'],
-  ['has a size of nothing', { '_config/size': '0' }, 'discovery: size key is bad'],
-  ['has a size that is no number', { '_config/size': '-1' }, 'discovery: size key is bad'],
+  ['has size 0', { '_config/size': '0' }, 'discovery: size key is bad'],
+  ['has a non-numeric size', { '_config/size': '-1' }, 'discovery: size key is bad'],
   ['names a member without a URL', { '_config/size': '2', 'members/a': 'one=nowhere' }, 'discovery: invalid peer URL'],
-])('a registry that %s takes nobody', async (_what, pairs, why) => {
+])('discovery fails with a DiscoveryError when the registry %s', async (_what, pairs, why) => {
   await desk.put(Object.fromEntries(Object.entries(pairs).map(([key, value]) => [`${registry}/${key}`, value])));
   const failure = await found().catch((error: unknown) => error);
   expect(failure).toBeInstanceOf(DiscoveryError);
@@ -94,7 +94,7 @@ it.each([
   });
 });
 
-it('a member that joins a cluster which is there asks nobody', async () => {
+it('discovery is skipped for a member that joins an existing cluster', async () => {
   expect(await found({ initialClusterState: 'existing' })).toEqual([['me', own]]);
   expect(await desk.pairs('')).toEqual({});
   const plain = config({ discovery: undefined });

@@ -102,7 +102,7 @@ async function ran(words: readonly string[] = [], env: NodeJS.ProcessEnv = {}): 
   }
 }
 
-it('the member gets the parts of the process', async () => {
+it('the server command passes its config to startServer and installs the process hooks', async () => {
   const notify = vi.spyOn(daemon, 'notifySystemdReady').mockReturnValue(undefined);
   const env = { NOTIFY_SOCKET: '/none' };
   await ran(['--name=me'], env);
@@ -133,7 +133,7 @@ it('the member gets the parts of the process', async () => {
   expect(exits).toEqual([]);
 });
 
-it('Node has threads for a disk that stands still, unless somebody chose how many', async () => {
+it('the server command sets UV_THREADPOOL_SIZE to 8 unless it is already set', async () => {
   vi.stubEnv('UV_THREADPOOL_SIZE', undefined);
   await ran();
   expect(process.env['UV_THREADPOOL_SIZE']).toBe('8');
@@ -143,7 +143,7 @@ it('Node has threads for a disk that stands still, unless somebody chose how man
   vi.unstubAllEnvs();
 });
 
-it('the level of the log can be changed: by a request, and to and fro by a signal', async () => {
+it('the log level can be set at run time, and SIGUSR2 toggles debug logging', async () => {
   await ran(['--log-level=warn']);
   const { logLevel } = given;
   expect(logLevel?.level()).toBe('warn');
@@ -155,7 +155,7 @@ it('the level of the log can be changed: by a request, and to and fro by a signa
   expect(log.level).toBe('warn');
 });
 
-describe('who sits before it is told what to do next', () => {
+describe('the ready message on a terminal', () => {
   const hint = 'Ctrl-C stops it. Try in another terminal:';
   it.each([
     ['/far/away/tsetcd', 'http://localhost:2379', `${hint} tsetcd put greeting hello`],
@@ -166,13 +166,13 @@ describe('who sits before it is told what to do next', () => {
       `${hint} ./bin/tsetcd --endpoints http://127.0.0.1:2380 put greeting hello`,
     ],
     ['/far/away/tsetcd', 'https://localhost:2379', 'Ctrl-C stops it.'],
-  ])('by %s at %s', async (program, url, next) => {
+  ])('suggests a first command for the program %s at %s', async (program, url, next) => {
     process.argv = ['node', program];
     await ran([`--advertise-client-urls=${url}`, '--listen-client-urls=http://localhost:2379']);
     expect(said).toBe(`\nThe member is ready at ${url}; ${next}\n\n`);
   });
 
-  it('but not by what goes by the name etcd, nor in a file', async () => {
+  it('is omitted when invoked as etcd or without a terminal', async () => {
     process.argv = ['node', '/usr/bin/etcd'];
     await ran();
     expect([said, given.upgradesEtcd]).toEqual(['', true]);
@@ -183,7 +183,7 @@ describe('who sits before it is told what to do next', () => {
   });
 });
 
-describe('a member that does not start', () => {
+describe('a member that fails to start', () => {
   const taken = Object.assign(new Error('x'), {
     syscall: 'listen',
     code: 'EADDRINUSE',
@@ -219,7 +219,7 @@ describe('a member that does not start', () => {
       '',
     ],
     ['tsetcd', new TypeError('x'), 22, [expect.any(String), { event: 'startFailed' }], ''],
-  ])('ends %s: %s', async (program, error, code, line, text) => {
+  ])('makes %s log a fatal error and exit on %s', async (program, error, code, line, text) => {
     process.argv = ['node', `/usr/bin/${program}`];
     start = () => Promise.reject(error);
     await ran();
@@ -228,7 +228,7 @@ describe('a member that does not start', () => {
     expect(said).toBe(text);
   });
 
-  it('for its key files, its directory or its failpoints', async () => {
+  it('exits with status 1 on unusable JWT keys, data directory or failpoints', async () => {
     await ran(['--auth-token=jwt,sign-method=RS256,pub-key=/nowhere/at/all,priv-key=/nowhere/at/all']);
     const why = { error: 'auth: invalid auth options', detail: expect.stringContaining('/nowhere/at/all') as string };
     expect(fatal).toMatchObject([['discovery failed', why]]);
@@ -243,7 +243,7 @@ describe('a member that does not start', () => {
   });
 });
 
-it('failpoints and the trace of headers are there for who asks for them', async () => {
+it('failpoints and header tracing are enabled only by GOFAIL_FAILPOINTS and GODEBUG', async () => {
   const points = vi.spyOn(failpoint, 'setFailpoints').mockReturnValue(undefined as never);
   const trace = vi.spyOn(headerTrace, 'setHeaderTrace').mockReturnValue(undefined);
   await ran([], { GOFAIL_FAILPOINTS: '', GOFAIL_HTTP: '' });
@@ -252,8 +252,8 @@ it('failpoints and the trace of headers are there for who asks for them', async 
   expect([points.mock.calls.length, trace.mock.calls.length]).toEqual([1, 1]);
 });
 
-describe('a member that runs', () => {
-  it('ends in order when it was removed from the cluster, and at once when it cannot go on', async () => {
+describe('a member process', () => {
+  it('shuts down gracefully when removed, and exits immediately on a disk error', async () => {
     await ran();
     expect(() => given.onFatal(new DiskError({ code: 'EIO', op: 'sync', path: '/a' }))).toThrow(Exit);
     expect([exits, stopped]).toEqual([[21], 0]);
@@ -263,13 +263,13 @@ describe('a member that runs', () => {
     expect(stopped).toBe(1);
   });
 
-  it('is stopped', async () => {
+  it('stops the server on a shutdown request', async () => {
     await ran();
     await stop?.();
     expect([stopped, exits]).toEqual([1, []]);
   });
 
-  it('is stopped while it still starts, after some seconds, and its failure is none then', async () => {
+  it('stops after five seconds if still starting, and ignores the resulting start error', async () => {
     let fail = (_error: Error): void => undefined;
     start = (options) => {
       options.onBuilt?.(running);
@@ -290,7 +290,7 @@ describe('a member that runs', () => {
   });
 });
 
-describe('the others of its cluster', () => {
+describe('cluster bootstrap', () => {
   /** What it asked for them, and what it then is. */
   let asked: string[];
   beforeEach(() => {
@@ -311,7 +311,7 @@ describe('the others of its cluster', () => {
     writeFileSync(join(dir, `member/wal/000000000000000${n}-000000000000000${n}.wal`), '');
   };
 
-  it('are asked by a member that joins, and looked at again by one that has data', async () => {
+  it('--join joins on the first start, and only rechecks the cluster once a WAL exists', async () => {
     const words = ['--name=me', `--join=http://${nobody}`];
     await ran(words);
     expect([given.config.name, asked.splice(0)]).toEqual(['joined', ['joined', 'votes']]);
@@ -320,7 +320,7 @@ describe('the others of its cluster', () => {
     expect([given.config.name, asked.splice(0)]).toEqual(['looked', ['looked', 'votes']]);
   });
 
-  it('are found by discovery at its first start', async () => {
+  it('discovery runs only on the first start', async () => {
     const words = ['--name=me', '--discovery-token=t', `--discovery-endpoints=http://${nobody}`];
     await ran(words);
     expect(given.config.name).toBe('discovered');

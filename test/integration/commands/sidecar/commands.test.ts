@@ -43,7 +43,7 @@ it.each([
   'render a/ --template-file tmpl --watch',
   'render a/ --template-file tmpl --to tmpl',
   'render a/ --template-file tmpl --to .',
-])('rejects `%s`', async (line) => {
+])('`%s` exits with status 128', async (line) => {
   expect(await commandLine(line.split(' '), { cwd: work.dir, env: work.env })).toMatchObject({ code: 128 });
 });
 
@@ -74,7 +74,7 @@ describe('register', () => {
     expect(await client.list('a/')).toEqual([]);
   });
 
-  it("leaves its successor's key alone", async () => {
+  it('does not delete the key on exit after another instance has taken it over', async () => {
     const old = work.tsetcd('register a h:1');
     await old.prints('registered');
     await work.tsetcd(`register a h:1 --check tcp://${member.endpoint}`).prints('registered');
@@ -89,7 +89,7 @@ describe('register', () => {
 });
 
 describe('render', () => {
-  it('keeps mode and links, and reloads only for different output', async () => {
+  it('preserves file mode and symlinks, and reloads only when the output changes', async () => {
     await client.put('a/x', '');
     work.write('real', 'old');
     chmodSync(work.path('real'), 0o640);
@@ -154,7 +154,7 @@ describe('render', () => {
 });
 
 describe('exec', () => {
-  it('passes values unchanged', async () => {
+  it("passes values to the command's environment without shell expansion", async () => {
     const value = '$(echo x) `y` "\'\né';
     await client.put('a/db/pass-word', value);
     const job = work.tsetcd('exec a/ -- printenv DB_PASS_WORD');
@@ -176,7 +176,7 @@ describe('exec', () => {
   });
 });
 
-it('commands report an outage, can start and stop during it, and continue afterwards', async () => {
+it('sidecar commands report an outage, can start and stop during it, and recover afterwards', async () => {
   await client.put('a/x', '1');
   work.env['ETCDCTL_COMMAND_TIMEOUT'] = '1s';
   const leaving = work.tsetcd('register b h:1 --drain 0s -- sleep 200');

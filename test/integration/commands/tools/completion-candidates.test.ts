@@ -68,16 +68,16 @@ it.each<readonly [readonly string[], readonly string[]]>([
   [['nothing-such', ''], []],
   [['util', 'sn'], ['snapshot']],
   [['completion', 'z'], ['zsh']],
-])('%j', async (words, values) => {
+])('shell completion offers the expected candidates for %j', async (words, values) => {
   expect(await offered(...words)).toEqual(values);
 });
 
-it('members by their ids, with their names beside', async () => {
+it('shell completion offers member ids with their names as descriptions', async () => {
   const id = desk.member.memberId.toString(16);
   expect(await desk.ok(['__complete', 'member', 'remove', ''])).toBe(`${id}\tembedded\n`);
 });
 
-it('nothing where nobody answers', async () => {
+it('shell completion prints nothing when the cluster is unreachable', async () => {
   expect(await commandLine(['__complete', 'get', `--endpoints=${nobody}`, ''])).toMatchObject({
     code: 0,
     stdout: '',
@@ -85,14 +85,14 @@ it('nothing where nobody answers', async () => {
   });
 });
 
-it('tree shows the parts of keys between slashes', async () => {
+it('`tree` prints keys as a hierarchy split at slashes, limited by --depth', async () => {
   await desk.put({ 'tree/a/1': '', 'tree/a/2': '', 'tree/a': '', 'tree/b': '' });
   expect(await desk.ok(['tree', 'tree/'])).toBe('tree/ (4)\n├── a\n├── a/ (2)\n│   ├── 1\n│   └── 2\n└── b\n');
   expect(await desk.ok(['tree', 'tree/', '--depth=1'])).toBe('tree/ (4)\n├── a\n├── a/ (2)\n└── b\n');
   expect(await desk.fails(['tree', 'a', 'b'])).toMatchObject({ code: 128 });
 });
 
-it('a shell ends with the first line that fails, or at exit', async () => {
+it('`shell` stops at the first failing line of a script, or at `exit`', async () => {
   const shell = (stdin: string): ReturnType<Desk['run']> => desk.run(['shell'], { stdin });
   expect(
     await shell('# comment\n\nput s/a "1 2"\nget s/a\nget s/a -w json --hex\nexit\nput s/never 1\n'),

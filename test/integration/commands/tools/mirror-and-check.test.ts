@@ -33,7 +33,7 @@ describe('make-mirror', () => {
     expect((await line.done).code).toBe(1);
   };
 
-  it('copies what is there, then changes and deletions', async () => {
+  it('copies existing keys, then mirrors puts and deletes', async () => {
     await from.put({ 'a/1': 'x', 'a/2': 'y', b: 'z' });
     const line = mirror('--prefix=a/');
     await expect.poll(() => to.pairs(''), soon).toEqual({ 'a/1': 'x', 'a/2': 'y' });
@@ -77,7 +77,7 @@ describe('make-mirror', () => {
     },
   );
 
-  it('under another prefix, or without one', async () => {
+  it('rewrites the prefix with --dest-prefix, and strips it with --no-dest-prefix', async () => {
     await from.put({ 'a/1': 'x' });
     const renamed = mirror('--prefix=a/', '--dest-prefix=copy/');
     await expect.poll(() => to.pairs(''), soon).toEqual({ 'copy/1': 'x' });
@@ -87,7 +87,7 @@ describe('make-mirror', () => {
     await ended(bare);
   });
 
-  it('from a revision on, each revision in one transaction unless that is too large', async () => {
+  it('starts at --rev, and splits a revision that exceeds --max-txn-ops', async () => {
     const revision = await from.put({ old: '0' });
     await from.ok(['txn'], { stdin: '\nput a 1\nput b 2\nput c 3\n\n\n' });
     const line = mirror(`--rev=${revision + 1}`, '--max-txn-ops=2');
@@ -97,7 +97,7 @@ describe('make-mirror', () => {
     await ended(line);
   });
 
-  it('more keys than one read', async () => {
+  it('copies more keys than fit in one page', async () => {
     for (let i = 0; i < 1001; i += 100)
       await from.ok(['import'], {
         stdin: JSON.stringify(
@@ -109,7 +109,7 @@ describe('make-mirror', () => {
     await ended(line);
   });
 
-  it('never into itself', async () => {
+  it('refuses to mirror a cluster into itself with overlapping prefixes', async () => {
     const own = from.member.endpoints[0] ?? '';
     expect(await from.failure(['make-mirror', own])).toEqual(exitsWith(128, 'mirrorLoop', '--dest-prefix'));
     expect(await from.fails(['make-mirror', '--prefix=a/', '--dest-prefix=a/b/', own])).toMatchObject({ code: 128 });
@@ -117,7 +117,7 @@ describe('make-mirror', () => {
     expect(await from.fails(['make-mirror'])).toMatchObject({ code: 128 });
   });
 
-  it('asks before it writes to a protected cluster, and not because its source is one', async () => {
+  it('requires confirmation for a protected destination, but not a protected source', async () => {
     const home = mkdtempSync(join(tmpdir(), 'tsetcd-mirror-'));
     const env = { HOME: home };
     const protect = (desk: Desk): Promise<unknown> =>
@@ -146,7 +146,7 @@ describe('make-mirror', () => {
     }
   });
 
-  it('a compacted revision cannot be copied from', async () => {
+  it('fails when --rev is compacted', async () => {
     const revision = await from.put({ a: '1', b: '2' });
     await from.member.client.compact(revision);
     const { code, stderr } = await mirror('--rev=2').done;
@@ -157,14 +157,14 @@ describe('make-mirror', () => {
   });
 });
 
-describe('a load', () => {
+describe('the write load of `check`', () => {
   const load = { prefix: 'load/', clients: 5, rate: Infinity, total: 40, durationMs: 60_000, valueBytes: 10 };
   const options = (): Parameters<typeof runWriteLoad>[0] => ({
     endpoints: from.member.endpoints,
     connect: connectHttp2,
   });
 
-  it('writes each key once, and says how long it took', async () => {
+  it('writes each key once, and reports progress and latency', async () => {
     const told: number[] = [];
     const result = await runWriteLoad(options(), { ...load, onProgress: (done) => told.push(done) }, processClock);
     expect(result).toMatchObject({ done: 40, errors: new Map() });
@@ -177,7 +177,7 @@ describe('a load', () => {
     expect(result.stddevSeconds).toBeLessThanOrEqual(result.slowestSeconds);
   });
 
-  it('keeps to its rate and its time', async () => {
+  it('respects its rate and duration limits', async () => {
     const slow = await runWriteLoad(options(), { ...load, rate: 200, total: 30 }, processClock);
     expect(slow.done).toBe(30);
     expect(slow.seconds).toBeGreaterThan(0.12);
@@ -185,7 +185,7 @@ describe('a load', () => {
     expect(none).toMatchObject({ done: 0, slowestSeconds: 0, stddevSeconds: 0 });
   });
 
-  it('counts what was refused', async () => {
+  it('counts failed writes by error', async () => {
     const result = await runWriteLoad(options(), { ...load, total: 3, valueBytes: 3 * 1024 * 1024 }, processClock);
     expect(result.done).toBe(3);
     expect([...result.errors.values()]).toEqual([3]);
@@ -193,12 +193,12 @@ describe('a load', () => {
 
   it.each([
     [
-      'good',
+      'a passing run',
       { done: 9100, seconds: 10, slowestSeconds: 0.5, stddevSeconds: 0.1 },
       ['PASS: Throughput is 910 writes/s', 'PASS: Slowest request took 0.500000s', 'PASS: Stddev is 0.100000s'],
     ],
     [
-      'too slow',
+      'a run that is too slow',
       { done: 9000, seconds: 10, slowestSeconds: 0.51, stddevSeconds: 0.11 },
       [
         'FAIL: Throughput too low: 900 writes/s',
@@ -206,11 +206,11 @@ describe('a load', () => {
         'Stddev too high: 0.110000s',
       ],
     ],
-  ])('%s', (_what, result, verdicts) => {
+  ])('formatPerfVerdicts prints the verdicts for %s', (_what, result, verdicts) => {
     expect(formatPerfVerdicts({ ...result, errors: new Map() }, 1000)).toEqual(verdicts);
   });
 
-  it('a check leaves a prefix alone that is in use, and knows its sizes', async () => {
+  it('is refused for a non-empty prefix or an unknown --load', async () => {
     await from.put({ 'mine/a': '1' });
     for (const name of ['perf', 'datascale']) {
       expect(await from.fails(['check', name, '--prefix=mine/'])).toMatchObject({

@@ -14,7 +14,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-describe('a prompt', () => {
+describe('the interactive shell', () => {
   let typed: PassThrough & { setRawMode?: (raw: boolean) => void };
   let shown: string;
   let raw: boolean[];
@@ -44,7 +44,7 @@ describe('a prompt', () => {
   };
   const shell = (): RunningLine => desk.start(['shell'], { terminal: true });
 
-  it('goes on after a mistake, until it is left', async () => {
+  it('continues after an unknown command, until `quit`', async () => {
     const line = shell();
     await at(1, 'put s 1\n');
     await line.says('OK\n');
@@ -58,7 +58,7 @@ describe('a prompt', () => {
     expect(raw.slice(0, 3)).toEqual([true, false, true]);
   });
 
-  it('completes what is typed, drops it at Ctrl-C, and ends with the input', async () => {
+  it('completes on Tab, discards the line on Ctrl-C, and exits on Ctrl-D', async () => {
     const line = shell();
     await at(1, 'leas\t');
     await vi.waitFor(() => expect(shown).toContain('lease'));
@@ -72,10 +72,10 @@ describe('a prompt', () => {
   });
 });
 
-describe('a check', () => {
+describe('check', () => {
   const good = { done: 9000, seconds: 60, slowestSeconds: 0.1, stddevSeconds: 0.01, errors: new Map<string, number>() };
 
-  it('of the throughput writes at the rate of its size, says how that went, and tidies up', async () => {
+  it('perf writes at the rate that --load selects, prints verdicts and deletes its keys', async () => {
     const loads: unknown[] = [];
     vi.spyOn(load, 'runWriteLoad').mockImplementation(async (_options, { onProgress: _, ...asked }) => {
       loads.push(asked);
@@ -101,7 +101,7 @@ describe('a check', () => {
     ]);
   });
 
-  it('fails by errors alone', async () => {
+  it('perf and datascale fail when any write fails', async () => {
     vi.spyOn(load, 'runWriteLoad').mockResolvedValue({ ...good, errors: new Map([['no', 3]]) });
     for (const name of ['perf', 'datascale']) {
       const { code, stdout } = await desk.run(['check', name, '--prefix=p/']);
@@ -112,7 +112,7 @@ describe('a check', () => {
     }
   });
 
-  it('of the memory says how much the members took', async () => {
+  it('datascale reports the memory used', async () => {
     const loads: unknown[] = [];
     vi.spyOn(load, 'runWriteLoad').mockImplementation(async (_options, { onProgress: _, ...asked }) => {
       loads.push(asked);

@@ -24,8 +24,8 @@ const served = async (...words: string[]): Promise<{ readonly line: RunningLine;
   return { line, url: line.stdout.trimEnd() };
 };
 
-describe('the command', () => {
-  it('prints an address with a secret, and serves until it is interrupted', async () => {
+describe('tsetcd ui', () => {
+  it('prints a URL with an access token, and serves until interrupted', async () => {
     const { line, url } = await served();
     expect(url).toMatch(/^http:\/\/127\.0\.0\.1:[1-9]\d*\/#token=\S{16,}$/);
     const page = url.replace(/#.*/, '');
@@ -38,21 +38,21 @@ describe('the command', () => {
     await expect(httpGet(page)).rejects.toThrow();
   });
 
-  it('has everybody log in where that is wanted', async () => {
+  it('--login prints a URL without a token', async () => {
     const { line, url } = await served('--login');
     expect(url).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/$/);
     line.interrupt();
     expect((await line.done).code).toBe(0);
   });
 
-  it('says to a person what to do with it', async () => {
+  it('prints instructions on a terminal', async () => {
     const line = desk.start(['ui'], { terminal: true });
     await line.says('\n');
     line.interrupt();
     expect((await line.done).stderr).toBe('Open this address in a browser. Ctrl-C stops it.\n');
   });
 
-  it('prints the address that browsers use behind a proxy, where everybody logs in', async () => {
+  it('--public-url prints that URL without a token', async () => {
     const { line, url } = await served('--public-url=https://console.test');
     expect(url).toBe('https://console.test/');
     line.interrupt();
@@ -76,7 +76,7 @@ describe('the command', () => {
   });
 });
 
-describe('the page', () => {
+describe("the console's HTTP server", () => {
   const options = (more: Partial<ServeConsoleOptions> = {}): ServeConsoleOptions => ({
     client: { endpoints: desk.member.endpoints, connect: connectHttp2 },
     address: { host: '127.0.0.1', port: 0 },
@@ -101,14 +101,14 @@ describe('the page', () => {
     return page.url.replace(/:\d+\//, ':PORT/').replace(/token=.*/, 'token');
   };
 
-  it('has an address that a browser takes', async () => {
+  it('builds its URL from the listen address, and requires TLS on all interfaces', async () => {
     expect(await addressOf({})).toBe('http://127.0.0.1:PORT/#token');
     expect(await addressOf({ address: { host: 'localhost', port: 0 } })).toBe('http://localhost:PORT/#token');
     expect(await addressOf(pair)).toBe('https://127.0.0.1:PORT/#token');
     expect(await addressOf({ address: { host: '', port: 0 } })).toEqual(withReason('tlsRequired', 'every address'));
   });
 
-  it('shows a renewed certificate without a restart', async () => {
+  it('serves a renewed certificate without a restart', async () => {
     const [cert, key] = [join(place.dir, 'renewed.pem'), join(place.dir, 'renewed.key')];
     const use = (one: Pair): void => {
       copyFileSync(one.cert, cert);
@@ -136,7 +136,7 @@ describe('the page', () => {
     }
   });
 
-  it('needs a certificate that can be used, and a port that is free', async () => {
+  it('fails on an unusable certificate or a port in use', async () => {
     const none = join(place.dir, 'none');
     expect(await addressOf({ cert: none, key: none })).toEqual(
       withReason('unusableCertificate', `open ${none}: no such file`),

@@ -24,8 +24,8 @@ const cells = (table: string): string[][] =>
         .map((cell) => cell.trim()),
     );
 
-describe('findings', () => {
-  it('of a snapshot, in every format', async () => {
+describe('`util` output', () => {
+  it('`snapshot status` prints its result in every format', async () => {
     const status = vi
       .spyOn(offline, 'readSnapshotStatus')
       .mockResolvedValue({ hash: 0xabc, revision: 9, totalKey: 4, totalSize: 20_480, version: '3.7.0' } as never);
@@ -59,7 +59,7 @@ describe('findings', () => {
     expect((await commandLine(['snapshot', 'status', 'x.db', '-w=json'])).stdout).toMatch(/^\{"hash":2748,/);
   });
 
-  it('of a hash', async () => {
+  it('`hashkv` prints the hash and revisions as simple text, JSON and fields', async () => {
     const hash = vi
       .spyOn(offline, 'computeOfflineHashKv')
       .mockResolvedValue({ hash: 7, hashRevision: 8, compactRevision: 5 } as never);
@@ -70,7 +70,7 @@ describe('findings', () => {
   });
 });
 
-describe('flags', () => {
+describe('`util` flags', () => {
   const member = {
     ...{
       name: 'default',
@@ -82,7 +82,7 @@ describe('flags', () => {
     ...{ initialAdvertisePeerUrls: 'http://localhost:2380', bumpRevision: 0, markCompacted: false },
   };
 
-  it('of a restore', async () => {
+  it('`snapshot restore` passes its flags and defaults to restoreSnapshot', async () => {
     const restore = vi.spyOn(offline, 'restoreSnapshot').mockResolvedValue({} as never);
     expect(await said('snapshot', 'restore', 'x.db')).toBe('');
     expect(
@@ -113,7 +113,7 @@ describe('flags', () => {
     expect(await said('snapshot', 'restore')).toBe('128: Error: snapshot restore requires exactly one argument\n');
   });
 
-  it('of those that change a data directory', async () => {
+  it('`defrag` and `migrate` pass on their flags, and --target-version is validated', async () => {
     const defrag = vi.spyOn(offline, 'defragDataDir').mockResolvedValue(undefined as never);
     const migrate = vi.spyOn(offline, 'migrateStorageVersion').mockResolvedValue({} as never);
     expect(await said('defrag', '--data-dir=d', '--timeout=3s')).toBe('');
@@ -129,7 +129,7 @@ describe('flags', () => {
     );
   });
 
-  it('of the way to etcd and back', async () => {
+  it('`migrate-from-etcd` and `migrate-to-etcd` validate and pass on their flags', async () => {
     const moved = { memberId: 0xa1n, clusterId: -1n, revision: 9 } as never;
     const [from, to] = [
       vi.spyOn(offline, 'migrateFromEtcd').mockResolvedValue(moved),
@@ -158,7 +158,7 @@ describe('flags', () => {
   });
 });
 
-it('what is damaged is left out when that is wanted, and told', async () => {
+it('`util hashkv` skips and reports corrupt pages when salvaging', async () => {
   vi.spyOn(offline, 'computeOfflineHashKv').mockImplementation((tool) => {
     for (const page of [1, 2, 1]) tool.salvage?.leftOut(new BoltFormatError({ path: 'x.db', page, what: 'oh' }));
     return Promise.resolve({ hash: 7, hashRevision: 8, compactRevision: 5 } as never);

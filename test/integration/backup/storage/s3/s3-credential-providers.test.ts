@@ -65,7 +65,7 @@ it('exchanges the current web identity token for credentials', async () => {
   ]);
 });
 
-it('takes role and token from the profile', async () => {
+it('reads the web identity role and token file from the AWS profile', async () => {
   writeFileSync(
     config,
     `[default]\nrole_arn = arn:other\nweb_identity_token_file = ${tokenFile}\nrole_session_name = mine\n`,
@@ -79,13 +79,13 @@ it.each([
   [200, '<html></html>', false],
   [400, '<Code>IDPCommunicationError</Code>', true],
   [503, '', true],
-])('classifies status %d %s', async (status, body, isTemporary) => {
+])('classifies STS status %d %s as a temporary or permanent failure', async (status, body, isTemporary) => {
   answer = { status, body };
   const error = await loader(webIdentity)().catch((thrown: unknown) => thrown);
   expect([error instanceof BackupError, error instanceof CredentialIssuerUnavailable]).toEqual([true, isTemporary]);
 });
 
-it("asks a container's agent, preferring the token file", async () => {
+it('fetches container credentials, preferring the token file to the token variable', async () => {
   answer.body = JSON.stringify({ AccessKeyId: 'id', SecretAccessKey: 'secret', Token: 'session', Expiration: expiry });
   const env = {
     AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/v1/credentials`,
@@ -96,6 +96,6 @@ it("asks a container's agent, preferring the token file", async () => {
   expect(requests).toEqual(['fixed', 'one+/='].map((authorization) => ({ path: '/v1/credentials', authorization })));
 });
 
-it('refuses an agent URL with another scheme before any request', () => {
+it('rejects a container credentials URL that is not HTTP or HTTPS', () => {
   expect(() => loader({ AWS_CONTAINER_CREDENTIALS_FULL_URI: url.replace('http', 'ftp') })).toThrow(BackupError);
 });

@@ -62,7 +62,7 @@ const status = async (http: S3HttpClient, endpoint: string): Promise<number | st
   );
 };
 
-it('a connection that is not used any more is closed, also where the service keeps it', async () => {
+it('S3HttpClient closes an idle connection even if the server keeps it alive', async () => {
   const server = createServer({ keepAliveTimeout: 0 }, (asked, answer) => {
     // Waiting for an answer is no idleness.
     asked.resume().on('end', () => setTimeout(() => answer.end(), 100));
@@ -77,11 +77,11 @@ it('a connection that is not used any more is closed, also where the service kee
   server.close();
 });
 
-describe('a proxy', () => {
+describe('the HTTP proxy for S3', () => {
   const at = (login = ''): URL => new URL(`http://${login}127.0.0.1:${(proxy.address() as AddressInfo).port}`);
   const basic = `Basic ${Buffer.from('me:p@ss').toString('base64')}`;
 
-  it('passes requests on, and sees nothing of what goes over TLS', async () => {
+  it('forwards plain requests and tunnels TLS requests', async () => {
     const ca = readFileSync(authority.ca, 'latin1');
     // Unsigned: the service has seen them.
     expect(await status(new S3HttpClient({ ca: undefined, proxy: at('me:p%40ss@') }), plain.endpoint)).toBe(403);
@@ -96,7 +96,7 @@ describe('a proxy', () => {
     );
   });
 
-  it('is the one that the variables name for the URL', () => {
+  it('is selected from HTTP_PROXY or HTTPS_PROXY by URL scheme, except for loopback', () => {
     const of = (url: string, env: Readonly<Record<string, string>>): string | undefined =>
       httpProxyForUrl(new URL(url), env)?.href;
     const env = { HTTPS_PROXY: 'http://s:1', HTTP_PROXY: 'p:2' };
@@ -128,16 +128,16 @@ describe('a proxy', () => {
     ['https://[fd00::5]', 'fd00::/8', true],
     ['https://[fd00::5]:9000', 'fd00::5', true],
     ['https://[fd00::5]', 'fd01::/16 10.0.0.0/8', false],
-  ])('is left out for %s with NO_PROXY=%s: %s', (url, list, direct) => {
+  ])('is bypassed for %s with NO_PROXY=%s: %s', (url, list, direct) => {
     expect(httpProxyForUrl(new URL(url), { HTTPS_PROXY: 'http://s:1', NO_PROXY: list }) === undefined).toBe(direct);
   });
 });
 
-describe('a private authority', () => {
+describe('a private CA for S3', () => {
   const ask = async (bundle: string, env = {}): Promise<number | string> =>
     status(new S3HttpClient({ ca: loadTrustedCaCertificates(bundle, env), proxy: undefined }), secure.endpoint);
 
-  it('is believed when a variable or the profile names it', async () => {
+  it('is trusted when set as CA bundle, SSL_CERT_FILE or NODE_EXTRA_CA_CERTS', async () => {
     expect(await ask('')).toMatch(/certificate/);
     expect(await ask(authority.ca)).toBe(403);
     expect(await ask('', { SSL_CERT_FILE: authority.ca })).toBe(403);
@@ -151,7 +151,7 @@ describe('a private authority', () => {
     expect(await ask(pair.cert)).toBe(403);
   });
 
-  it('is missed when its file is not there', () => {
+  it('fails to load when the CA bundle file is missing', () => {
     expect(() => loadTrustedCaCertificates(join(tmp.dir, 'none'), {})).toThrow(withReason('caBundleEmpty'));
   });
 });

@@ -9,11 +9,11 @@ const tmp = scratch();
 const files = { AWS_CONFIG_FILE: join(tmp.dir, 'config'), AWS_SHARED_CREDENTIALS_FILE: join(tmp.dir, 'credentials') };
 const keys = { ...files, AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'secret' };
 
-describe('where a bucket is', () => {
+describe('resolveS3Settings: bucket URL', () => {
   const urlOf = (place: string, endpoint = '', env = {}): string =>
     resolveS3Settings(place, endpoint, { ...keys, ...env }).bucketUrl;
 
-  it('at Amazon, in the region that is set', () => {
+  it('defaults to the AWS endpoint of the configured region', () => {
     expect(urlOf('s3://bkt/x')).toBe('https://bkt.s3.us-east-1.amazonaws.com');
     expect(urlOf('s3://bkt', '', { AWS_REGION: 'eu-west-1' })).toBe('https://bkt.s3.eu-west-1.amazonaws.com');
     expect(urlOf('s3://bkt', '', { AWS_DEFAULT_REGION: 'cn-north-1' })).toBe(
@@ -23,7 +23,7 @@ describe('where a bucket is', () => {
     expect(urlOf('s3://Old_1/x')).toBe('https://s3.us-east-1.amazonaws.com/Old_1');
   });
 
-  it('at another service, which the flag names before the environment', () => {
+  it('takes a custom endpoint from the flag before the environment', () => {
     const env = { AWS_ENDPOINT_URL: 'http://a:1/', AWS_ENDPOINT_URL_S3: 'http://b:2' };
     expect(urlOf('s3://bkt', 'https://c/s3/', env)).toBe('https://c/s3/bkt');
     expect(urlOf('s3://bkt', '', env)).toBe('http://b:2/bkt');
@@ -33,7 +33,7 @@ describe('where a bucket is', () => {
     expect(() => urlOf('s3://bkt', 'https://id:secret@c')).toThrow(/^the S3 endpoint https:\/\/c is not a valid/);
   });
 
-  it('at the one that the profile names, in the order of other programs', () => {
+  it('takes the endpoint from the AWS profile with the precedence of the AWS tools', () => {
     const url = (config: string, credentials = '', env = {}): string => {
       writeFileSync(files.AWS_CONFIG_FILE, config);
       writeFileSync(files.AWS_SHARED_CREDENTIALS_FILE, credentials);
@@ -60,7 +60,7 @@ describe('where a bucket is', () => {
     );
   });
 
-  it('and nowhere else when it is not clear what the files say', () => {
+  it('rejects an ambiguous or malformed AWS config file', () => {
     const wrong: readonly (readonly [string, object, string])[] = [
       ['[profile a]\nendpoint_url = http://a:1\n', { AWS_PROFILE: 'A' }, 'there is no profile A'],
       ['[default]\nendpoint_url http://a:1\n', {}, 'line 2 of'],
@@ -79,13 +79,13 @@ describe('where a bucket is', () => {
     writeFileSync(files.AWS_CONFIG_FILE, '');
   });
 
-  it('not below parts that a URL does away with', () => {
+  it('rejects a prefix with "." or ".." segments', () => {
     for (const place of ['s3://bkt/..', 's3://bkt/x/../y', 's3://bkt/./x', 's3://bkt/x/./'])
       expect(() => resolveS3Settings(place, '', keys), place).toThrow(withReason('dotSegmentInPrefix', place));
     expect(resolveS3Settings('s3://bkt/..x/.y', '', keys).prefix).toBe('..x/.y/');
   });
 
-  it('with names below a prefix', () => {
+  it('normalizes the prefix and rejects a URL without a valid bucket', () => {
     for (const [place, prefix] of Object.entries({ 's3://bkt': '', 's3://bkt/': '', 's3://bkt/a/b//': 'a/b/' }))
       expect(resolveS3Settings(place, '', keys).prefix).toBe(prefix);
     for (const place of ['s3://', 's3:///x', 's3://../x', 's3://id:secret/x'])
@@ -93,13 +93,13 @@ describe('where a bucket is', () => {
   });
 });
 
-describe('who asks', () => {
+describe('resolveS3Settings: credentials', () => {
   const loaded = async (settings: ReturnType<typeof resolveS3Settings>): Promise<object> => ({
     ...settings,
     ...(await settings.loadCredentials()),
   });
 
-  it('is said by variables, else by the files of other programs', async () => {
+  it('come from environment variables, then from the shared AWS files', async () => {
     expect(() => resolveS3Settings('s3://bkt', '', files)).toThrow(withReason('s3CredentialsNotFound'));
     expect(await loaded(resolveS3Settings('s3://bkt', '', { ...keys, AWS_SESSION_TOKEN: 't' }))).toMatchObject({
       accessKeyId: 'id',
@@ -128,7 +128,7 @@ describe('who asks', () => {
     return resolveS3Settings('s3://bkt', 'http://a:1', { ...files, ...env });
   };
 
-  it('is read however other programs let it be written', async () => {
+  it('are parsed from the INI syntax variants that the AWS tools accept', async () => {
     const read = { accessKeyId: 'a', secretAccessKey: 'b=:#;c', sessionToken: 't' };
     for (const file of [
       '[default]\n  AWS_ACCESS_KEY_ID = a\n  Aws_Secret_Access_Key: b=:#;c\n  aws_session_token=t # until noon\n',
@@ -147,7 +147,7 @@ describe('who asks', () => {
     });
   });
 
-  it('is what the command of the profile prints, each time anew', async () => {
+  it('come from running credential_process again on each load', async () => {
     const count = join(tmp.dir, 'count');
     writeFileSync(count, '');
     const json =
@@ -168,7 +168,7 @@ describe('who asks', () => {
       await expect(loaded(from(`[default]\ncredential_process = ${command}\n`))).rejects.toThrow(text);
   });
 
-  it('is not guessed where another service would have to be asked', async () => {
+  it('are rejected when incomplete or when the profile needs AssumeRole or SSO', async () => {
     const static_ = 'aws_access_key_id=a\naws_secret_access_key=b\n';
     expect(() => from(`[default]\nrole_arn = arn:x\nsource_profile = default\n${static_}`)).toThrow(
       'credential_process',

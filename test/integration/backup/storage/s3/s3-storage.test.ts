@@ -44,8 +44,8 @@ const failure = (call: Promise<unknown>): Promise<string> =>
     (error: Error) => error.message,
   );
 
-describe('small files', () => {
-  it('are written, looked at, listed and removed below the prefix', async () => {
+describe('S3 storage: small files', () => {
+  it('writes, stats, lists, reads and removes objects under the prefix', async () => {
     const b = bucket();
     for (const name of ['etcd-1', 'etcd-2', 'etcd-ü 3', 'other']) await b.write(name, Buffer.from(`of ${name}`));
     expect([...service.files.keys()]).toEqual([
@@ -67,14 +67,14 @@ describe('small files', () => {
     expect([await b.stat('etcd-1'), await b.read('etcd-1')]).toEqual([undefined, undefined]);
   });
 
-  it('are looked at in a list, where a proxy drops headers from the answer to HEAD', async () => {
+  it('stat falls back to a listing when the HEAD response lacks headers', async () => {
     await bucket().write('etcd-1', Buffer.from('text'));
     service.instead = ({ method }) => (method === 'HEAD' ? { status: 200 } : undefined);
     expect(await bucket().stat('etcd-1')).toEqual({ name: 'etcd-1', bytes: 4, changedMs: writtenMs });
     expect((await bucket().open('etcd-1')).size()).toBe(4);
   });
 
-  it('are soon sent again if a connection is lost without a word, and have more time each time', async () => {
+  it('retries an unanswered write with growing timeouts', async () => {
     const silent = createServer();
     await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
     const limits: number[] = [];
@@ -88,12 +88,12 @@ describe('small files', () => {
     silent.close();
   });
 
-  it('may be empty', async () => {
+  it('writes and reads an empty object', async () => {
     await bucket().write('etcd-1', Buffer.alloc(0));
     expect(await bucket().read('etcd-1')).toHaveLength(0);
   });
 
-  it('are no larger than an entry may be', async () => {
+  it('refuses to read an object over the 64 KiB manifest limit', async () => {
     const b = bucket();
     await b.write('etcd-1', Buffer.alloc(64 * 1024));
     expect(await b.read('etcd-1')).toHaveLength(64 * 1024);
@@ -102,7 +102,7 @@ describe('small files', () => {
   });
 });
 
-describe('a backup', () => {
+describe('S3 storage: backup files', () => {
   const stage = async (b: S3Storage, bytes: Uint8Array): ReturnType<S3Storage['stage']> => {
     const staged = await b.stage('etcd-x.db');
     staged.file.write(bytes, 0);
@@ -116,7 +116,7 @@ describe('a backup', () => {
     return bytes;
   };
 
-  it('of no more than one piece goes at once', async () => {
+  it('uploads a file that fits in one part with a single PUT', async () => {
     const b = bucket();
     await (await stage(b, Buffer.alloc(piece, 'a'))).keep();
     expect(service.asked).toEqual(['PUT deep er/etcd-x.db']);
@@ -124,7 +124,7 @@ describe('a backup', () => {
     expect(service.asked.slice(1)).toEqual(['HEAD deep er/etcd-x.db', 'GET deep er/etcd-x.db']);
   });
 
-  it('that is larger goes in parts, and tells how far it is', async () => {
+  it('transfers a large file in parts and reports progress', async () => {
     const told: unknown[] = [];
     const b = bucket({ progress: (...words) => told.push(words) });
     const bytes = Buffer.alloc(piece + 5, 'a');
@@ -145,7 +145,7 @@ describe('a backup', () => {
     );
   });
 
-  it('that was broken off leaves nothing, and one that somebody else left can be cleared', async () => {
+  it('aborts a failed multipart upload, and can remove an abandoned one', async () => {
     const b = bucket();
     service.instead = ({ query }) =>
       query.get('partNumber') === '2' ? { status: 403, body: '<Error><Code>SlowDisk</Code></Error>' } : undefined;
@@ -160,7 +160,7 @@ describe('a backup', () => {
     expect([...service.uploads.keys()]).toEqual(['1']);
   });
 
-  it('is not taken for one that came short, or is gone', async () => {
+  it('open fails when the object is missing or the download is truncated', async () => {
     const b = bucket();
     expect(await failure(b.open('etcd-x.db'))).toBe(`etcd-x.db is not in ${place} any more`);
     await b.write('etcd-x.db', Buffer.alloc(10));
@@ -169,41 +169,41 @@ describe('a backup', () => {
   });
 });
 
-describe('what the service says', () => {
+describe('S3 storage: error responses', () => {
   const saying = (message: string): Error => expect.objectContaining({ message });
   it.each<readonly [string, Answer, Error]>([
     [
-      'a refusal',
+      'AccessDenied',
       {
         status: 403,
         body: '<Error><Code>AccessDenied</Code><Message>not &lt;you&gt; &amp; &#252;&#xfc;</Message></Error>',
       },
       saying(`${place}, a: AccessDenied (not <you> & üü)`),
     ],
-    ['a bare status', { status: 418 }, saying(`${place}, a: status 418`)],
+    ['an error status without a body', { status: 418 }, saying(`${place}, a: status 418`)],
     [
-      'another region',
+      'a wrong region',
       { status: 301, headers: { 'x-amz-bucket-region': 'there' } },
       withReason('wrongRegion', place, 'AWS_REGION=there'),
     ],
     [
-      'another address',
+      'a redirect',
       { status: 301, headers: { location: 'https://s3.example.com/bkt/a' } },
       withReason('s3Redirected', `${place}, a:`, 301, 'https://s3.example.com:'),
     ],
-    ['a limit before the service', { status: 413 }, withReason('s3RequestTooLarge', `${place}, a:`, 413, '16 MiB')],
+    ['status 413 from a proxy', { status: 413 }, withReason('s3RequestTooLarge', `${place}, a:`, 413, '16 MiB')],
     [
-      'the same region',
+      'an error that names the configured region',
       { status: 400, body: '<Error><Code>Bad</Code><Region>here</Region></Error>' },
       saying(`${place}, a: Bad`),
     ],
-  ])('%s is told', async (_what, answer, error) => {
+  ])('reports %s without retrying', async (_what, answer, error) => {
     service.instead = () => answer;
     await expect(bucket().write('a', Buffer.alloc(1))).rejects.toThrow(error);
     expect(service.asked).toHaveLength(1);
   });
 
-  it('an error behind an answer that began well is one', async () => {
+  it('fails a multipart completion that returns status 200 with an error body', async () => {
     service.instead = ({ method, query }) =>
       method === 'POST' && query.has('uploadId')
         ? { status: 200, body: '<Error><Code>InternalError</Code></Error>' }
@@ -215,13 +215,13 @@ describe('what the service says', () => {
     await staged.abandon();
   });
 
-  it('a service without uploads in parts has none to list', async () => {
+  it('list succeeds when the service does not implement multipart uploads', async () => {
     service.instead = ({ query }) => (query.has('uploads') ? { status: 501 } : undefined);
     expect(await bucket().list()).toEqual([]);
   });
 });
 
-describe('names', () => {
+describe('S3 storage: listing', () => {
   const prefixes = [
     'r&d',
     "o'b",
@@ -238,31 +238,34 @@ describe('names', () => {
     '%2e%2e',
   ];
 
-  it.each([true, false])('of any characters are found again, where a listing encodes them: %s', async (encodes) => {
-    service.encodes = encodes;
-    for (const prefix of prefixes) {
-      const b = bucket({}, service.endpoint, `s3://bkt/${prefix}`);
-      await b.write('etcd-1.json', Buffer.from('x'));
-      expect([...service.files.keys()], prefix).toEqual([`${prefix}/etcd-1.json`]);
-      service.uploads.set('1', { key: `${prefix}/etcd-2.db`, parts: [] });
-      expect(
-        (await b.list()).map((f) => f.name),
-        prefix,
-      ).toEqual(['etcd-1.json', 'etcd-2.db.part']);
-      await b.remove('etcd-2.db.part');
-      await b.remove('etcd-1.json');
-      expect([service.files.size, service.uploads.size], prefix).toEqual([0, 0]);
-    }
-  });
+  it.each([true, false])(
+    'finds objects under prefixes with special characters (URL-encoded listing: %s)',
+    async (encodes) => {
+      service.encodes = encodes;
+      for (const prefix of prefixes) {
+        const b = bucket({}, service.endpoint, `s3://bkt/${prefix}`);
+        await b.write('etcd-1.json', Buffer.from('x'));
+        expect([...service.files.keys()], prefix).toEqual([`${prefix}/etcd-1.json`]);
+        service.uploads.set('1', { key: `${prefix}/etcd-2.db`, parts: [] });
+        expect(
+          (await b.list()).map((f) => f.name),
+          prefix,
+        ).toEqual(['etcd-1.json', 'etcd-2.db.part']);
+        await b.remove('etcd-2.db.part');
+        await b.remove('etcd-1.json');
+        expect([service.files.size, service.uploads.size], prefix).toEqual([0, 0]);
+      }
+    },
+  );
 
-  it('of uploads are found on all pages', async () => {
+  it('finds multipart uploads across all pages', async () => {
     for (let i = 0; i < 5; i++) service.uploads.set(`&${i}`, { key: `deep er/etcd-${i}.db`, parts: [] });
     expect((await bucket().list()).map((f) => f.name)).toEqual([0, 1, 2, 3, 4].map((i) => `etcd-${i}.db.part`));
     await bucket().remove('etcd-4.db.part');
     expect(service.uploads.size).toBe(4);
   });
 
-  it('are listed beyond a thousand pages, unless the service repeats a page', { timeout: 60_000 }, async () => {
+  it('follows more than 1,000 pages, but fails if a continuation token repeats', { timeout: 60_000 }, async () => {
     const pages = (next: (token: number) => number): void => {
       service.instead = ({ query }) => {
         if (!query.has('list-type')) return undefined;
@@ -278,7 +281,7 @@ describe('names', () => {
     await expect(bucket().list()).rejects.toBeInstanceOf(BackupError);
   });
 
-  it('are not looked for in an answer that is no list', async () => {
+  it('rejects a response that is not an S3 listing', async () => {
     const page = { status: 200, body: '<!DOCTYPE html><html><body>Console</body></html>' };
     for (const answer of [page, { status: 200 }, { status: 200, body: '{}' }]) {
       service.instead = () => answer;
@@ -286,7 +289,7 @@ describe('names', () => {
     }
   });
 
-  it('have a time, or nothing is told of them: by it others are taken for dead', async () => {
+  it('fails when the service omits modification times', async () => {
     service.instead = ({ query }) =>
       query.has('list-type')
         ? {
@@ -298,7 +301,7 @@ describe('names', () => {
   });
 });
 
-describe('errors that pass', () => {
+describe('S3 storage: transient errors', () => {
   const upload = async (): Promise<string> => {
     const staged = await bucket().stage('etcd-x.db');
     staged.file.write(Buffer.alloc(piece + 1, 'a'), 0);
@@ -315,12 +318,12 @@ describe('errors that pass', () => {
   const isCompletion = ({ method, query }: Asked): boolean => method === 'POST' && query.has('uploadId');
 
   it.each<readonly [string, (asked: Asked) => boolean, Answer | 'cut']>([
-    ['a path segment that came too slowly', isPart, { status: 400, body: errorOf('RequestTimeout') }],
+    ['a RequestTimeout on a part upload', isPart, { status: 400, body: errorOf('RequestTimeout') }],
     ['too many requests', isPart, { status: 503, body: errorOf('SlowDown') }],
-    ['a connection that is cut', isPart, 'cut'],
-    ['a completion that fails behind status 200', isCompletion, { status: 200, body: errorOf('InternalError') }],
+    ['a dropped connection', isPart, 'cut'],
+    ['a completion with status 200 and an error body', isCompletion, { status: 200, body: errorOf('InternalError') }],
     ['a completion that fails', isCompletion, { status: 500, body: errorOf('InternalError') }],
-  ])('%s: the request is made again', async (_what, fits, answer) => {
+  ])('retries the request after %s', async (_what, fits, answer) => {
     service.instead = once(fits, answer);
     expect(await upload()).toBe('none');
     expect([service.files.get('deep er/etcd-x.db')?.length, service.uploads.size, pauses]).toEqual([
@@ -330,13 +333,13 @@ describe('errors that pass', () => {
     ]);
   });
 
-  it('a completion whose answer is lost is looked for when there is no upload any more', async () => {
+  it('confirms a multipart upload with HEAD when the completion response was lost', async () => {
     service.after = once(isCompletion, 'cut');
     expect(await upload()).toBe('none');
     expect(service.asked.slice(-2)).toEqual(['POST deep er/etcd-x.db uploadId', 'HEAD deep er/etcd-x.db']);
   });
 
-  it('but an upload that somebody gave up is lost', async () => {
+  it('fails with NoSuchUpload when someone else aborted the multipart upload', async () => {
     service.instead = (asked) => {
       if (isCompletion(asked)) service.uploads.clear();
       return undefined;
@@ -344,7 +347,7 @@ describe('errors that pass', () => {
     expect(await upload()).toBe(`${place}, etcd-x.db: NoSuchUpload`);
   });
 
-  it.each([-3, 26])('a clock that is %d hours off is corrected by the service', async (hours) => {
+  it.each([-3, 26])("retries with the service's time when the local clock is %d hours off", async (hours) => {
     nowMs = () => Date.now() + hours * 3_600_000;
     const b = bucket();
     await b.write('a', Buffer.alloc(1));
@@ -383,7 +386,7 @@ describe('errors that pass', () => {
     expect([loads, pauses]).toEqual([3, []]);
   });
 
-  it('a file in an archive is none of them, and the way out is told', async () => {
+  it('does not retry reading an archived object, and suggests restore-object', async () => {
     service.instead = () => ({ status: 403, body: errorOf('InvalidObjectState') });
     await expect(bucket().read('a')).rejects.toThrow(
       withReason('s3ObjectArchived', 'InvalidObjectState', 'restore-object'),
@@ -392,8 +395,8 @@ describe('errors that pass', () => {
   });
 });
 
-describe('a service that fails', () => {
-  it.each([500, 503, 429])('with %d is asked again, with longer and longer pauses', async (status) => {
+describe('S3 storage: unavailable service', () => {
+  it.each([500, 503, 429])('retries status %d four times with exponential backoff', async (status) => {
     let left = 4;
     service.instead = () => (left-- > 0 ? { status } : undefined);
     await bucket().write('a', Buffer.alloc(1));
@@ -403,14 +406,14 @@ describe('a service that fails', () => {
     expect(service.asked).toHaveLength(10);
   });
 
-  it('or that is not there is told with the reason', async () => {
+  it('reports ECONNREFUSED after four retries', async () => {
     expect(await failure(bucket({}, `http://${nobody}`).read('a'))).toBe(
       `http://${nobody} does not answer: connect ECONNREFUSED ${nobody}`,
     );
     expect(pauses).toHaveLength(4);
   });
 
-  it('is asked no more by who was told to stop, but once to tidy up', async () => {
+  it('sends no reads after the stop signal, and tries a cleanup delete only once', async () => {
     const stop = new AbortController();
     const b = bucket({ stop: stop.signal });
     stop.abort(new Error('stopped'));
