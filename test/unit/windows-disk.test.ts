@@ -9,16 +9,16 @@ const create = { write: true, create: true };
 
 it.each<[string, (disk: MemoryDisk) => void]>([
   ['renaming over an open file', (disk) => disk.rename('/other', '/d/f')],
-  ['renaming its directory', (disk) => disk.rename('/d', '/e')],
-  ['removing its directory', (disk) => disk.removeTree('/d')],
+  ['renaming the directory of an open file', (disk) => disk.rename('/d', '/e')],
+  ['removing the directory of an open file', (disk) => disk.removeTree('/d')],
   [
-    'using its name again after it was deleted',
+    'reusing the name of a deleted open file',
     (disk) => {
       if (disk.list('/d').includes('f')) disk.unlink('/d/f');
       disk.open('/d/f', create);
     },
   ],
-])('%s is refused until the file is closed', (_name, act) => {
+])('the simulated Windows disk refuses %s until the file is closed', (_name, act) => {
   const disk = new MemoryDisk(new FakeClock());
   applyWindowsRules(disk);
   disk.mkdir('/d', 0o700);
@@ -37,7 +37,7 @@ function windowsDisk(clock = new FakeClock()): Disk {
   return disk;
 }
 
-it('an open file is deleted only when it is closed', () => {
+it('the simulated Windows disk defers deleting an open file until it is closed', () => {
   const disk = windowsDisk();
   const file = disk.open('/d/f', create);
   disk.unlink('/d/f');
@@ -48,7 +48,7 @@ it('an open file is deleted only when it is closed', () => {
   expect([disk.list('/d'), disk.stat('/d/f')]).toEqual([[], undefined]);
 });
 
-it('a closed file stays open until its job is finished', () => {
+it('the simulated Windows disk keeps a closed file open until its pending job finishes', () => {
   const clock = new FakeClock();
   const disk = windowsDisk(clock);
   const file = disk.open('/d/f', create);
@@ -59,7 +59,7 @@ it('a closed file stays open until its job is finished', () => {
   disk.rename('/d', '/e');
 });
 
-it('locked bytes cannot be used through another handle, so a member locks none that a file contains', () => {
+it('Windows byte-range locks block other handles, but lock() leaves the content readable', () => {
   const disk = windowsDisk();
   const [holder, other] = [disk.open('/d/f', create), disk.open('/d/f', create)];
   holder.write(Uint8Array.of(1, 2), 0);

@@ -6,7 +6,7 @@ it.each([
   ['++-+--++', ['up at 2']],
   ['+-++---+-++', ['up at 4', 'down at 7', 'up at 11']],
   ['----+---', ['down at 3']],
-])('changes state only after consecutive results, for the checks %s', async (results, expected) => {
+])('followHealth changes state only after consecutive equal results (checks %s)', async (results, expected) => {
   const end = new AbortController();
   let count = 0;
   const check = (): Promise<void> => {

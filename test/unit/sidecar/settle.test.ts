@@ -5,10 +5,14 @@ import { actOnSettledChanges } from '../../../src/sidecar/settle.ts';
 
 it.each([
   { when: 'once after a burst', changesAt: [100, 150, 200], expected: [0, 400] },
-  { when: 'in time during constant changes', changesAt: [100, 250, 400, 550, 700], expected: [0, 600, 900] },
+  {
+    when: 'within the maximum delay during constant changes',
+    changesAt: [100, 250, 400, 550, 700],
+    expected: [0, 600, 900],
+  },
   { when: 'again for a change during an action', changesAt: [100], actMs: 1000, expected: [0, 1000] },
-  { when: 'with growing pauses after failures', changesAt: [], failures: 2, expected: [0, 1000, 3000] },
-])('acts $when', async ({ changesAt, actMs = 0, failures = 0, expected }) => {
+  { when: 'with backoff after failures', changesAt: [], failures: 2, expected: [0, 1000, 3000] },
+])('actOnSettledChanges runs the action $when', async ({ changesAt, actMs = 0, failures = 0, expected }) => {
   vi.useFakeTimers({ now: 0 });
   onTestFinished(() => void vi.useRealTimers());
   const clock = { ...clientClock, mono: () => Date.now() };

@@ -11,12 +11,12 @@ const plan = (values: Record<string, string>) =>
     { INHERITED: '' },
   );
 
-it('maps keys to variable names', () => {
+it('planVariables maps keys to environment variable names', () => {
   expect(plan({ 'db/host': 'a', 'node.env': '' }).variables).toEqual({ DB_HOST: 'a', NODE_ENV: '' });
 });
 
 it.each(['path', 'ld/preload', 'Node-Options', 'bash_env', 'pythonpath', '_java_options', 'inherited', '1a', ''])(
-  'ignores the key %j with a warning',
+  'planVariables ignores the key %j with a warning',
   (key) => {
     expect(plan({ [key]: 'x' })).toEqual({ variables: {}, ignored: [expect.stringContaining(`"p/${key}"`)] });
   },
@@ -28,11 +28,11 @@ it.each([
   ['invalid UTF-8', { a: '\xff' }],
   ['128 KiB', { a: 'x'.repeat(128 * 1024 - 2) }],
   ['768 KiB', Object.fromEntries([...'abcdefgh'].map((key) => [key, 'x'.repeat(100_000)]))],
-])('rejects keys with the error: %s', (message, values) => {
+])('planVariables rejects invalid input with the error "%s"', (message, values) => {
   expect(() => plan(values)).toThrow(message);
 });
 
-it('ignores the keys of a neighbour when the prefix lacks its slash', () => {
+it('planVariables ignores keys of a sibling prefix when the prefix has no trailing slash', () => {
   const kvs = ['shop/port', 'shop-admin/password'].map((key) => ({ key: Buffer.from(key), value: Buffer.from('x') }));
   expect(planVariables(kvs, Buffer.from('shop'), {})).toEqual({
     variables: { PORT: 'x' },

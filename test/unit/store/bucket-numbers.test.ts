@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { bucketNames } from '../../../src/store/backend.ts';
 import { bucketNumberToName, bucketNameToNumber } from '../../../src/store/bucket-numbers.ts';
 
-it('every bucket has the number it always had', () => {
+it('the on-disk number of every bucket stays unchanged', () => {
   const numbers = ['alarm', 'auth', 'authRoles', 'authUsers', 'cluster', 'lease', 'members', 'members_removed', 'meta'];
   expect([...bucketNames].map(bucketNameToNumber).sort((a, b) => a - b)).toEqual(numbers.map((_, i) => i));
   for (const [number, name] of numbers.entries()) {

@@ -22,7 +22,7 @@ function newDisk(): SimDisk {
   return disk;
 }
 
-test('the mark is seen after the process ended, not after a power failure that lost it', () => {
+test('the failed-sync marker survives a process kill, but not a power loss', () => {
   const disk = newDisk();
   writeFailedSyncMarker({ disk, dir: 'data', log: silentLog }, failed);
   disk.kill();
@@ -31,7 +31,7 @@ test('the mark is seen after the process ended, not after a power failure that l
   expect(hasFailedSyncMarker(disk, 'data')).toBe(false);
 });
 
-test('only what may have left pages behind is marked', () => {
+test('the failed-sync marker is written only for errors that may leave unsynced pages', () => {
   const disk = newDisk();
   expect(isFailedSyncError(new DiskError({ code: 'EIO', op: 'syncDir', path: 'data' }))).toBe(true);
   // A worker that died said nothing of its syncs.
@@ -42,7 +42,7 @@ test('only what may have left pages behind is marked', () => {
   }
 });
 
-test('a full disk has room for the mark; one that takes no name is told of in the log', () => {
+test('the failed-sync marker can be written on a full disk, and a failure to create it is logged', () => {
   const disk = newDisk();
   const errors: string[] = [];
   const log: Log = { ...silentLog, error: (m) => void errors.push(m) };
@@ -54,7 +54,7 @@ test('a full disk has room for the mark; one that takes no name is told of in th
   expect(errors).toEqual([expect.stringContaining('restart the machine')]);
 });
 
-test('a file written anew is on the disk, whatever a failed sync had done to it', () => {
+test('rewriteFileDurably makes a file durable after a failed sync', () => {
   const disk = newDisk();
   const path = 'data/log';
   const content = new SeededRandom(2).bytes(3 * (1 << 20) + 17);
@@ -88,10 +88,10 @@ test('a file written anew is on the disk, whatever a failed sync had done to it'
 });
 
 test.each<[string, SickFiles['code'], SickOp]>([
-  ['no room for a copy', 'ENOSPC', 'create'],
-  ['no room for all of a copy', 'ENOSPC', 'write'],
+  ['no space to create a copy', 'ENOSPC', 'create'],
+  ['no space to finish a copy', 'ENOSPC', 'write'],
   ['a bad sector under the copy', 'EIO', 'sync'],
-])('%s: the file is written over itself, and is on the disk', (_name, code, op) => {
+])('rewriteFileDurably falls back to overwriting in place when there is %s', (_name, code, op) => {
   const disk = newDisk();
   const path = 'data/log';
   const content = new SeededRandom(2).bytes((1 << 20) + 17);
@@ -119,7 +119,7 @@ test.each<[string, SickFiles['code'], SickOp]>([
   expect(there.subarray(content.length).every((byte) => byte === 0)).toBe(true);
 });
 
-test('a file that cannot be synced at all stays as it was, and the error is told', () => {
+test('rewriteFileDurably throws and keeps the file when every sync fails', () => {
   const disk = newDisk();
   const file = disk.open('data/log', { write: true, create: true });
   file.write(new Uint8Array([1, 2, 3]), 0);

@@ -20,11 +20,11 @@ it.each([
   ['/data', '/'],
   ['data', '.'],
   ['/d/x', '/d'],
-])('%s lies in %s', (path, parent) => {
+])('parentDirPath of %s is %s', (path, parent) => {
   expect(parentDirPath(path)).toBe(parent);
 });
 
-it('directories outlive a power loss with all that were missing above them', () => {
+it('makeDirsDurably creates nested directories that survive a power loss', () => {
   const clock = {
     mono: () => 0,
     wall: () => 0,
@@ -42,7 +42,7 @@ it('directories outlive a power loss with all that were missing above them', () 
 });
 
 it.each([0, 1, block - 1, block, block + 1, 2 * block + 5])(
-  'copies the first %d bytes of a file, and no more',
+  'copyFileBytes copies exactly the first %d bytes',
   (bytes) => {
     const disk = makeDisk();
     const from = disk.open('/from', { write: true, create: true });
@@ -68,14 +68,14 @@ it.each([
   [block + 1, block + 1],
   [3 * block, block + 7],
   [3 * block, 7],
-])('of a file of %d bytes with zeros from %d on, so many are used', (length, used) => {
+])('lengthWithoutTrailingZeros of a zero-padded file of %d bytes is %d', (length, used) => {
   const file = makeDisk().open('/file', { write: true, create: true });
   file.truncate(length);
   if (used > 0) file.write(Buffer.of(1), used - 1);
   expect(lengthWithoutTrailingZeros(file)).toBe(used);
 });
 
-it('says whether a file that nobody needs is gone', () => {
+it('tryUnlink returns whether it removed the file, and rethrows non-disk errors', () => {
   const disk = makeDisk();
   disk.open('/file', { write: true, create: true }).close();
   disk.fault = (op) => (op === 'unlink' ? 'EACCES' : undefined);
@@ -90,10 +90,10 @@ it('says whether a file that nobody needs is gone', () => {
 });
 
 it.each<[string, string | undefined, readonly string[]]>([
-  ['a directory that is there', undefined, ['aside', 'other']],
-  ['one that cannot be renamed', 'rename', ['aside', 'dir', 'other']],
-  ['one whose files cannot be removed', 'unlink', ['aside', 'other']],
-])('removes %s in the background, and says when it is over', (_, failing, left) => {
+  ['an existing directory', undefined, ['aside', 'other']],
+  ['a directory that cannot be renamed', 'rename', ['aside', 'dir', 'other']],
+  ['a directory whose files cannot be removed', 'unlink', ['aside', 'other']],
+])('background directory removal calls back once for %s', (_, failing, left) => {
   const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   for (const name of ['top/dir', 'top/aside', 'top/other']) disk.mkdir(name, 0o700);

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
 import { KeyRangeSet, toStoreRangeEnd, toStoreKeyRange } from '../../../src/store/key-ranges.ts';
 
-describe('range ends', () => {
-  it('are read in one way', () => {
+describe('toStoreRangeEnd', () => {
+  it('treats an empty range end as a single key and a zero byte as unbounded', () => {
     expect(toStoreRangeEnd(Buffer.alloc(0))).toBeUndefined();
     expect(toStoreRangeEnd(Buffer.of(0))).toHaveLength(0);
     expect(toStoreRangeEnd(Buffer.from('b'))).toEqual(Buffer.from('b'));
@@ -12,8 +12,8 @@ describe('range ends', () => {
   });
 });
 
-describe('RangeSet', () => {
-  it('joins what touches and keeps gaps', () => {
+describe('KeyRangeSet', () => {
+  it('merges adjacent and overlapping ranges and preserves gaps', () => {
     const set = new KeyRangeSet();
     set.add('a', 'c');
     set.add('c', 'e');
@@ -26,7 +26,7 @@ describe('RangeSet', () => {
     expect(set.covers('a', 'h\0')).toBe(false);
   });
 
-  it('leaves out ranges that hold no key', () => {
+  it('ignores empty ranges', () => {
     const set = new KeyRangeSet();
     set.add('b', '\0');
     set.add('b', 'b');
@@ -60,7 +60,7 @@ describe('RangeSet', () => {
     expect(wrong).toBe(0);
   });
 
-  it('takes ten thousand ranges', () => {
+  it('finds a key among 10,000 ranges', () => {
     const set = new KeyRangeSet();
     for (let i = 0; i < 10_000; i++)
       set.add(`k${String((i * 7919) % 10_000).padStart(6, '0')}`, `k${String((i * 7919) % 10_000).padStart(6, '0')}\0`);

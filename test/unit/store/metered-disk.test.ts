@@ -3,7 +3,7 @@ import { MemoryDisk } from '../../../src/base/memory-disk.ts';
 import { MeteredDisk } from '../../../src/store/metered-disk.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
-it('tells how long jobs with a sync took, and no others', async () => {
+it('MeteredDisk reports the duration only of jobs that include a sync', async () => {
   const clock = new FakeClock();
   const times: number[] = [];
   // Each job of this disk takes 7 ms.
@@ -32,7 +32,7 @@ it('tells how long jobs with a sync took, and no others', async () => {
   thread.close();
 });
 
-it('is the disk that it was given, otherwise', () => {
+it('MeteredDisk delegates file operations to the wrapped disk', () => {
   const inner = new MemoryDisk({ defer: (fn) => fn() });
   const disk = new MeteredDisk(inner, { mono: () => 0 }, () => undefined);
   disk.mkdir('/dir/below', 0o700);

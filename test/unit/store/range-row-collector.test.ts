@@ -6,7 +6,7 @@ import { framedRowBytes, RangeRowCollector } from '../../../src/store/range-row-
 const row = (i: number, bytes: number): Uint8Array =>
   KeyValue.encode({ ...KeyValue.create(), key: Buffer.from(`k${i}`), value: Buffer.alloc(bytes, i) });
 
-it('gathers rows of every length as a range response has them', () => {
+it('RangeRowCollector encodes rows of any length as a RangeResponse', () => {
   const gather = new RangeRowCollector();
   const sizes = [0, 1, 100, 117, 127, 128, 8000, 8192, 16_384, 131_072, 300_000, 5, 70_000, 70_000];
   for (const [i, n] of sizes.entries()) {
@@ -20,7 +20,7 @@ it('gathers rows of every length as a range response has them', () => {
   for (const [i, kv] of kvs.entries()) expect(Buffer.compare(kv.value, Buffer.alloc(kv.value.length, i))).toBe(0);
 });
 
-it('takes the last row back, also the first one of a part', () => {
+it('RangeRowCollector removes the last row, even when it starts a new buffer', () => {
   for (const before of [0, 1, 26, 27, 28, 29]) {
     const gather = new RangeRowCollector();
     for (let i = 0; i < before; i++) gather.add(row(i, 300), 0, row(i, 300).length);
@@ -33,7 +33,7 @@ it('takes the last row back, also the first one of a part', () => {
   }
 });
 
-it('takes rows that are framed, and gives parts while it goes on', () => {
+it('RangeRowCollector accepts pre-framed rows and emits buffers incrementally', () => {
   const one = new RangeRowCollector();
   const parts: Uint8Array[] = [];
   const expected: number[] = [];

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { acquireVersionList, releaseVersionList } from '../../../src/store/version-list.ts';
 
-it('lists that come back are empty for the next reader, and nobody has one that another has', () => {
+it('acquireVersionList returns empty, unshared lists when it reuses released ones', () => {
   const lists = Array.from({ length: 20 }, acquireVersionList);
   expect(new Set(lists).size).toBe(20);
   for (const list of lists) {

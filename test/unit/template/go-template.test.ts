@@ -32,7 +32,7 @@ it.each([
   ['{{if ge .id 12345678901234567890}}{{if lt 1 2}}{{if ne "a" "b"}}yes{{end}}{{end}}{{end}}', 'yes'],
   ['{{if gt (len .kvs) 1}}many{{end}}{{eq .count 5 2}}', 'manytrue'],
   ['{{range $k, $v := .header}}{{$k}}{{$v}}{{end}}', 'revision7'],
-])('%s', (template, text) => {
+])('compileGoTemplate renders %s', (template, text) => {
   expect(compileGoTemplate(template).whole(answer)).toBe(text);
 });
 
@@ -50,18 +50,18 @@ it.each([
   '{{constructor}}',
   '{{"\\z"}}',
   '{{if .a}}'.repeat(100),
-])('%s is refused', (template) => {
+])('compileGoTemplate rejects %s', (template) => {
   expect(() => compileGoTemplate(template)).toThrow(OperationError);
 });
 
 it.each(['{{index .kvs 9}}', '{{len 5}}', '{{range .count}}{{end}}', '{{$x}}', '{{printf "%z" 1}}'])(
-  '%s fails as it runs',
+  'the Go template %s fails at render time',
   (template) => {
     expect(() => compileGoTemplate(template).whole(answer)).toThrow(OperationError);
   },
 );
 
-it('says the same of keys as they come', () => {
+it('a Go template gives the same output when keys are streamed, or disables streaming', () => {
   const { kvs, ...others } = Object.fromEntries(answer as ReadonlyMap<string, JsonTree>);
   const head: JsonTree = new Map(Object.entries(others));
   const { whole, pairs } = compileGoTemplate(

@@ -16,7 +16,7 @@ const list = parseJsonTree(`{
   "big": 12345678901234567890
 }`);
 
-describe('an expression', () => {
+describe('compileJsonPath', () => {
   it.each([
     ['kind is {.kind}', 'kind is List'],
     ["{.kind}{['kind']}{$.kind}{@.kind}", 'ListListListList'],
@@ -42,7 +42,7 @@ describe('an expression', () => {
     ['{.users[1].user.*}', 'admin secret'],
     ['.users[*].name', 'myself e2e'],
     ['{"\\u00fc {}"}', 'ü {}'],
-  ])('%s', (expression, text) => {
+  ])('evaluates %s', (expression, text) => {
     expect(compileJsonPath(expression).whole(list)).toBe(text);
   });
 
@@ -59,7 +59,7 @@ describe('an expression', () => {
     '{}',
     '{range .a}'.repeat(100),
     '{.a[1:2,3]}',
-  ])('%s is refused', (expression) => {
+  ])('rejects %s', (expression) => {
     expect(() => compileJsonPath(expression)).toThrow(OperationError);
   });
 
@@ -71,7 +71,7 @@ describe('an expression', () => {
   });
 });
 
-describe('of keys as they come', () => {
+describe('JSONPath over streamed keys', () => {
   const answer = parseJsonTree(
     '{"header":{"revision":7},"kvs":[{"key":"a","version":1},{"key":"b","version":2},{"version":3}],"count":3}',
   );
@@ -82,7 +82,7 @@ describe('of keys as they come', () => {
     '{.kvs[*].key}',
     '{.count}: {.kvs[?(@.version>1)].version}.{.header.revision}',
     '{range .kvs[*]}{.key}{"\\n"}{end}{.count}',
-  ])('%s says the same', (expression) => {
+  ])('gives the same output for %s as over the full response', (expression) => {
     const { whole, pairs } = compileJsonPath(expression);
     const texts = (kvs as readonly JsonTree[]).flatMap((kv) => pairs?.pair(kv, head) ?? []);
     expect(`${pairs?.before(head)}${texts.join(pairs?.between)}${pairs?.after(head)}`).toBe(whole(answer));
@@ -95,7 +95,7 @@ describe('of keys as they come', () => {
     "{.kvs[*]['key','version']}",
     '{range .kvs[*]}{$.count}{end}',
     '{.}',
-  ])('%s needs them all', (expression) => {
+  ])('is disabled for %s, which needs all keys', (expression) => {
     expect(compileJsonPath(expression).pairs).toBeUndefined();
   });
 });

@@ -26,7 +26,7 @@ class Entry implements DeadlineEntry {
   }
 }
 
-it('each passes with the first turn behind it', () => {
+it('DeadlineWheel fires each deadline on the first tick after it', () => {
   // The clock stands at 1000 and the wheel turns every 10 ms, once round in 10,240.
   const cases: readonly (readonly [number, number])[] = [
     [1_001, 1_010],
@@ -46,7 +46,7 @@ it('each passes with the first turn behind it', () => {
   expect([wheel.armed, clock.timers.size]).toEqual([0, 0]);
 });
 
-it('all that a long stall has made pass come with its first turn, and none that is still to come', () => {
+it('DeadlineWheel fires all overdue deadlines after a long stall, and no future ones', () => {
   const round = Array.from({ length: 1_024 }, (_, i) => new Entry(1_005 + 10 * i));
   const later = new Entry(1_000 + 70_000);
   clock.now += 60_000;
@@ -57,7 +57,7 @@ it('all that a long stall has made pass come with its first turn, and none that 
   expect(later.firedAt).toEqual([71_010]);
 });
 
-it('one that is taken back does not pass, and is taken back once', () => {
+it('DeadlineWheel does not fire a disarmed deadline, and disarm is idempotent', () => {
   const [a, b, c] = [new Entry(1_005), new Entry(1_005), new Entry(1_005)];
   wheel.disarm(b);
   wheel.disarm(b);
@@ -75,7 +75,7 @@ it('one that is taken back does not pass, and is taken back once', () => {
   expect([a.firedAt, wheel.armed, clock.timers.size]).toEqual([[1_010, 1_020], 0, 0]);
 });
 
-it('a wheel that is closed stands still, and turns again for the next', () => {
+it('DeadlineWheel stops its timer when closed, and restarts for a new deadline', () => {
   const lost = new Entry(1_005);
   wheel.close();
   wheel.close();

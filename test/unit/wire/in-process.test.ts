@@ -61,9 +61,9 @@ const range = (options?: Parameters<InProcessChannel['unary']>[2]): Promise<unkn
   channel.unary(KV.range, { key: Buffer.from('k') }, options).catch((error: unknown) => error);
 const reply = { header: undefined, kvs: [], more: false, count: 3 };
 
-describe('a call of one message', () => {
+describe('InProcessChannel unary call', () => {
   it.each([new Error('a mistake'), new RpcError(errors.noLeader)])(
-    'whose handler throws releases what that holds: %s',
+    'runs onCancel once when the handler throws %s',
     async (error) => {
       let released = 0;
       answer = (call) => {
@@ -75,7 +75,7 @@ describe('a call of one message', () => {
     },
   );
 
-  it('brings its request and the answer', async () => {
+  it('delivers the request and only the first reply', async () => {
     answer = (call) => {
       expect(Buffer.from(call.request.key).toString()).toBe('k');
       expect(KV.range.request.decode(call.requestBytes)).toMatchObject({ key: Buffer.from('k') });
@@ -88,7 +88,7 @@ describe('a call of one message', () => {
     expect(counted).toEqual({ started: 1, ended: [{ code: 0, ms: 5 }], received: [3], sent: [2], spans: [0] });
   });
 
-  it('may be answered with what is encoded already, in parts', async () => {
+  it('accepts a pre-encoded reply in several buffers', async () => {
     const whole = KV.range.response.encode(reply);
     for (const parts of [[whole], [whole.subarray(0, 1), whole.subarray(1)]]) {
       answer = (call) => {
@@ -100,7 +100,7 @@ describe('a call of one message', () => {
     expect(counted.sent).toEqual([2, 2]);
   });
 
-  it('fails with the status of its handler, or a word that tells nothing of a bug', async () => {
+  it('fails with the handler\'s status, or "internal error" for an unexpected exception', async () => {
     answer = (call) => call.fail(errors.noLeader);
     expect(await range()).toEqual(new RpcError(errors.noLeader));
     answer = () => {
@@ -117,8 +117,8 @@ describe('a call of one message', () => {
   });
 });
 
-describe('a caller', () => {
-  it('may give up, before the call and while it is under way', async () => {
+describe('InProcessChannel', () => {
+  it('cancels a call whose signal is aborted before or during it', async () => {
     const abort = new AbortController();
     let cancels = 0;
     answer = (call) => (call.onCancel = () => cancels++);
@@ -132,7 +132,7 @@ describe('a caller', () => {
     expect(counted.sent).toEqual([]);
   });
 
-  it('may set a time', async () => {
+  it('fails a call with DeadlineExceeded after timeoutMs', async () => {
     const asked = range({ timeoutMs: 100 });
     expect(ranges[0]?.deadline).toBe(clock.now + 100);
     clock.advance(99);
@@ -148,7 +148,7 @@ describe('a caller', () => {
     expect(ranges.at(-1)?.deadline).toBe(Infinity);
   });
 
-  it('is known by name, and says more in metadata', async () => {
+  it('passes the peer identity and metadata to the handler', async () => {
     answer = (call) => call.reply(reply);
     const peer = { address: '10.0.0.1:5', commonName: 'me', viaGateway: false };
     await range({ peer, metadata: { a: '1', 'b-bin': '\xff' } });
@@ -167,7 +167,7 @@ describe('a caller', () => {
     expect(ranges[1]?.metadata.size).toBe(0);
   });
 
-  it('hears of a method that nobody serves, and that nothing was sent', async () => {
+  it('fails an unknown method with Unimplemented and marks the call as unsent', async () => {
     const status = { code: Code.Unimplemented, message: 'unknown method Put for service etcdserverpb.KV' };
     await expect(channel.unary(KV.put, {})).rejects.toMatchObject({ status, unsent: true });
     const ends: Status[] = [];
@@ -176,7 +176,7 @@ describe('a caller', () => {
     expect(ends).toEqual([{ ...status, message: 'unknown method RangeStream for service etcdserverpb.KV' }]);
   });
 
-  it('hears of a channel that has closed, with the calls under way', async () => {
+  it('fails pending and new calls on close, and lets pending calls finish on drain', async () => {
     const asked = range();
     channel.close();
     expect(await asked).toMatchObject({ status: channelClosedStatus, unsent: false });
@@ -190,7 +190,7 @@ describe('a caller', () => {
   });
 });
 
-it('a bug in what a handler does about the end of a call is told', async () => {
+it("InProcessChannel reports an exception thrown by a handler's onCancel", async () => {
   const bug = new TypeError('a bug');
   answer = (call) => {
     call.onCancel = () => {
@@ -203,7 +203,7 @@ it('a bug in what a handler does about the end of a call is told', async () => {
   expect(bugs).toEqual([bug]);
 });
 
-describe('a stream', () => {
+describe('InProcessChannel stream', () => {
   let seen: unknown[];
   beforeEach(() => {
     seen = [];
@@ -221,7 +221,7 @@ describe('a stream', () => {
   /** 8 KiB, most of it in a field that nobody knows. */
   const large = Buffer.concat([Buffer.of(0x7a, 0xfd, 0x3f), Buffer.alloc(8189)]);
 
-  it('brings messages both ways, and its end behind them', async () => {
+  it('delivers messages in both directions, followed by the end of the stream', async () => {
     const { client, server } = begin();
     const asked: unknown[] = [];
     server.onMessage = ({ ID }) => {
@@ -248,12 +248,12 @@ describe('a stream', () => {
     expect(counted).toMatchObject({ started: 1, ended: [{ code: 0 }], received: [2, 2], spans: [0] });
   });
 
-  it('that is refused at once ends also for a client that listens later', async () => {
+  it('delivers an immediate rejection to a listener attached later', async () => {
     const client = new Client({ endpoints: ['in-process'], connect: () => channel });
     await expect(client.watch('k').ready).rejects.toMatchObject({ code: Code.Unimplemented });
   });
 
-  it('waits for a reader that has paused', async () => {
+  it('buffers messages while the receiver is paused', async () => {
     const { client, server } = begin();
     const asked: unknown[] = [];
     server.onMessage = ({ ID }) => asked.push(ID);
@@ -276,7 +276,7 @@ describe('a stream', () => {
     expect([seen, server.bufferedBytes]).toEqual([[2n, errors.noLeader], 0]);
   });
 
-  it('tells a handler when its client is behind, and when it is not any more', async () => {
+  it('signals backpressure to the handler and calls onDrain when it clears', async () => {
     const { client, server } = begin();
     let drained = 0;
     server.onDrain = () => drained++;
@@ -293,7 +293,7 @@ describe('a stream', () => {
     expect(drained).toBe(1);
   });
 
-  it('that its client breaks off brings no more', async () => {
+  it('delivers no more messages after the client cancels', async () => {
     const { client, server } = begin();
     let cancels = 0;
     server.onCancel = () => cancels++;
@@ -308,7 +308,7 @@ describe('a stream', () => {
     expect([seen.length, aborted.server]).toEqual([2, server]);
   });
 
-  it('ends with an error that its handler throws, wherever', async () => {
+  it('ends with the RpcError thrown by any handler callback', async () => {
     const thrower = (): never => {
       throw new RpcError(errors.compacted);
     };

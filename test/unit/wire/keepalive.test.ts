@@ -10,14 +10,14 @@ const limits: WireLimits = {
   keepaliveMinMs: 50,
 };
 
-describe('a quiet connection', () => {
-  it('is pinged once after the interval, and dead when the answer takes too long', () => {
+describe('KeepalivePolicy on an idle connection', () => {
+  it('pings once after the interval and declares it dead after the timeout', () => {
     const policy = new KeepalivePolicy(limits, 5_000);
     const at = [5_000, 5_999, 6_000, 6_001, 6_199, 6_200].map((now) => policy.tick(now));
     expect(at).toEqual(['nothing', 'nothing', 'ping', 'nothing', 'nothing', 'dead']);
   });
 
-  it('lives on with whatever comes: any frame, or a ping of the client', () => {
+  it('restarts the interval on any received frame or ping', () => {
     const policy = new KeepalivePolicy(limits, 0);
     expect(policy.tick(1_000)).toBe('ping');
     policy.activity(1_100);
@@ -27,20 +27,20 @@ describe('a quiet connection', () => {
   });
 });
 
-describe('pings of a client', () => {
+describe('KeepalivePolicy for client pings', () => {
   /** How many are taken, one each so many ms, before it is too much. */
   const taken = (policy: KeepalivePolicy, from: number, everyMs: number): number => {
     for (let n = 0; n < 10; n++) if (!policy.pingReceived(from + n * everyMs, true)) return n;
     return Infinity;
   };
 
-  it('may be two too many, and as many as it likes that are far enough apart', () => {
+  it('tolerates two early pings, and any number at the minimum interval', () => {
     // The first is never too early.
     expect(taken(new KeepalivePolicy(limits, 0), 0, 49)).toBe(3);
     expect(taken(new KeepalivePolicy(limits, 0), 0, 50)).toBe(Infinity);
   });
 
-  it('around what we send count for nothing, and let it begin anew', () => {
+  it('resets the count of early pings when the server sends data', () => {
     const policy = new KeepalivePolicy(limits, 0);
     for (const now of [0, 1, 2]) expect(policy.pingReceived(now, true)).toBe(true);
     policy.sent();
@@ -56,7 +56,7 @@ it.each<[keyof WireLimits]>([
   ['stalledMs'],
   ['headersMs'],
   ['handshakeMs'],
-])('connections are looked after four times in %s, if that is the shortest time', (name) => {
+])('keepaliveCheckIntervalMs is a quarter of %s when that is the shortest limit', (name) => {
   expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, [name]: 2_000 })).toBe(500);
   // But not each millisecond.
   expect(keepaliveCheckIntervalMs({ ...defaultWireLimits, [name]: 20 })).toBe(10);

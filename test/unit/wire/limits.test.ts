@@ -4,7 +4,7 @@ import { defaultWireLimits, wireLimitsFromFlags } from '../../../src/wire/limits
 
 const asked = { concurrentStreams: 7, keepaliveMinMs: 1, keepaliveIntervalMs: 2, keepaliveTimeoutMs: 3 };
 
-it('0 is no limit and no pings, not none of them', () => {
+it('wireLimitsFromFlags treats 0 as the default stream limit and as keepalive disabled', () => {
   expect(wireLimitsFromFlags(asked)).toMatchObject({
     concurrentStreamsMax: 7,
     keepaliveMinMs: 1,

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { GrpcMessageReader } from '../../../src/wire/message-reader.ts';
 import { message } from '../../conformance/wire/raw.ts';
 
-it('a message may be as large as the limit, and one byte more is too large', () => {
+it('GrpcMessageReader accepts a message at the size limit and rejects one byte more', () => {
   const reader = new GrpcMessageReader();
   const body = Buffer.from('0123456789');
   reader.push(message(body));
@@ -12,7 +12,7 @@ it('a message may be as large as the limit, and one byte more is too large', () 
   expect([reader.next(9), reader.tooLarge, reader.length]).toEqual([true, true, 10]);
 });
 
-it('the flag of each message is told, and an empty one is a message', () => {
+it('GrpcMessageReader reports the compression flag and accepts an empty message', () => {
   const reader = new GrpcMessageReader();
   const flagged = message(Buffer.from('a'));
   flagged[0] = 1;
@@ -22,7 +22,7 @@ it('the flag of each message is told, and an empty one is a message', () => {
   expect(reader.next(10)).toBe(false);
 });
 
-it('what is held counts a message with its prefix, and what lies behind it', () => {
+it('GrpcMessageReader.heldBytes counts the length prefix and all unread bytes', () => {
   const reader = new GrpcMessageReader();
   reader.push(new Uint8Array(0));
   expect([reader.next(100), reader.heldBytes]).toEqual([false, 0]);
@@ -35,7 +35,7 @@ it('what is held counts a message with its prefix, and what lies behind it', () 
   expect([reader.next(100), reader.heldBytes]).toEqual([false, 15]);
 });
 
-describe('memory', () => {
+describe('GrpcMessageReader memory use', () => {
   let taken: number[];
   beforeEach(() => {
     taken = [];
@@ -48,7 +48,7 @@ describe('memory', () => {
   afterEach(() => void vi.restoreAllMocks());
   const sum = (): number => taken.reduce((a, b) => a + b, 0);
 
-  it('is taken for what has come, not for the length that was announced', () => {
+  it('grows with the bytes received, not with the announced length', () => {
     const reader = new GrpcMessageReader();
     const piece = Buffer.alloc(2_000);
     const head = Buffer.alloc(5);
@@ -65,7 +65,7 @@ describe('memory', () => {
     expect(taken.length).toBeLessThan(20);
   });
 
-  it('is none for a message that came in one piece, and its own size for one in pieces', () => {
+  it('is zero for a message in one chunk, and the message size for a split one', () => {
     const reader = new GrpcMessageReader();
     reader.push(message(Buffer.alloc(50_000)));
     expect([reader.next(100_000), taken]).toEqual([true, []]);
@@ -75,7 +75,7 @@ describe('memory', () => {
     expect(Buffer.from(reader.body).equals(bytes.subarray(5))).toBe(true);
   });
 
-  it('of crumbs that wait is shared by them', () => {
+  it('takes at most two buffers for a message that arrives byte by byte', () => {
     const reader = new GrpcMessageReader();
     const bytes = message(Buffer.from(Array.from({ length: 10_000 }, (_, i) => i & 255)));
     for (const byte of bytes) reader.push(Buffer.of(byte));
@@ -84,7 +84,7 @@ describe('memory', () => {
     expect([reader.next(10_000), Buffer.from(reader.body).equals(bytes.subarray(5))]).toEqual([true, true]);
   });
 
-  it('of a large chunk is not held by the few bytes of a prefix at its end', () => {
+  it('does not retain a large chunk for a partial length prefix at its end', () => {
     const reader = new GrpcMessageReader();
     const large = Buffer.concat([message(Buffer.alloc(5_000)), Buffer.of(0, 0, 0)]);
     reader.push(large);

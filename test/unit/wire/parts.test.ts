@@ -21,8 +21,8 @@ import { FakeClock } from '../../support/fake-clock.ts';
 
 const latin1 = (b: Buffer): string => b.toString('latin1');
 
-describe('message reader', () => {
-  it('finds messages however they are cut', () => {
+describe('GrpcMessageReader', () => {
+  it('reassembles messages split at random boundaries', () => {
     for (let seed = 0; seed < 300; seed++) {
       const r = new SeededRandom(seed);
       const bodies = Array.from({ length: r.u32() % 8 }, () =>
@@ -47,14 +47,14 @@ describe('message reader', () => {
     }
   });
 
-  it('S-066: stops at a length above the limit before it keeps anything', () => {
+  it('S-066: rejects an oversized length before buffering the body', () => {
     const reader = new GrpcMessageReader();
     reader.push(Buffer.from([0, 255, 255, 255, 255]));
     expect(reader.next(1_000)).toBe(true);
     expect([reader.tooLarge, reader.length]).toEqual([true, 4_294_967_295]);
   });
 
-  it('says what it holds', () => {
+  it('reports the buffered bytes of an incomplete message', () => {
     const reader = new GrpcMessageReader();
     reader.push(message(Buffer.alloc(100)).subarray(0, 3));
     expect(reader.next(1_000)).toBe(false);
@@ -65,7 +65,7 @@ describe('message reader', () => {
   });
 });
 
-describe('deadline wheel', () => {
+describe('DeadlineWheel', () => {
   class Entry implements DeadlineEntry {
     readonly deadline: number;
     deadlinePrev: DeadlineEntry | undefined;
@@ -84,7 +84,7 @@ describe('deadline wheel', () => {
     }
   }
 
-  it('fires each once, not early and at most two slots late', () => {
+  it('fires each deadline once, never early and at most 20 ms late', () => {
     const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
     const wheel = new DeadlineWheel(clock);
     const r = new SeededRandom(3);
@@ -123,7 +123,7 @@ describe('deadline wheel', () => {
 });
 
 describe('keepalive', () => {
-  it('strikes as grpc-go does', () => {
+  it('enforces the minimum client ping interval as grpc-go does', () => {
     const calls = (gap: number, busy: boolean, n: number): boolean => {
       const policy = new KeepalivePolicy(defaultWireLimits, 0);
       let good = true;
@@ -137,7 +137,7 @@ describe('keepalive', () => {
     expect(calls(7_200_000, false, 20)).toBe(true);
   });
 
-  it('looks often enough', () => {
+  it('checks connections every second, or more often for a short timeout', () => {
     expect(keepaliveCheckIntervalMs(defaultWireLimits)).toBe(1_000);
     expect(
       keepaliveCheckIntervalMs({ ...defaultWireLimits, keepaliveTimeoutMs: 100, keepaliveIntervalMs: Infinity }),
@@ -146,7 +146,7 @@ describe('keepalive', () => {
 });
 
 describe('token bucket', () => {
-  it('lets a burst through and then a rate', () => {
+  it('allows an initial burst, then limits to the refill rate', () => {
     const bucket = new TokenBucket(10, 100, 0);
     let taken = 0;
     for (let i = 0; i < 50; i++) if (bucket.take(0)) taken++;
@@ -157,8 +157,8 @@ describe('token bucket', () => {
   });
 });
 
-describe('texts', () => {
-  it('percent-encodes what is not printable ASCII', () => {
+describe('gRPC header and address parsing', () => {
+  it('percent-encodes grpc-message characters that are not printable ASCII', () => {
     expect(encodeGrpcMessageHeader('plain text ~!')).toBe('plain text ~!');
     expect(encodeGrpcMessageHeader('50% é\n')).toBe('50%25 %C3%A9%0A');
     for (let seed = 0; seed < 200; seed++) {
@@ -168,7 +168,7 @@ describe('texts', () => {
     expect(decodeGrpcMessageHeader('broken %zz %')).toBe('broken %zz %');
   });
 
-  it('reads and writes timeouts', () => {
+  it('parses and formats grpc-timeout values', () => {
     expect(['1H', '2M', '3S', '4m', '5000u', '6000000n'].map(parseGrpcTimeout)).toEqual([
       3_600_000, 120_000, 3_000, 4, 5, 6,
     ]);
@@ -189,13 +189,13 @@ describe('texts', () => {
       expect(parseGrpcTimeout(formatGrpcTimeout(ms))).toBeGreaterThanOrEqual(ms);
   });
 
-  it('reads statuses', () => {
+  it('parses grpc-status and maps invalid codes to Unknown', () => {
     expect(parseGrpcStatus(undefined, 'x')).toBeUndefined();
     expect(parseGrpcStatus('5', 'a%20b')).toEqual({ code: 5, message: 'a b' });
     expect(parseGrpcStatus('99', undefined)).toEqual({ code: 2, message: '' });
   });
 
-  it('reads metadata', () => {
+  it('parses repeated and binary metadata, and rejects invalid base64', () => {
     const metadata = parseRequestMetadata('host', [
       { name: 'a', value: '1' },
       { name: 'a', value: '2' },
@@ -211,7 +211,7 @@ describe('texts', () => {
     expect(() => decodeBinaryMetadata('x-bin', 'AA=A')).toThrow('illegal base64 data at input byte 2');
   });
 
-  it('reads addresses', () => {
+  it('splits host and port, with 2379 as the default port', () => {
     expect(['h:1', '[::1]:2', '[::1]', '::1', 'h'].map(splitTcpAddress)).toEqual([
       { host: 'h', port: 1 },
       { host: '::1', port: 2 },
@@ -222,11 +222,11 @@ describe('texts', () => {
   });
 });
 
-describe('readBody', () => {
+describe('readRequestBody', () => {
   const request = (): HttpRequest =>
     ({ onData: undefined, onEnd: undefined, onAbort: undefined }) as unknown as HttpRequest;
 
-  it('gathers, refuses what is too long, and tells of aborts once', () => {
+  it('collects the body, rejects an oversized one and reports an abort once', () => {
     const results: [number | undefined, boolean][] = [];
     const note = (body: Uint8Array | undefined, aborted: boolean): void => void results.push([body?.length, aborted]);
     const a = request();

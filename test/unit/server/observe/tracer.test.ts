@@ -19,8 +19,8 @@ function setUp(samplesPerMillion: number): { tracer: Tracer; done: FinishedSpan[
   return { tracer, done, time };
 }
 
-describe('traceparent', () => {
-  it('is read as W3C has it', () => {
+describe('parseTraceparent', () => {
+  it('parses W3C traceparent and tracestate headers', () => {
     const context = parseTraceparent(parent, 'a=b')!;
     expect(hex(context.traceId)).toBe('0af7651916cd43dd8448eb211c80319c');
     expect(hex(context.spanId)).toBe('b7ad6b7169203331');
@@ -47,16 +47,16 @@ describe('traceparent', () => {
     parent.replace('0af7651916cd43dd8448eb211c80319c', '0'.repeat(32)),
     parent.replace('b7ad6b7169203331', '0'.repeat(16)),
     parent.replace('b7ad', 'g7ad'),
-  ])('%j is none', (text) => {
+  ])('rejects the malformed header %j', (text) => {
     expect(parseTraceparent(text, undefined)).toBeUndefined();
   });
 });
 
-describe('a call', () => {
+describe('Tracer', () => {
   const path = '/etcdserverpb.KV/Put';
   const none = new Map<string, readonly string[]>();
 
-  it('is sampled as its caller says', () => {
+  it("follows the sampled flag of the caller's traceparent", () => {
     const { tracer } = setUp(0);
     expect(tracer.call(path, none, '1.2.3.4:5', 0)).toBeUndefined();
     expect(tracer.call(path, new Map([['traceparent', [parent]]]), '1.2.3.4:5', 0)).toBeDefined();
@@ -67,7 +67,7 @@ describe('a call', () => {
     expect(all.call(path, new Map([['traceparent', ['x']]]), '1.2.3.4:5', 0)).toBeDefined();
   });
 
-  it('is sampled by chance without a caller who says', () => {
+  it('samples at the configured rate when there is no traceparent', () => {
     const { tracer } = setUp(100_000);
     let sampled = 0;
     for (let i = 0; i < 20_000; i++) if (tracer.call(path, none, '1.2.3.4:5', 0) !== undefined) sampled++;
@@ -75,7 +75,7 @@ describe('a call', () => {
     expect(sampled).toBeLessThan(2400);
   });
 
-  it('gives a tree of spans', () => {
+  it('records a call and its child operations as a tree of spans', () => {
     const { tracer, done, time } = setUp(0);
     const call = tracer.call(path, new Map([['traceparent', [parent]]]), '[::1]:5', 90)!;
     time.now = 101;
@@ -109,7 +109,7 @@ describe('a call', () => {
     expect([whole.kind, put.kind, whole.failed]).toEqual([2, 1, false]);
   });
 
-  it('bounds what a long stream gathers', () => {
+  it('limits the number of spans and events of a long stream', () => {
     const { tracer, done } = setUp(1_000_000);
     const call = tracer.call('/etcdserverpb.Watch/Watch', none, 'in-process', 0)!;
     for (let i = 0; i < 1000; i++) call.child('watch').child('inner').event('x');
@@ -121,7 +121,7 @@ describe('a call', () => {
     expect(Object.fromEntries(done.at(-1)!.attributes)['server.address']).toBe('in-process');
   });
 
-  it('without a caller who is traced is the root of its trace, whose id others with this rate would sample', () => {
+  it('starts a root span whose trace ID fits the sampling rate when there is no parent', () => {
     const rate = 250_000;
     const { tracer, done } = setUp(rate);
     for (let i = 0; i < 200; i++) tracer.call(path, none, '1.2.3.4:5', 0)?.finish(0);
@@ -141,7 +141,7 @@ describe('a call', () => {
     ['/run/etcd.sock', { 'server.address': '/run/etcd.sock' }],
     ['unix:/run/x', { 'server.address': 'unix:/run/x' }],
     ['', {}],
-  ])('at %j says where it arrived', (address, expected) => {
+  ])('derives the server attributes of a span from the address %j', (address, expected) => {
     const { tracer, done } = setUp(1_000_000);
     tracer.call(path, none, address, 0)?.finish(0);
     const told = Object.entries(Object.fromEntries(done[0]?.attributes ?? []));
@@ -159,7 +159,7 @@ describe('a call', () => {
     [15, 'DATA_LOSS', true],
     [16, 'UNAUTHENTICATED', false],
     [99, '99', false],
-  ])('with status %i is %s; the server failed: %s', (code, name, failed) => {
+  ])('records gRPC status %i as %s (marked as failed: %s)', (code, name, failed) => {
     const { tracer, done, time } = setUp(1_000_000);
     // A clock that arrives before it starts gives no negative time.
     const call = tracer.call(path, none, '', time.now + 5);
@@ -170,7 +170,7 @@ describe('a call', () => {
     expect(done[0]?.attributes.at(-1)).toEqual(['rpc.response.status_code', name]);
   });
 
-  it('passes on the state of its trace, and no event after its end', () => {
+  it('propagates tracestate to child spans, and ignores events after a span ends', () => {
     const { tracer, done } = setUp(0);
     const metadata = new Map([
       ['traceparent', [parent]],

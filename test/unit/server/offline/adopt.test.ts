@@ -37,14 +37,11 @@ function leaveStore(): void {
   store(disk, `${db}.store/mine`, utf8Bytes('store'));
 }
 
-describe('a file that cannot be read', () => {
+describe('convertEtcdDatabaseInPlace', () => {
   it.each([
     ['is corrupt', () => store(disk, db, Buffer.alloc(16_384, 1))],
-    [
-      'is closed to this process',
-      () => (disk.fault = (op, path) => (op === 'open' && path === db ? 'EACCES' : undefined)),
-    ],
-  ])('because it %s stays in place, and so does the store', async (_, spoil) => {
+    ['cannot be opened', () => (disk.fault = (op, path) => (op === 'open' && path === db ? 'EACCES' : undefined))],
+  ])('fails and keeps both the bbolt file and the store when the file %s', async (_, spoil) => {
     await etcdAt(disk, '/e', { index: 3 }, logged);
     leaveStore();
     spoil();
@@ -54,7 +51,7 @@ describe('a file that cannot be read', () => {
     expect(disk.list(paths.backendDir)).toEqual(['mine']);
   });
 
-  it('of another kind or place is nobody’s to set aside', async () => {
+  it('fails on a corrupt received snapshot or an unreadable snap directory', async () => {
     await etcdAt(disk, '/e', { index: 1 }, logged);
     leaveStore();
     // The snapshot’s own database, which would count here.
@@ -69,7 +66,7 @@ describe('a file that cannot be read', () => {
   });
 });
 
-it('a file that does not fit the log is refused without advice to use the store', async () => {
+it('in-place conversion rejects a database ahead of the WAL without suggesting the old store', async () => {
   await etcdAt(disk, '/e', { index: 9 }, logged);
   const refused = { code: 'data-refused', reason: 'walBehindStore' };
   await expect(convertEtcdDatabaseInPlace(tool, paths)).rejects.toMatchObject({
@@ -86,7 +83,7 @@ it('a file that does not fit the log is refused without advice to use the store'
 it.each([
   ['storage', { version: '3.8.0' }],
   ['cluster', { version: '3.7.0', cluster: '3.8.0' }],
-])('a file with the %s version of etcd 3.8 is refused and stays unchanged', async (_, versions) => {
+])('conversion rejects a database with %s version 3.8 and leaves it unchanged', async (_, versions) => {
   await etcdAt(disk, '/e', { index: 3, ...versions }, { ...logged, snapshots: [] });
   const before = load(disk, db);
   const refusal = withReason('etcdTooNew', 'etcd 3.8', 'downgrade enable 3.7');
@@ -95,7 +92,7 @@ it.each([
   expect([load(disk, db), disk.stat('/n')]).toEqual([before, undefined]);
 });
 
-it('a sound file takes the place of the store beside it', async () => {
+it('in-place conversion replaces the existing store with the content of a valid bbolt file', async () => {
   await etcdAt(disk, '/e', { index: 3, rows: [put(2, 0, 'k', 'v')] }, logged);
   leaveStore();
   await convertEtcdDatabaseInPlace(tool, paths);

@@ -12,13 +12,13 @@ function check(bytes: Uint8Array): Promise<SnapshotCheckResult> {
   return checkSnapshotRestorable(toolOn(disk), disk.open('/s.db', { write: false }));
 }
 
-describe('a snapshot that is looked at before it is needed', () => {
-  it('says where it ends', async () => {
+describe('checkSnapshotRestorable', () => {
+  it('returns the revision and row count of a snapshot', async () => {
     expect(await check(await snapshotOf(sample))).toEqual({ revision: 6, rows: sample.rows.length });
     expect(await check(await snapshotOf({ rows: [], entries: {} }))).toEqual({ revision: 0, rows: 0 });
   });
 
-  it('is refused when it was cut short or altered', async () => {
+  it('rejects a truncated or modified snapshot', async () => {
     const whole = await snapshotOf(sample);
     await expect(check(whole.subarray(0, -32))).rejects.toThrow('truncated');
     await expect(check(whole.subarray(0, -512))).rejects.toThrow('expected sha256');
@@ -28,7 +28,7 @@ describe('a snapshot that is looked at before it is needed', () => {
   });
 
   // Damage that came before the digest: a member's own.
-  it('can be restored when it passes, and not when it does not', async () => {
+  it('accepts a snapshot with a flipped bit exactly when it can be restored', async () => {
     const random = new SeededRandom(5);
     const database = (await snapshotOf(sample)).subarray(0, -32);
     let passed = 0;

@@ -55,8 +55,8 @@ async function members(): Promise<{ disk: ReturnType<typeof newDisk>; tool: Retu
 
 const plainMove = { walDir: '', toWalDir: '' };
 
-describe('a move', () => {
-  it('to etcd and back keeps everything and changes nothing where it came from', async () => {
+describe('data directory migration', () => {
+  it('preserves all data to etcd and back, and leaves the source unchanged', async () => {
     const { disk, tool } = await members();
     const before = tree(disk, '/ts');
     const etcdBefore = tree(disk, '/etcd');
@@ -79,7 +79,7 @@ describe('a move', () => {
     openDataDir(disk, resolveDataDirPaths({ dataDir: '/back', walDir: '/walback' }), silentLog).release();
   });
 
-  it("does not take over who voted before etcd's last restore", async () => {
+  it("ignores a stale ConfState from before etcd's last restore", async () => {
     const { disk, tool } = await members();
     const path = '/etcd/member/snap/db';
     const file = disk.open(path, { write: false });
@@ -100,7 +100,7 @@ describe('a move', () => {
     backend.abandon();
   });
 
-  it('takes one member of an old cluster only with all others', async () => {
+  it('requires --whole-cluster for a member of a cluster older than 3.6', async () => {
     const { disk, tool } = await members();
     const path = '/etcd/member/snap/db';
     const file = disk.open(path, { write: false });
@@ -120,7 +120,7 @@ describe('a move', () => {
     await migrateFromEtcd(tool, { ...move, wholeCluster: true });
   });
 
-  it('refuses the wrong kind, a used target, a missing raft log, and a store that does not fit its log', async () => {
+  it('rejects a wrong source format, a non-empty target, and a missing or mismatched WAL', async () => {
     const { disk, tool } = await members();
     await expect(migrateFromEtcd(tool, { dataDir: '/ts', ...plainMove, to: '/x' })).rejects.toThrow(
       withReason('alreadyMigrated', '/ts ', ' tsetcd '),
@@ -157,7 +157,7 @@ describe('a move', () => {
     );
   });
 
-  it("to etcd leaves out requests of etcd 3.5 and older, at which today's ends", async () => {
+  it('drops legacy v2 requests from the WAL when migrating to etcd', async () => {
     const { disk, tool } = await members();
     const paths = resolveDataDirPaths({ dataDir: '/ts', walDir: '' });
     const wal = { disk, clock: new RealClock(), dir: paths.walDir, log: silentLog, onFatal: () => undefined };
@@ -186,7 +186,7 @@ describe('a move', () => {
     expect(await migrateFromEtcd(tool, { dataDir: '/etcd2', ...plainMove, to: '/back' })).toEqual(moved);
   });
 
-  it('waits for nobody who holds the directory', async () => {
+  it('times out when another process has locked the directory', async () => {
     const { disk, tool } = await members();
     const wal = disk.list('/etcd/member/wal')[0] as string;
     const held = disk.open(`/etcd/member/wal/${wal}`, { write: true });
@@ -198,7 +198,7 @@ describe('a move', () => {
     lock?.release();
   });
 
-  it('waits for as long as it takes where no time-out is set', async () => {
+  it('waits for the lock indefinitely when the timeout is 0', async () => {
     const { disk, tool } = await members();
     const wal = disk.list('/etcd/member/wal')[0] as string;
     const held = disk.open(`/etcd/member/wal/${wal}`, { write: true });
@@ -214,7 +214,7 @@ describe('a move', () => {
     expect(waits).toBeGreaterThanOrEqual(3);
   });
 
-  it("takes over etcd's file in place, unless an etcd uses it or it does not fit the raft log", async () => {
+  it("converts etcd's database in place unless it is in use or does not match the WAL", async () => {
     const { disk, tool } = await members();
     const paths = resolveDataDirPaths({ dataDir: '/etcd', walDir: '' });
     expect(reconcileDatabaseFile(disk, paths.snapDir)).toBe('foreign');
@@ -255,8 +255,8 @@ class ClosedDisk extends MemoryDisk {
   }
 }
 
-describe('a directory that cannot be written', () => {
-  it.each(['EROFS', 'EACCES'])('is read all the same, and not changed (%s)', async (code) => {
+describe('offline tools on a read-only data directory', () => {
+  it.each(['EROFS', 'EACCES'])('read it but fail to defragment it (%s)', async (code) => {
     const disk = new ClosedDisk(new RealClock());
     store(disk, '/s.db', await snapshotOf(sample));
     const tool = toolOn(disk);
@@ -281,8 +281,8 @@ describe('a directory that cannot be written', () => {
   });
 });
 
-describe('defrag', () => {
-  it('leaves the content as it is, in either kind of store', async () => {
+describe('defragDataDir', () => {
+  it('preserves the content of both tsetcd and etcd directories', async () => {
     const { disk, tool } = await members();
     const hash = await computeOfflineHashKv(tool, '/s.db', 0);
     for (const dir of ['/ts', '/etcd']) {
@@ -300,8 +300,8 @@ describe('defrag', () => {
   });
 });
 
-describe('migrate', () => {
-  it('goes from one storage version to another, in either kind of store', async () => {
+describe('storage version migration', () => {
+  it('changes the version of both tsetcd and etcd directories', async () => {
     const { tool } = await members();
     const hash = await computeOfflineHashKv(tool, '/s.db', 0);
     for (const dataDir of ['/ts', '/etcd']) {
@@ -338,7 +338,7 @@ describe('migrate', () => {
     }
   });
 
-  it("reads versions in etcdutl's words", () => {
+  it("rejects invalid target versions with etcdutl's messages", () => {
     expect(parseTargetVersion('3.6')).toEqual({ major: 3, minor: 6 });
     for (const [text, message] of [
       ['3', 'wrong target version format, expected "X.Y", got "3"'],
@@ -350,8 +350,8 @@ describe('migrate', () => {
   });
 });
 
-describe('a built store', () => {
-  it('opens again wherever its segments end', async () => {
+describe('a store built offline', () => {
+  it('reopens with all its data wherever the segment boundaries fall', async () => {
     const clock = new RealClock();
     const row = put(2, 0, 'k', 'v'.repeat(3000));
     for (let rows = 900; rows < 1500; rows += 61) {

@@ -46,7 +46,7 @@ function hashKvOf(rows: readonly RevisionRow[], rev: number, compactRev: number)
 }
 
 describe('snapshot status', () => {
-  it('counts what is there, and is the same for file and directory', async () => {
+  it('reports the same revision and key count for a snapshot and its restored directory', async () => {
     const disk = newDisk();
     store(disk, '/s.db', await snapshotOf(sample));
     const tool = toolOn(disk);
@@ -65,7 +65,7 @@ describe('snapshot status', () => {
     expect(tree(disk, '/out')).toEqual(before);
   });
 
-  it('of an empty store', async () => {
+  it('reports revision 0 and no keys for an empty store', async () => {
     const disk = newDisk();
     store(disk, '/s.db', await snapshotOf({ rows: [], entries: {} }));
     expect(await readSnapshotStatus(toolOn(disk), '/s.db')).toMatchObject({ revision: 0, totalKey: 0, version: '' });
@@ -77,7 +77,7 @@ describe('snapshot status', () => {
     });
   });
 
-  it('refuses what is no store', async () => {
+  it('rejects a path that is not a valid database', async () => {
     const disk = newDisk();
     const tool = toolOn(disk);
     store(disk, '/junk.db', utf8Bytes('this is not a database'));
@@ -100,7 +100,7 @@ describe('snapshot status', () => {
 });
 
 describe('hashkv', () => {
-  it('is the hash of the definition at every revision, with and without compaction', async () => {
+  it('matches a reference implementation at every revision, with and without compaction', async () => {
     for (let seed = 1; seed <= 6; seed++) {
       const random = new SeededRandom(seed);
       const rows: RevisionRow[] = [];
@@ -178,7 +178,7 @@ describe('hashkv', () => {
     expect(tree(disk, '/')).toEqual(before);
   });
 
-  it('waits for the member that uses the directory, and not for ever', async () => {
+  it('waits for the data directory lock until the timeout', async () => {
     const disk = newDisk();
     store(disk, '/s.db', await snapshotOf(sample));
     const tool = toolOn(disk);
@@ -197,8 +197,8 @@ describe('hashkv', () => {
   });
 });
 
-describe('an overlay', () => {
-  it('lets a store recover without a write to what lies below', async () => {
+describe('OverlayDisk', () => {
+  it('lets a store recover without writing to the underlying disk', async () => {
     const disk = newDisk();
     store(disk, '/s.db', await snapshotOf(sample));
     const tool = toolOn(disk);
@@ -217,7 +217,7 @@ describe('an overlay', () => {
     expect(tree(disk, '/out')).not.toEqual(before);
   });
 
-  it('is a disk like any other to those who write on it', () => {
+  it('behaves like an ordinary disk under random operations', () => {
     const random = new SeededRandom(7);
     const base = newDisk();
     const model = newDisk();
@@ -261,8 +261,8 @@ describe('an overlay', () => {
   });
 });
 
-describe('a key table', () => {
-  it('numbers keys as a map would', () => {
+describe('KeyInternTable', () => {
+  it('assigns each distinct key a stable number, like a Map', () => {
     const random = new SeededRandom(3);
     const table = new KeyInternTable();
     const numbers = new PerKeyNumberArray();

@@ -43,13 +43,13 @@ const terms = [1, 1, 2, 2, 3, 3, 4, 4];
 const snapshots = [{ index: 2, term: 1 }];
 const rows = [put(2, 0, 'k', 'v'), put(3, 0, 'l', 'w')];
 
-describe('the place in the log', () => {
+describe('migration of the raft position', () => {
   it.each([
     [2, 1, undefined],
     [5, 3, undefined],
     [5, 3, 3],
     [8, 4, undefined],
-  ])('index %i has term %i there, whether the store names it or not', async (index, term, named) => {
+  ])('takes index %i with term %i from the WAL, with or without a stored term', async (index, term, named) => {
     const disk = newDisk();
     await etcdAt(disk, '/e', { index, rows, ...(named === undefined ? {} : { term: named }) }, { terms, snapshots });
     const moved = { memberId: a, clusterId: 99n, revision: 3, rows: 2, consistentIndex: index };
@@ -65,13 +65,13 @@ describe('the place in the log', () => {
     [5, 4, withReason('walStoreMismatch', 'index 5', 'term 4', 'and 3')],
     [1, 1, withReason('storeBehindSnapshot', 'index 1', 2)],
     [9, 4, withReason('walBehindStore', 'index 8', '/e/member/snap/db', 9)],
-  ])('index %i with term %i is refused', async (index, term, error) => {
+  ])('rejects a store at index %i and term %i that does not match the WAL', async (index, term, error) => {
     const disk = newDisk();
     await etcdAt(disk, '/e', { index, term }, { terms, snapshots });
     await expect(migrateFromEtcd(toolOn(disk), fromEtcd)).rejects.toThrow(error);
   });
 
-  it('an empty store is at revision 1', async () => {
+  it('reports revision 1 for an empty store', async () => {
     const disk = newDisk();
     await etcdAt(disk, '/e', { index: 3 }, { terms, snapshots });
     expect(await migrateFromEtcd(toolOn(disk), fromEtcd)).toMatchObject({ revision: 1, rows: 0 });
@@ -82,7 +82,7 @@ describe('the place in the log', () => {
   });
 });
 
-describe('who votes', () => {
+describe('migration of the membership', () => {
   const change = (
     type: number,
     nodeId: bigint,
@@ -128,29 +128,32 @@ describe('who votes', () => {
   it.each([
     ['before a promotion', 8, [], [a, b], [c]],
     ['at a promotion', 9, [], [a, b, c], []],
-    ['before a promotion, behind a snapshot', 8, atThree, [a, b], [c]],
-    ['behind a promotion and a snapshot', 10, atThree, [a, b, c], []],
-  ])(
-    'in a store of etcd 3.5, which may not know of promotions, the log says: %s',
-    async (_, index, known, voters, rest) => {
-      const { confState, members } = await moved({ index, members: learners }, { ...logged, snapshots: known });
-      expect(confState).toEqual({ ...emptyConfState(), voters, learners: rest });
-      expect(members).toEqual([member(a), member(b), member(c, rest.length > 0)]);
-    },
-  );
+    ['before a promotion, after a snapshot', 8, atThree, [a, b], [c]],
+    ['after a promotion and a snapshot', 10, atThree, [a, b, c], []],
+  ])('takes the voters of an etcd 3.5 store from the WAL: %s', async (_, index, known, voters, rest) => {
+    const { confState, members } = await moved({ index, members: learners }, { ...logged, snapshots: known });
+    expect(confState).toEqual({ ...emptyConfState(), voters, learners: rest });
+    expect(members).toEqual([member(a), member(b), member(c, rest.length > 0)]);
+  });
 
-  it('in a store that names its version, its members say', async () => {
+  it('takes voters from the members bucket when the store has a storage version', async () => {
     const { confState, members } = await moved({ index: 8, members: learners, version: '3.7.0' }, logged);
     expect(confState).toEqual({ ...emptyConfState(), voters: [a], learners: [b, c] });
     expect(members).toEqual(learners);
   });
 
-  it.each([undefined, '3.7.0'])('in a store without members (version %s) the log says', async (version) => {
-    const { confState } = await moved({ index: 4, members: [], ...(version === undefined ? {} : { version }) }, logged);
-    expect(confState).toEqual({ ...emptyConfState(), voters: [a, b], learners: [c] });
-  });
+  it.each([undefined, '3.7.0'])(
+    'takes voters from the WAL when the store has no members (version %s)',
+    async (version) => {
+      const { confState } = await moved(
+        { index: 4, members: [], ...(version === undefined ? {} : { version }) },
+        logged,
+      );
+      expect(confState).toEqual({ ...emptyConfState(), voters: [a, b], learners: [c] });
+    },
+  );
 
-  it('a joint configuration is left by the change that says so, and by no refused one', async () => {
+  it('leaves a joint configuration only on a leave-joint change, not on a rejected change', async () => {
     const v2 = (transition: number, ...ids: bigint[]): Pick<Entry, 'Type' | 'Data'> => ({
       Type: EntryType.EntryConfChangeV2,
       Data: encodeConfChangeV2({
@@ -184,26 +187,29 @@ describe('who votes', () => {
     // Not decided yet, or not told.
     ['3.0.0', 2, false],
     [undefined, 2, false],
-  ])('of a cluster at %s with %i members one alone is refused: %s', async (cluster, count, refused) => {
-    const disk = newDisk();
-    const members = [member(a), member(b)].slice(0, count);
-    await etcdAt(
-      disk,
-      '/e',
-      { index: 2, members, version: '3.7.0', ...(cluster === undefined ? {} : { cluster }) },
-      { terms },
-    );
-    const move = migrateFromEtcd(toolOn(disk), fromEtcd);
-    if (refused) await expect(move).rejects.toThrow(withReason('clusterTooOld', '3.6', '--whole-cluster'));
-    else expect(await move).toMatchObject({ memberId: a });
-  });
+  ])(
+    'checks whether one member can migrate alone (version %s, %i members, rejected: %s)',
+    async (cluster, count, refused) => {
+      const disk = newDisk();
+      const members = [member(a), member(b)].slice(0, count);
+      await etcdAt(
+        disk,
+        '/e',
+        { index: 2, members, version: '3.7.0', ...(cluster === undefined ? {} : { cluster }) },
+        { terms },
+      );
+      const move = migrateFromEtcd(toolOn(disk), fromEtcd);
+      if (refused) await expect(move).rejects.toThrow(withReason('clusterTooOld', '3.6', '--whole-cluster'));
+      else expect(await move).toMatchObject({ memberId: a });
+    },
+  );
 });
 
-describe('the database', () => {
+describe('migrateFromEtcd', () => {
   it.each([
-    ['is the received one while its place is taken by an older one', 3, 'received'],
-    ['is the one in its place when that has reached the snapshot', 5, 'current'],
-    ['is the one in its place when that is beyond the snapshot', 6, 'current'],
+    ['uses a received snapshot database when snap/db is older', 3, 'received'],
+    ['uses snap/db when it is at the snapshot index', 5, 'current'],
+    ['uses snap/db when it is past the snapshot index', 6, 'current'],
   ])('%s', async (_, index, expected) => {
     const disk = newDisk();
     // The term of one that is replaced is nobody's concern.
@@ -218,7 +224,7 @@ describe('the database', () => {
     backend.abandon();
   });
 
-  it('of which a member is no member is damaged', async () => {
+  it('rejects a database with a malformed member record', async () => {
     const disk = newDisk();
     await etcdAt(disk, '/e', { index: 2, version: '3.7.0' }, { terms });
     const file = load(disk, '/e/member/snap/db');
@@ -230,7 +236,7 @@ describe('the database', () => {
     });
   });
 
-  it('is told of as it is copied', async () => {
+  it('reports progress while it copies the database', async () => {
     const disk = newDisk();
     const large = [2, 3, 4].map((main) => put(main, 0, 'k', 'x'.repeat(70_000 * main)));
     await etcdAt(disk, '/e', { index: 2, rows: large }, { terms });
@@ -255,8 +261,8 @@ describe('the database', () => {
   });
 });
 
-describe('a stopped member’s directory', () => {
-  it('goes on to etcd from the file that an orderly stop left beside the store', async () => {
+describe("migration of a stopped member's directory", () => {
+  it('migrates to etcd from the bbolt file exported at graceful shutdown', async () => {
     const disk = newDisk();
     await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
     await expect(migrateToEtcd(toolOn(disk), fromEtcd)).rejects.toThrow(withReason('alreadyMigrated', '/e ', ' etcd '));
@@ -267,7 +273,7 @@ describe('a stopped member’s directory', () => {
     );
   });
 
-  it('is copied with its certificates, all of its log and the snapshots, and with nothing else', async () => {
+  it('copies certificates, WAL segments and snapshots, and no other files', async () => {
     const disk = newDisk();
     const large = { Type: EntryType.EntryNormal, Data: Buffer.alloc(70_000, 'x') };
     await etcdAt(disk, '/e', { index: 5 }, { terms, snapshots, holding: { 3: large }, segmentBytes: 65_536 });
@@ -291,7 +297,7 @@ describe('a stopped member’s directory', () => {
     expect(disk.list('/')).toEqual(['e', 'n', 'w']);
   });
 
-  it('is durable when the move ends', async () => {
+  it('survives a power loss right after it completes', async () => {
     const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
     const tool = toolOn(disk);
     const former = { Type: EntryType.EntryNormal, Data: Buffer.from([0x08, 1, 0x12, 0]) };
@@ -315,7 +321,7 @@ describe('a stopped member’s directory', () => {
     await sound('/short', '/short.wal');
   });
 
-  it('is durable below directories that were missing, with what else is copied', async () => {
+  it('syncs newly created parent directories and copied certificates', async () => {
     const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
     const tool = toolOn(disk);
     await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
@@ -328,7 +334,7 @@ describe('a stopped member’s directory', () => {
     expect(Object.keys(tree(disk, '/a/b/n'))).toContain('/a/b/n/fixtures/peer/cert.pem');
   });
 
-  it('keeps the notes that decide whether the member may start, and whom it believes', async () => {
+  it('preserves the marker files that control whether the member may start', async () => {
     const disk = newDisk();
     const notes = ['forced-out', 'sole-by-choice', 'others-ran', 'split-off', 'gone-on-without', 'wal/entries-lost'];
     await etcdAt(disk, '/e', { index: 5, rows }, { terms, snapshots });
@@ -340,8 +346,8 @@ describe('a stopped member’s directory', () => {
   });
 });
 
-describe('the log', () => {
-  it('that is missing or empty is named', async () => {
+describe('migration of the WAL', () => {
+  it('fails with the path when the WAL directory is missing or empty', async () => {
     const disk = newDisk();
     await etcdAt(disk, '/e', { index: 5 }, { terms });
     disk.removeTree('/e/member/wal');
@@ -354,7 +360,7 @@ describe('the log', () => {
     }
   });
 
-  it('is read from the newest snapshot that it knows', async () => {
+  it('reads the WAL from the newest snapshot recorded in it', async () => {
     const disk = newDisk();
     const known = [
       { index: 2, term: 1 },
@@ -382,44 +388,41 @@ describe('the log', () => {
     ]);
   });
 
-  it.each(['is missing', 'is corrupt'])(
-    'serves, and moves, when an old segment that no start needs %s',
-    async (how) => {
-      const disk = newDisk();
-      const large = { Type: EntryType.EntryNormal, Data: new Uint8Array(3000) };
-      const logged = {
-        terms: Array.from({ length: 12 }, () => 1),
-        holding: Object.fromEntries(Array.from({ length: 12 }, (_, i) => [i + 1, large])),
-      };
-      const after = { index: 12, term: 1 };
-      await etcdAt(
-        disk,
-        '/e',
-        { index: 12, term: 1, version: '3.7.0' },
-        { ...logged, snapshots: [after], segmentBytes: 4096, oneByOne: true },
-      );
-      const segments = disk.list('/e/member/wal').filter((name) => name.endsWith('.wal'));
-      expect(segments.length).toBeGreaterThan(3);
-      const old = `/e/member/wal/${segments[1] as string}`;
-      if (how === 'is missing') disk.unlink(old);
-      else {
-        const bytes = load(disk, old);
-        bytes.fill(0xff, 100, 200);
-        store(disk, old, bytes);
-      }
-      expect(readRaftState(toolOn(disk), resolveDataDirPaths({ dataDir: '/e', walDir: '' }))).toMatchObject({
-        snapshotIndex: 12,
-      });
-      await migrateFromEtcd(toolOn(disk), { ...fromEtcd, to: '/n' });
-      await migrateToEtcd(toolOn(disk), { dataDir: '/n', ...plain, to: '/back' });
-      // etcd reads all segments at each start.
-      const { snapshots: known } = readWal(disk, '/back/member/wal', after);
-      expect(known.at(-1)).toMatchObject(after);
-      expect(disk.list('/back/member/wal')).not.toContain(segments[1]);
-    },
-  );
+  it.each(['is missing', 'is corrupt'])('succeeds when an obsolete segment %s', async (how) => {
+    const disk = newDisk();
+    const large = { Type: EntryType.EntryNormal, Data: new Uint8Array(3000) };
+    const logged = {
+      terms: Array.from({ length: 12 }, () => 1),
+      holding: Object.fromEntries(Array.from({ length: 12 }, (_, i) => [i + 1, large])),
+    };
+    const after = { index: 12, term: 1 };
+    await etcdAt(
+      disk,
+      '/e',
+      { index: 12, term: 1, version: '3.7.0' },
+      { ...logged, snapshots: [after], segmentBytes: 4096, oneByOne: true },
+    );
+    const segments = disk.list('/e/member/wal').filter((name) => name.endsWith('.wal'));
+    expect(segments.length).toBeGreaterThan(3);
+    const old = `/e/member/wal/${segments[1] as string}`;
+    if (how === 'is missing') disk.unlink(old);
+    else {
+      const bytes = load(disk, old);
+      bytes.fill(0xff, 100, 200);
+      store(disk, old, bytes);
+    }
+    expect(readRaftState(toolOn(disk), resolveDataDirPaths({ dataDir: '/e', walDir: '' }))).toMatchObject({
+      snapshotIndex: 12,
+    });
+    await migrateFromEtcd(toolOn(disk), { ...fromEtcd, to: '/n' });
+    await migrateToEtcd(toolOn(disk), { dataDir: '/n', ...plain, to: '/back' });
+    // etcd reads all segments at each start.
+    const { snapshots: known } = readWal(disk, '/back/member/wal', after);
+    expect(known.at(-1)).toMatchObject(after);
+    expect(disk.list('/back/member/wal')).not.toContain(segments[1]);
+  });
 
-  it('and its snapshots end the tool with a word when they are damaged', async () => {
+  it('fails with an error message when the WAL or a snapshot file is corrupt', async () => {
     const disk = newDisk();
     await etcdAt(disk, '/e', { index: 5 }, { terms, snapshots });
     const spoil = (path: string, at: number): void => {
@@ -442,24 +445,24 @@ describe('the log', () => {
   });
 });
 
-describe('requests of the former API', () => {
+describe('legacy v2 requests in the WAL', () => {
   const { EntryNormal, EntryConfChange } = EntryType;
   it.each([
     ['has an id and then the request', [0x08, 1, 0x12, 3], EntryNormal, true],
     ['has an id of several bytes', [0x08, 0x92, 0x80, 0x12, 0x12, 0], EntryNormal, true],
     ['has no id', [0x12, 0], EntryNormal, true],
-    ['is one of today', [0x08, 0x12, 0x1a, 0x12], EntryNormal, false],
+    ['is a v3 request', [0x08, 0x12, 0x1a, 0x12], EntryNormal, false],
     ['begins with another field', [0xa2, 0x06, 0x12], EntryNormal, false],
     ['ends within its id', [0x08, 0x92], EntryNormal, false],
     ['is empty', [], EntryNormal, false],
     ['changes the membership', [0x08, 1, 0x12, 3], EntryConfChange, false],
-  ])('an entry that %s', (_, bytes, Type, former) => {
+  ])('walHasV2Requests classifies an entry that %s', (_, bytes, Type, former) => {
     const entries = [{ Type, Term: 1, Index: 7, Data: Uint8Array.from(bytes) }];
     expect([6, 7, 8].map((index) => walHasV2Requests({ entries }, index))).toEqual([false, former, former]);
   });
 
   it.each([undefined, '3.6.0'])(
-    'leave a log that begins behind them, at the store (cluster version %s)',
+    "are dropped by starting the new WAL at the store's index (cluster version %s)",
     async (cluster) => {
       const disk = newDisk();
       const members = [member(a), member(c, true)];

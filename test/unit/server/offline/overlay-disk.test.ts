@@ -27,7 +27,7 @@ const codeOf = (run: () => unknown): string => {
   return 'no error';
 };
 
-it('folders are those below and those made here', () => {
+it('OverlayDisk lists both underlying directories and those created in the overlay', () => {
   expect(overlay.stat('/d/e')).toEqual({ bytes: 0, isDirectory: true, mode: 0o750 });
   expect(overlay.stat('/new')).toBeUndefined();
   expect(codeOf(() => overlay.list('/new'))).toBe('ENOENT');
@@ -51,7 +51,7 @@ it('folders are those below and those made here', () => {
   expect(overlay.freeBytes('/d')).toBe(base.freeBytes());
 });
 
-it('a file that is there is not made anew, and one that is not is not opened', () => {
+it('OverlayDisk honours the create, exclusive and truncate options of open', () => {
   expect(codeOf(() => overlay.open('/d/a', { write: true, create: true, exclusive: true }))).toBe('EEXIST');
   expect(codeOf(() => overlay.open('/d/x', { write: true }))).toBe('ENOENT');
   expect(codeOf(() => overlay.open('/d/e', { write: true }))).toBe('EISDIR');
@@ -63,7 +63,7 @@ it('a file that is there is not made anew, and one that is not is not opened', (
   expect([overlay.stat('/d/a')?.bytes, base.stat('/d/a')?.bytes]).toEqual([0, 5]);
 });
 
-it('a thread does its jobs at once and tells of them later, the first error of each', async () => {
+it("OverlayDisk runs thread jobs at once and reports each job's first error asynchronously", async () => {
   const thread = overlay.thread();
   const file = overlay.open('/d/a', { write: true });
   const told: unknown[] = [];

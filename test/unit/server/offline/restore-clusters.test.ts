@@ -32,7 +32,7 @@ beforeEach(async () => {
 it.each([
   ['m1=http://10.0.0.2:2380,m1=http://10.0.0.1:2380', ['http://10.0.0.1:2380', 'http://10.0.0.2:2380']],
   [',m1=http://10.0.0.3:2380,', ['http://10.0.0.3:2380']],
-])('the members of %s', async (initialCluster, peerUrls) => {
+])('restoreSnapshot derives the members from the initial cluster %s', async (initialCluster, peerUrls) => {
   const restored = await restoreSnapshot(toolOn(disk), {
     ...restoreDefaults,
     initialCluster,
@@ -56,7 +56,7 @@ it.each([
   expect(Buffer.from(snapshot?.data ?? []).equals(data)).toBe(true);
 });
 
-it('a directory that is not named is that of the member’s name; an empty one may be there, a file not', async () => {
+it('restoreSnapshot defaults to NAME.etcd, accepts an empty directory and rejects a file', async () => {
   disk.mkdir('/there', 0o700);
   expect(await restoreSnapshot(toolOn(disk), { ...restoreDefaults, dataDir: '/there' })).toMatchObject({
     walDir: '/there/member/wal',
@@ -71,7 +71,7 @@ it('a directory that is not named is that of the member’s name; an empty one m
 });
 
 it.each(['token', 'another'])(
-  'says that a member of several gets its former id, with the token %s',
+  'restoreSnapshot warns only if the member gets its former ID (cluster token %s)',
   async (initialClusterToken) => {
     const former = computeMemberId({
       peerUrls: restoreDefaults.initialAdvertisePeerUrls.split(','),
@@ -88,7 +88,7 @@ it.each(['token', 'another'])(
   },
 );
 
-it('an empty store that is bumped beyond revision 1 has a row there', async () => {
+it('restoreSnapshot writes a row at the bumped revision of an empty store', async () => {
   store(disk, '/s.db', await snapshotOf({ rows: [], entries: {} }));
   const restored = await restoreSnapshot(toolOn(disk), { ...restoreDefaults, bumpRevision: 2, markCompacted: true });
   expect(restored).toMatchObject({ revision: 2, rows: 0 });
@@ -97,7 +97,7 @@ it('an empty store that is bumped beyond revision 1 has a row there', async () =
   backend.abandon();
 });
 
-it('compactions that were begun stay as they are without a bump', async () => {
+it('restoreSnapshot keeps the compaction revisions when the revision is not bumped', async () => {
   await restoreSnapshot(toolOn(disk), restoreDefaults);
   const backend = openAt(disk, '/out/member/snap/db.store');
   const at = (name: string): number | undefined =>
@@ -106,7 +106,7 @@ it('compactions that were begun stay as they are without a bump', async () => {
   backend.abandon();
 });
 
-it('the progress is told: what was looked at, then what was copied', async () => {
+it('restoreSnapshot reports verification progress, then copy progress', async () => {
   const told: OfflineToolProgress[] = [];
   let now = 0;
   const tool = toolOn(disk);

@@ -56,8 +56,8 @@ async function problem(
   return error as OfflineToolError;
 }
 
-describe('restore', () => {
-  it('keeps history, leases, users and versions; members and raft position are new', async () => {
+describe('restoreSnapshot', () => {
+  it('keeps history, leases and users, and resets membership and raft position', async () => {
     const { disk, tool } = await prepared();
     const restored = await restoreSnapshot(tool, restoreDefaults);
     const own = computeMemberId({ peerUrls: ['http://10.0.0.1:2380'], clusterToken: 'token' });
@@ -89,7 +89,7 @@ describe('restore', () => {
     backend.abandon();
   });
 
-  it('leaves the damage of a former member behind, and its alarm', async () => {
+  it("drops the source member's corrupt-row marker together with its CORRUPT alarm", async () => {
     const alarm = (kind: number): [Uint8Array, Uint8Array] => [
       AlarmMember.encode({ memberID: 5n, alarm: kind }),
       new Uint8Array(0),
@@ -110,7 +110,7 @@ describe('restore', () => {
     }
   });
 
-  it('writes the raft log and the snapshot of a cluster of three', async () => {
+  it('writes the WAL and raft snapshot for each member of a three-member cluster', async () => {
     const { disk, tool } = await prepared();
     const urls = ['http://10.0.0.1:2380', 'http://10.0.0.2:2380', 'http://10.0.0.3:2380'];
     const initialCluster = urls.map((u, i) => `m${i + 1}=${u}`).join(',');
@@ -150,7 +150,7 @@ describe('restore', () => {
     expect(disk.stat('/out2/member/wal')).toBeUndefined();
   });
 
-  it('bumps the revision and has everything before compacted', async () => {
+  it('bumps the revision and marks earlier revisions as compacted', async () => {
     const { disk, tool } = await prepared();
     const { revision } = await restoreSnapshot(tool, {
       ...restoreDefaults,
@@ -169,7 +169,7 @@ describe('restore', () => {
     backend.abandon();
   });
 
-  it('takes what the writer writes, whatever it is', async () => {
+  it('restores randomly generated snapshots without loss', async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const random = randomContent(new SeededRandom(seed), 300);
       const content = { rows: random.rows, entries: { ...random.entries, meta: [], members: [], members_removed: [] } };
@@ -182,7 +182,7 @@ describe('restore', () => {
     }
   });
 
-  it('of an empty store with a bump', async () => {
+  it('accepts a revision bump for an empty store', async () => {
     const { disk, tool } = await prepared({ rows: [], entries: {} });
     await restoreSnapshot(tool, { ...restoreDefaults, bumpRevision: 1, markCompacted: true });
     const backend = openAt(disk, '/out/member/snap/db.store');
@@ -190,7 +190,7 @@ describe('restore', () => {
     backend.abandon();
   });
 
-  it('S-121: refuses altered, cut and foreign files', async () => {
+  it('S-121: rejects modified, truncated and non-snapshot files', async () => {
     const flipped = await problem({}, (b) => {
       b[5000] = (b[5000] as number) ^ 4;
       return b;
@@ -209,7 +209,7 @@ describe('restore', () => {
     expect((await problem({ path: '/none.db' })).message).toBe('open /none.db: no such file or directory');
   });
 
-  it('with the digest left out takes a plain copy of the database', async () => {
+  it('accepts a plain database copy with --skip-hash-check', async () => {
     const { disk, tool } = await prepared();
     store(disk, '/plain.db', load(disk, '/s.db').subarray(0, -32));
     await restoreSnapshot(tool, { ...restoreDefaults, path: '/plain.db', skipHashCheck: true });
@@ -220,7 +220,7 @@ describe('restore', () => {
     backend.abandon();
   });
 
-  it("refuses a wrong membership in etcd's words", async () => {
+  it("rejects an invalid cluster configuration with etcd's messages", async () => {
     expect((await problem({ name: 'zed' })).message).toBe(
       'couldn\'t find local name "zed" in the initial cluster configuration',
     );
@@ -240,7 +240,7 @@ describe('restore', () => {
     }
   });
 
-  it('leaves a placeholder; a copy of that is refused with what to copy instead', async () => {
+  it('rejects a copy of the placeholder db file and names what to copy instead', async () => {
     const { disk, tool } = await prepared();
     await restoreSnapshot(tool, restoreDefaults);
     store(disk, '/copy.db', load(disk, '/out/member/snap/db'));
@@ -251,7 +251,7 @@ describe('restore', () => {
     expect(disk.stat('/again')).toBeUndefined();
   });
 
-  it('for etcd leaves a bbolt file, which a member need not convert', async () => {
+  it('exports a bbolt file for etcd that tsetcd need not convert at start-up', async () => {
     const { disk, tool } = await prepared();
     await restoreSnapshot(tool, { ...restoreDefaults, exportsBbolt: true });
     store(disk, '/copy.db', load(disk, '/out/member/snap/db'));
@@ -260,7 +260,7 @@ describe('restore', () => {
     expect(reconcileDatabaseFile(disk, '/out/member/snap')).toBe('store');
   });
 
-  it('for etcd leaves a bbolt file that a member tells from that of another restore of the same size', async () => {
+  it('exports a bbolt file distinguishable from another restore of the same size', async () => {
     const { disk, tool } = await prepared();
     const restoreAt = (wall: number, options: Partial<SnapshotRestoreOptions>): Promise<unknown> => {
       const clock = Object.assign(new RealClock(), { wall: () => wall });
@@ -272,7 +272,7 @@ describe('restore', () => {
     expect(reconcileDatabaseFile(disk, '/out/member/snap')).toBe('changed');
   });
 
-  it('refuses a directory that is not empty, and leaves what it began for all to see', async () => {
+  it('rejects a non-empty directory, and leaves a failed restore marked as incomplete', async () => {
     const { disk, tool } = await prepared();
     store(disk, '/s.db', load(disk, '/s.db').subarray(0, -100));
     await expect(restoreSnapshot(tool, restoreDefaults)).rejects.toThrow('missing hash');
@@ -297,7 +297,7 @@ describe('restore', () => {
   });
 });
 
-it('a directory into which a restore is running is neither served nor called a remainder', async () => {
+it('openDataDir treats a restore in progress as in use, not as an abandoned restore', async () => {
   const { disk, tool } = await prepared();
   const { complete, release } = createIncompleteDataDir(disk, '/out', '');
   const open = (): unknown => openDataDir(disk, resolveDataDirPaths({ dataDir: '/out', walDir: '' }), silentLog);
@@ -313,7 +313,7 @@ it('a directory into which a restore is running is neither served nor called a r
 });
 
 describe('a crash in the middle of a restore', () => {
-  it('leaves a directory that is refused, or a whole one', async () => {
+  it('leaves a data directory that is either complete or rejected at start-up', async () => {
     const snapshot = await snapshotOf(sample);
     const real = new RealClock();
     let whole = 0;

@@ -70,10 +70,10 @@ function keysIn(disk: Disk, dir: string): number[] {
   return found;
 }
 
-describe('a store with a damaged row', () => {
+describe('offline tools on a store with a corrupt row', () => {
   const without = rows.map((row) => row.main).filter((main) => main !== 102 && main !== 302);
 
-  it('ends a tool with file, offset and remedy; with a salvage the rest is taken over', async () => {
+  it('fail with file, offset and remedy, or keep the other rows in salvage mode', async () => {
     const { disk, tool, salvaging, lines } = await restored();
     for (const n of [100, 300]) spoil(disk, '/ts/member/snap/db.store', `value ${n} `);
     const path = '/ts/member/snap/db';
@@ -106,11 +106,11 @@ describe('a store with a damaged row', () => {
   });
 });
 
-describe('a store whose log has to be replayed', () => {
+describe('salvage during log replay', () => {
   it.each([
-    ['a value', (byte: number) => byte ^ 1, 0],
-    ['the length of its record', (byte: number) => byte ^ 0x40, -42],
-  ])('opens without the row of which %s is damaged', async (_name, change, shift) => {
+    ['value', (byte: number) => byte ^ 1, 0],
+    ['record length', (byte: number) => byte ^ 0x40, -42],
+  ])('skips only the row whose %s is corrupt', async (_name, change, shift) => {
     const disk = newDisk();
     const backend = openAt(disk, '/d/db');
     for (const { main, value } of rows) {
@@ -146,7 +146,7 @@ describe('a store whose log has to be replayed', () => {
 it.each([
   ['the header of its log', 20, 4],
   ['a whole sector', 8192, 4096],
-])('a store without its index that lost %s gives the rest', async (_name, from, bytes) => {
+])('salvage recovers the remaining rows of a store that lost its index and %s', async (_name, from, bytes) => {
   const { disk, tool, salvaging, lines } = await restored();
   const dir = '/ts/member/snap/db.store';
   for (const name of disk.list(dir)) if (!name.endsWith('.seg')) disk.unlink(`${dir}/${name}`);
@@ -164,7 +164,7 @@ it.each([
   expect(lost).toBeLessThanOrEqual(within + 2);
 });
 
-describe('a salvage', () => {
+describe('salvage', () => {
   const dir = '/d/db';
   const keyOf = (main: number): string => `key${1000 + main}`;
 
@@ -217,7 +217,7 @@ describe('a salvage', () => {
     return { lost: Array.from({ length: 200 }, (_, i) => i + 2).filter((main) => !found.includes(main)), lines };
   }
 
-  it('loses one row to a wrong length that leads to a later row', async () => {
+  it('loses only one row when its corrupt length points at a later row', async () => {
     const disk = await closed();
     damage(disk, (file, rowAt) => file.writeUInt32LE(file.readUInt32LE(rowAt(5) + 4) ^ 1024, rowAt(5) + 4));
     expect(await salvaged(disk)).toEqual({
@@ -226,7 +226,7 @@ describe('a salvage', () => {
     });
   });
 
-  it('leaves out a damaged row of the newest revision', async () => {
+  it('skips a corrupt row at the newest revision', async () => {
     const disk = await closed();
     damage(disk, (file, rowAt) => file.write('w', rowAt(201) + 100));
     expect(await salvaged(disk)).toEqual({
@@ -235,7 +235,7 @@ describe('a salvage', () => {
     });
   });
 
-  it('names the right key when the wrong byte is in it', async () => {
+  it('reports the correct key when the corrupt byte is in the key', async () => {
     const disk = await closed();
     damage(disk, (file, rowAt) => file.write('7', rowAt(5) + 37));
     expect(await salvaged(disk)).toEqual({
@@ -244,7 +244,7 @@ describe('a salvage', () => {
     });
   });
 
-  it('says that a sector held more than the row in which it begins', async () => {
+  it('reports that a zeroed sector may have held further writes', async () => {
     const disk = await closed();
     damage(disk, (file, rowAt) => file.fill(0, rowAt(5) + 100, rowAt(5) + 612));
     const { lost, lines } = await salvaged(disk);
@@ -254,7 +254,7 @@ describe('a salvage', () => {
     ]);
   });
 
-  it('names the last row of a segment that lost its end within that row', async () => {
+  it('reports the last row of a segment that is zeroed from within that row', async () => {
     const disk = await closed({ segmentBytes: 8192 });
     damage(disk, (file) => file.fill(0, file.lastIndexOf('key1') + 40));
     const { lost, lines } = await salvaged(disk);
@@ -262,21 +262,21 @@ describe('a salvage', () => {
     expect(lines).toEqual([expect.stringContaining(`(key "${keyOf(lost[0] as number)}", revision ${lost[0]})`)]);
   });
 
-  it('names a bucket that lost entries', async () => {
+  it('reports which bucket lost entries', async () => {
     const disk = await closed();
     disk.unlink(`${dir}/index.ckpt`);
     damage(disk, (file) => file.write('XXXX', file.indexOf('user41')));
     expect((await salvaged(disk)).lines).toContain('entries of authUsers; check them');
   });
 
-  it('lists a corrupt last commit before a crash, which looks like a torn one', async () => {
+  it('reports a corrupt last commit after a crash, although it looks like a torn write', async () => {
     const disk = await closed({ crashed: true });
     damage(disk, (file, rowAt) => file.write('w', rowAt(200) + 100));
     const { lost, lines } = await salvaged(disk);
     expect([lost[0], lines]).toEqual([182, [expect.stringContaining('revision 181')]]);
   });
 
-  it('says where the store ends when its last commit is lost', async () => {
+  it('reports the last recovered revision when the last commit is lost', async () => {
     const disk = await closed();
     damage(disk, (file, rowAt) => file.fill(0, rowAt(201) + 128));
     const { lost, lines } = await salvaged(disk);
@@ -288,7 +288,7 @@ describe('a salvage', () => {
     { rewritten: false, kept: 0 },
     { rewritten: true, kept: 0 },
     { rewritten: true, kept: trailerRecordBytes },
-  ])('gets past the lost end of a segment: %o', async ({ rewritten, kept }) => {
+  ])('continues after a segment whose end is zeroed: %o', async ({ rewritten, kept }) => {
     const disk = await closed({ segmentBytes: 8192, rewritten });
     damage(disk, (file) => file.fill(0, file.length - 512, file.length - kept));
     const { lost, lines } = await salvaged(disk);
@@ -298,8 +298,8 @@ describe('a salvage', () => {
   });
 });
 
-describe('a damaged bbolt file', () => {
-  it('gives what is on its sound pages', async () => {
+describe('salvage of a corrupt bbolt file', () => {
+  it('recovers the rows on intact pages', async () => {
     const { disk, tool, salvaging, lines } = await restored();
     await migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/etcd' });
     const path = '/etcd/member/snap/db';
@@ -316,7 +316,7 @@ describe('a damaged bbolt file', () => {
     expect(found).not.toContain(202);
   });
 
-  it('loses one row to a revision that is too high', async () => {
+  it('loses only one row when its revision is corrupted to a higher value', async () => {
     const { disk, tool, salvaging, lines } = await restored();
     await migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/etcd' });
     const path = '/etcd/member/snap/db';

@@ -21,12 +21,12 @@ import { BoltFormatError } from '../../../../src/store/bbolt/bolt-reader.ts';
 import { restoreDefaults, sample, snapshotOf, store, toolOn } from './harness.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
-it('paths', () => {
+it('parentDirPath and stripTrailingSlashes handle relative, absolute and root paths', () => {
   expect(['a', '/a', '/a/b', 'a/b/c'].map(parentDirPath)).toEqual(['.', '/', '/a', 'a/b']);
   expect(['a', 'a/', '/a//', '/', '//'].map(stripTrailingSlashes)).toEqual(['a', 'a', '/a', '/', '/']);
 });
 
-describe('a saved snapshot', () => {
+describe('snapshot file reading', () => {
   const disk = new MemoryDisk(new RealClock());
   const fileOf = (bytes: Uint8Array): DiskFile => {
     store(disk, '/f', bytes);
@@ -40,7 +40,7 @@ describe('a saved snapshot', () => {
     [543, 543, false],
     [544, 512, true],
     [545, 545, false],
-  ])('of %d bytes', (bytes, databaseBytes, hasDigest) => {
+  ])('detects from its size whether a file of %d bytes ends in a digest', (bytes, databaseBytes, hasDigest) => {
     const { databaseBytes: found, digest } = readSnapshotFileLayout(fileOf(Buffer.alloc(bytes, 7)));
     expect([found, digest === undefined ? undefined : [...digest]]).toEqual([
       databaseBytes,
@@ -48,19 +48,22 @@ describe('a saved snapshot', () => {
     ]);
   });
 
-  it('too short for one', () => {
+  it('rejects a file shorter than a digest', () => {
     expect(() => readSnapshotFileLayout(fileOf(Buffer.alloc(31)))).toThrow('seek /f: invalid argument');
   });
 
-  it.each(['tsetcdDI', 'tsetcdBK'])('beginning with %s: a backup that is no snapshot', async (begin) => {
-    const bytes = Buffer.alloc(4096 + 32);
-    bytes.write(begin);
-    const why = withReason('backupNotSnapshot', '/f', 'tsetcd backup fetch');
-    expect(() => readSnapshotFileLayout(fileOf(bytes))).toThrow(why);
-    await expect(readSnapshotStatus(toolOn(disk), '/f')).rejects.toThrow(why);
-  });
+  it.each(['tsetcdDI', 'tsetcdBK'])(
+    'rejects a backup file that starts with %s and suggests backup fetch',
+    async (begin) => {
+      const bytes = Buffer.alloc(4096 + 32);
+      bytes.write(begin);
+      const why = withReason('backupNotSnapshot', '/f', 'tsetcd backup fetch');
+      expect(() => readSnapshotFileLayout(fileOf(bytes))).toThrow(why);
+      await expect(readSnapshotStatus(toolOn(disk), '/f')).rejects.toThrow(why);
+    },
+  );
 
-  it('is read to its end in pieces, which are told', async () => {
+  it('verifies the digest in chunks and reports progress', async () => {
     const database = Buffer.alloc(2 * 1024 * 1024 + 512, 'x');
     const told: unknown[] = [];
     const tool = { ...toolOn(disk), progress: (p: unknown) => told.push(p) };
@@ -79,7 +82,7 @@ describe('a saved snapshot', () => {
   });
 });
 
-it('errors of the disk and of stores end a tool with words; mistakes of the program stay what they are', () => {
+it('toOfflineToolError wraps disk and store errors and passes programming errors through', () => {
   const full = new DiskError({ code: 'ENOSPC', op: 'write', path: '/a' });
   expect([
     formatDiskError(full),
@@ -124,17 +127,17 @@ class CountingDisk extends MemoryDisk {
   }
 }
 
-describe('nothing stays open, and nobody is kept out', () => {
+describe('offline tool cleanup', () => {
   const plain = { walDir: '', toWalDir: '' };
   const target = { target: { major: 3, minor: 6 }, force: false };
   const tools: readonly (readonly [string, (tool: OfflineToolContext, at: string) => Promise<unknown>])[] = [
     ['snapshot status', (tool, at) => readSnapshotStatus(tool, at)],
     ['hashkv', (tool, at) => computeOfflineHashKv(tool, at, 0)],
-    ['hashkv of a revision that is yet to come', (tool, at) => computeOfflineHashKv(tool, at, 1e9)],
+    ['hashkv of a future revision', (tool, at) => computeOfflineHashKv(tool, at, 1e9)],
     ['defrag', (tool, at) => defragDataDir(tool, at)],
     ['migrate', (tool, at) => migrateStorageVersion(tool, { dataDir: at, ...target })],
     [
-      'migrate to a version that there is not',
+      'migrate to an unknown version',
       (tool, at) => migrateStorageVersion(tool, { dataDir: at, target: { major: 3, minor: 99 }, force: false }),
     ],
     ['migrate-to-etcd', (tool, at) => migrateToEtcd(tool, { dataDir: at, ...plain, to: '/new' })],
@@ -144,14 +147,14 @@ describe('nothing stays open, and nobody is kept out', () => {
       (tool, at) => restoreSnapshot(tool, { ...restoreDefaults, path: at, dataDir: '/new', skipHashCheck: true }),
     ],
     ['restore with a digest', (tool, at) => restoreSnapshot(tool, { ...restoreDefaults, path: at, dataDir: '/new' })],
-    ['a look at what is left', (tool, at) => readSurvivingMember(tool, at, '')],
+    ['readSurvivingMember', (tool, at) => readSurvivingMember(tool, at, '')],
     [
-      'a rescue',
+      'forceSingleMemberCluster',
       (tool, at) => forceSingleMemberCluster(tool, { dataDir: at, walDir: '', copy: '/copy', peerUrls: [] }),
     ],
   ];
 
-  it.each(tools)('%s', async (_name, run) => {
+  it.each(tools)('%s closes all its files, on success and on failure', async (_name, run) => {
     const disk = new CountingDisk(new RealClock());
     const tool = toolOn(disk);
     store(disk, '/s.db', await snapshotOf(sample));
@@ -167,7 +170,7 @@ describe('nothing stays open, and nobody is kept out', () => {
     }
   });
 
-  it('a check before a restore', async () => {
+  it("checkSnapshotRestorable leaves only the caller's file open", async () => {
     const disk = new CountingDisk(new RealClock());
     store(disk, '/s.db', await snapshotOf(sample));
     const file = disk.open('/s.db', { write: false });

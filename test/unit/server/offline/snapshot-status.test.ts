@@ -24,7 +24,7 @@ function hashOf(content: Content): number {
   return crc32c(0, Buffer.concat(parts));
 }
 
-it('the hash covers all buckets, of a file and of a directory', async () => {
+it('readSnapshotStatus hashes all buckets of a snapshot file or a data directory', async () => {
   const disk = newDisk();
   store(disk, '/s.db', await snapshotOf(sample));
   const tool = toolOn(disk);
@@ -36,7 +36,7 @@ it('the hash covers all buckets, of a file and of a directory', async () => {
   expect((await readSnapshotStatus(tool, '/out')).hash).toBe(hashOf(content));
 });
 
-it('a hundred damages are told one by one, each once; of the rest only that there are more', () => {
+it('SkippedCorruptionReporter prints the first 100 distinct errors, then "and more"', () => {
   const lines: string[] = [];
   const salvage = new SkippedCorruptionReporter((line) => lines.push(line));
   const damage = (page: number): BoltFormatError => new BoltFormatError({ path: '/db', page, what: 'bad' });

@@ -28,7 +28,7 @@ const metaOf = (disk: MemoryDisk): Record<string, number> => {
   return Object.fromEntries((entries.meta ?? []).map(([key, value]) => [utf8Text(key), value.length]));
 };
 
-it('a store without a term has no version to go from, unless it is forced', async () => {
+it('migrateStorageVersion rejects a store without a version or term unless forced', async () => {
   const { disk, to } = await etcd({ index: 2 });
   const before = metaOf(disk);
   await expect(to('3.6')).rejects.toMatchObject({ code: 'offline', message: 'missing term information' });
@@ -39,7 +39,7 @@ it('a store without a term has no version to go from, unless it is forced', asyn
   expect(await to('3.7')).toEqual({ from: '3.6', to: '3.7' });
 });
 
-it('a store with a term and without a version is of 3.5', async () => {
+it('migrateStorageVersion treats a store with a term but no version as 3.5', async () => {
   const { disk, to } = await etcd({ index: 2, term: 1 });
   expect(await to('3.5')).toEqual({ from: '3.5', to: '3.5' });
   expect(await to('3.6')).toEqual({ from: '3.5', to: '3.6' });
@@ -48,13 +48,13 @@ it('a store with a term and without a version is of 3.5', async () => {
   expect(metaOf(disk)).not.toHaveProperty('storageVersion');
 });
 
-it('only 3.5 is written as no version at all', async () => {
+it('migrateStorageVersion writes the storageVersion key for 4.5, unlike for 3.5', async () => {
   const { disk, to } = await etcd({ index: 2, term: 1, version: '3.7.0' });
   expect(await to('4.5', true)).toEqual({ from: '3.7', to: '4.5' });
   expect(metaOf(disk)).toHaveProperty('storageVersion');
 });
 
-it('targets below 3.5 are refused, and of later major versions none', () => {
+it('parseTargetVersion rejects versions below 3.5 and accepts later major versions', () => {
   expect([parseTargetVersion('4.0'), parseTargetVersion('+3.5')]).toEqual([
     { major: 4, minor: 0 },
     { major: 3, minor: 5 },

@@ -18,14 +18,14 @@ const options = { dataDir: '/e', walDir: '', copy: '/copy', peerUrls: [] };
 const two = { index: 5, members: [member(10n), member(11n)] };
 const logged = { terms: [1, 1, 2, 2, 3, 3], snapshots: [{ index: 2, term: 1 }] };
 
-describe('a directory of etcd', () => {
+describe('forceSingleMemberCluster on an etcd directory', () => {
   let disk: FaultyDisk;
   beforeEach(async () => {
     disk = new FaultyDisk(clock);
     await etcdAt(disk, '/e', two, logged);
   });
 
-  it('is copied whole, whatever an earlier attempt left, and goes on without the others', async () => {
+  it('makes a full safety copy first, discarding a partial one from an earlier attempt', async () => {
     const before = Object.entries(tree(disk, '/e')).map(([path, hash]) => [path.slice(2), hash]);
     disk.mkdir('/copy.part/old', 0o700);
     await forceSingleMemberCluster(toolOn(disk), { ...options, dataDir: '/e/' });
@@ -41,7 +41,7 @@ describe('a directory of etcd', () => {
     });
   });
 
-  it('tells before how much space the copy takes', async () => {
+  it('reports in advance how much space the safety copy needs', async () => {
     const files = Object.keys(tree(disk, '/e')).filter((path) => disk.stat(path)?.isDirectory === false);
     const bytes = files.reduce((sum, path) => sum + (disk.stat(path)?.bytes ?? 0), 0);
     disk.mkdir('/e/lost+found', 0o700);
@@ -52,7 +52,7 @@ describe('a directory of etcd', () => {
     expect(bytes).toBeGreaterThan(0);
   });
 
-  it('is not changed when it cannot be copied', async () => {
+  it('changes nothing when there is no space for the safety copy', async () => {
     const before = tree(disk, '/');
     disk.fault = (op, path) => (op === 'write' && path.startsWith('/copy') ? 'ENOSPC' : undefined);
     await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow(
@@ -63,7 +63,7 @@ describe('a directory of etcd', () => {
     expect(disk.list('/')).toEqual(['e']);
   });
 
-  it('ends the tool with a word when its log is damaged, or fails', async () => {
+  it('fails with an error message when the WAL is corrupt or cannot be written', async () => {
     disk.fault = (op, path) => (op === 'write' && path.startsWith('/e/member/wal') ? 'EIO' : undefined);
     await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toMatchObject({ code: 'offline' });
     disk.fault = () => undefined;
@@ -78,7 +78,7 @@ describe('a directory of etcd', () => {
   });
 });
 
-it('a store that a received snapshot has not reached is refused', async () => {
+it('forceSingleMemberCluster rejects a store whose received snapshot is not installed', async () => {
   const disk = new FaultyDisk(clock);
   await etcdAt(disk, '/e', { ...two, index: 1 }, logged);
   await expect(forceSingleMemberCluster(toolOn(disk), options)).rejects.toThrow(
@@ -87,7 +87,7 @@ it('a store that a received snapshot has not reached is refused', async () => {
   expect((await readSurvivingMember(toolOn(disk), '/e', '')).lastIndex).toBe(6);
 });
 
-it('copy and change are durable when it ends', async () => {
+it('forceSingleMemberCluster makes the safety copy and the membership change durable', async () => {
   const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
   await etcdAt(disk, '/e', two, logged);
   disk.settle();
@@ -98,7 +98,7 @@ it('copy and change are durable when it ends', async () => {
   expect((await readSurvivingMember(toolOn(disk), '/copy', '')).lastIndex).toBe(6);
 });
 
-it('a member’s directory stays locked until its log is written', async () => {
+it('forceSingleMemberCluster holds the directory lock until the WAL is written', async () => {
   /** Tries the lock whenever the log is opened to be changed. */
   class WatchedDisk extends FaultyDisk {
     readonly free: boolean[] = [];
@@ -122,7 +122,7 @@ it('a member’s directory stays locked until its log is written', async () => {
   expect(disk.lock('/ts/member/lock')).toBeDefined();
 });
 
-it('who is removed is named in the log', async () => {
+it('forceSingleMemberCluster writes a ConfChange for the removed member to the WAL', async () => {
   const disk = new FaultyDisk(clock);
   await etcdAt(disk, '/e', two, logged);
   await forceSingleMemberCluster(toolOn(disk), options);

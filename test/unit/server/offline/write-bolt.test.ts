@@ -17,7 +17,7 @@ const clock = new RealClock();
 const rows = Array.from({ length: 60 }, (_, i) => put(i + 2, 0, `k${i}`, 'x'.repeat(4000)));
 const db = '/e/member/snap/db';
 
-it('what is written is told, piece by piece, up to all of it', async () => {
+it('writeStoreAsBoltFile reports increasing progress up to the file size', async () => {
   const disk = newDisk();
   const told: OfflineToolProgress[] = [];
   const content = database({ index: 2, rows });
@@ -34,19 +34,22 @@ it('what is written is told, piece by piece, up to all of it', async () => {
   expect(disk.list('/')).toEqual(['db']);
 });
 
-it.each(['write', 'sync', 'rename'] as const)('a failed %s leaves the old file, and no other', async (failing) => {
-  const disk = new FaultyDisk(clock);
-  await etcdAt(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
-  const before = load(disk, db);
-  disk.fault = (op, path) => (op === failing && path.endsWith('db.tmp.new') ? 'ENOSPC' : undefined);
-  await expect(defragDataDir(toolOn(disk), '/e')).rejects.toThrow(
-    `Failed to defragment etcd data[/e] (${failing} /e/member/snap/db.tmp.new: no space left on device)`,
-  );
-  expect(disk.list('/e/member/snap')).toEqual(['db']);
-  expect(load(disk, db).equals(before)).toBe(true);
-});
+it.each(['write', 'sync', 'rename'] as const)(
+  'defragDataDir keeps the old bbolt file and no temporary file when %s fails',
+  async (failing) => {
+    const disk = new FaultyDisk(clock);
+    await etcdAt(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
+    const before = load(disk, db);
+    disk.fault = (op, path) => (op === failing && path.endsWith('db.tmp.new') ? 'ENOSPC' : undefined);
+    await expect(defragDataDir(toolOn(disk), '/e')).rejects.toThrow(
+      `Failed to defragment etcd data[/e] (${failing} /e/member/snap/db.tmp.new: no space left on device)`,
+    );
+    expect(disk.list('/e/member/snap')).toEqual(['db']);
+    expect(load(disk, db).equals(before)).toBe(true);
+  },
+);
 
-it('the new file is durable under its name', async () => {
+it('defragDataDir leaves a defragmented bbolt file that survives a power loss', async () => {
   const disk = new SimDisk({ clock, random: new SeededRandom(1), faults: { crashKeeps: 'nothing' } });
   await etcdAt(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
   // Room that nothing uses, as after deletes.
@@ -60,7 +63,7 @@ it('the new file is durable under its name', async () => {
   expect(await computeOfflineHashKv(toolOn(disk), '/e', 0)).toEqual(hash);
 });
 
-it('buckets that no etcd has are not thrown away', async () => {
+it('defragDataDir rejects a bbolt file with unknown buckets and leaves it unchanged', async () => {
   const disk = newDisk();
   await etcdAt(disk, '/e', { index: 2, rows }, { terms: [1, 1] });
   const file = load(disk, db);

@@ -15,8 +15,8 @@ const own = {
   peerUrls: () => ['http://a:1', 'http://b:2'],
 };
 
-describe('compatibility', () => {
-  it('tells who this member is', () => {
+describe('peer compatibility', () => {
+  it('builds headers with the member ID, versions, cluster ID and peer URLs', () => {
     expect(peerIdentityHeaders(own)).toEqual({
       'X-Server-From': '898903983759ef',
       'X-Server-Version': '3.7.1',
@@ -34,14 +34,14 @@ describe('compatibility', () => {
     ['3.8.0', '3.8.0', 'incompatible version'],
     [undefined, undefined, 'incompatible version'],
     ['x', '3.0.0', 'incompatible version'],
-  ])('server %s that wants at least %s: %s', (server, least, want) => {
+  ])('checks a peer at version %s with minimum cluster version %s (error: %s)', (server, least, want) => {
     const headers = new Map([['x-etcd-cluster-id', '55b162d1720525e']]);
     if (server !== undefined) headers.set('x-server-version', server);
     if (least !== undefined) headers.set('x-min-cluster-version', least);
     expect(checkPeerCompatibility(own, headers)).toBe(want);
   });
 
-  it('wants the cluster id as it writes it', () => {
+  it('rejects a cluster ID header that is not an exact textual match', () => {
     for (const id of ['55b162d1720525E', '055b162d1720525e', '0x55b162d1720525e', '1', '']) {
       const headers = new Map([
         ['x-server-version', '3.7.1'],
@@ -52,7 +52,7 @@ describe('compatibility', () => {
     }
   });
 
-  it('knows which servers have streams', () => {
+  it('detects stream support from the peer version', () => {
     expect(versionSupportsStreams(undefined)).toBe(false);
     expect(versionSupportsStreams('2.0.13')).toBe(false);
     expect(versionSupportsStreams('2.1.0')).toBe(true);
@@ -61,7 +61,7 @@ describe('compatibility', () => {
     expect(compareMajorMinorStrings('3.7.9', '3.7.1')).toBe(0);
   });
 
-  it('reads ids, lists of members and versions; garbage is nothing', () => {
+  it('parses member IDs, member lists and versions, and rejects malformed ones', () => {
     expect(parseHexMemberId('ffffffffffffffff')).toBe(0xffffffffffffffffn);
     for (const bad of ['', 'g', '0x1', '10000000000000000', '-1', ' 1']) expect(parseHexMemberId(bad)).toBeUndefined();
     const text =

@@ -51,8 +51,8 @@ const plain = (m: Message): string =>
   ].join(' ');
 const hex = (b: Uint8Array): string => Buffer.from(b).toString('hex');
 
-describe('message stream', () => {
-  it('has etcd’s link heartbeat', () => {
+describe('message stream framing', () => {
+  it('encodes the link heartbeat as etcd does', () => {
     const encoder = createPeerStreamEncoder('message');
     encoder.heartbeat();
     const bytes = encoder.take();
@@ -60,7 +60,7 @@ describe('message stream', () => {
     expect(readAll('message', bytes, () => 1)).toEqual([]);
   });
 
-  it('gives what was written, in pieces of any size', () => {
+  it('round-trips messages split into chunks of any size', () => {
     const random = new SeededRandom(4);
     const sent: Message[] = [];
     const encoder = createPeerStreamEncoder('message');
@@ -85,7 +85,7 @@ describe('message stream', () => {
     expect(readAll('message', bytes, () => 1 + (random.u32() % 500)).map(plain)).toEqual(sent.map(plain));
   });
 
-  it('S-031: refuses lengths beyond its limit, and what is no message', () => {
+  it('S-031: rejects oversized frames and invalid protobuf', () => {
     const huge = Buffer.alloc(8);
     huge.writeBigUInt64BE(512n * 1024n * 1024n + 1n);
     expect(() => createPeerStreamDecoder('message', ends).push(huge, () => {})).toThrow(PeerStreamFrameError);
@@ -95,8 +95,8 @@ describe('message stream', () => {
   });
 });
 
-describe('msgapp stream', () => {
-  it('is the recorded form', () => {
+describe('msgapp stream framing', () => {
+  it("encodes appends in etcd's wire format", () => {
     const encoder = createPeerStreamEncoder('msgapp');
     encoder.heartbeat();
     encoder.message(
@@ -115,7 +115,7 @@ describe('msgapp stream', () => {
     expect(third).toMatch(/0000000000000007$/);
   });
 
-  it('gives what was written, in pieces of any size, through changes of term and index', () => {
+  it('round-trips appends across term and index changes, in chunks of any size', () => {
     const random = new SeededRandom(9);
     const sent: Message[] = [];
     const encoder = createPeerStreamEncoder('msgapp');
@@ -146,7 +146,7 @@ describe('msgapp stream', () => {
       expect(readAll('msgapp', bytes, () => size).map(plain)).toEqual(sent.map(plain));
   });
 
-  it('refuses unknown records and impossible numbers', () => {
+  it('rejects unknown record types and out-of-range numbers', () => {
     expect(() => createPeerStreamDecoder('msgapp', ends).push(Buffer.from([3]), () => {})).toThrow(
       PeerStreamFrameError,
     );
@@ -158,7 +158,7 @@ describe('msgapp stream', () => {
     ).toThrow(PeerStreamFrameError);
   });
 
-  it('takes what is as long as the limits allow', () => {
+  it('accepts lengths and indexes exactly at the limits', () => {
     const number = (value: number): Buffer => {
       const bytes = Buffer.alloc(8);
       bytes.writeBigUInt64BE(BigInt(value));
@@ -186,7 +186,7 @@ describe('msgapp stream', () => {
     expect(() => createPeerStreamDecoder('msgapp', ends).push(commit(1n << 53n), none)).toThrow(PeerStreamFrameError);
   });
 
-  it('never does more than throw on random bytes', () => {
+  it('throws only framing or decoding errors on random bytes', () => {
     const random = new SeededRandom(11);
     for (let i = 0; i < 3000; i++) {
       const kind = i % 2 === 0 ? 'message' : 'msgapp';
@@ -204,20 +204,23 @@ describe('msgapp stream', () => {
   });
 });
 
-it.each(['message', 'msgapp'] as const)('a record of the %s stream is whole where the buffer ends', (kind) => {
-  const sent = message({ type: MessageType.MsgApp, term: 3, logTerm: 2, index: 5, commit: 4 });
-  const beatBytes = kind === 'message' ? 10 : 1;
-  // It has 4096 bytes at first.
-  for (let beats = Math.floor(4060 / beatBytes); beats * beatBytes <= 4100; beats++) {
-    const encoder = createPeerStreamEncoder(kind);
-    for (let i = 0; i < beats; i++) encoder.heartbeat();
-    encoder.message(sent);
-    const bytes = encoder.take();
-    expect(readAll(kind, bytes, () => bytes.length).map(plain)).toEqual([plain(sent)]);
-  }
-});
+it.each(['message', 'msgapp'] as const)(
+  'the %s stream encoder keeps a record intact when its buffer has to grow',
+  (kind) => {
+    const sent = message({ type: MessageType.MsgApp, term: 3, logTerm: 2, index: 5, commit: 4 });
+    const beatBytes = kind === 'message' ? 10 : 1;
+    // It has 4096 bytes at first.
+    for (let beats = Math.floor(4060 / beatBytes); beats * beatBytes <= 4100; beats++) {
+      const encoder = createPeerStreamEncoder(kind);
+      for (let i = 0; i < beats; i++) encoder.heartbeat();
+      encoder.message(sent);
+      const bytes = encoder.take();
+      expect(readAll(kind, bytes, () => bytes.length).map(plain)).toEqual([plain(sent)]);
+    }
+  },
+);
 
-it('a heartbeat from nobody to nobody is the link’s; all else is a message', () => {
+it('the stream decoder treats only a heartbeat from ID 0 to ID 0 as a link heartbeat', () => {
   const sent = [
     message({ type: MessageType.MsgHeartbeat, to: 0n }),
     message({ type: MessageType.MsgHeartbeat, from: 0n }),

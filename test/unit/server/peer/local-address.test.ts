@@ -34,7 +34,7 @@ function addressOf(urls: readonly string[], isOn = true): unknown {
   return address;
 }
 
-it('is the first one of a network', () => {
+it('SetMemberLocalAddr selects the first routable IP address among the advertised peer URLs', () => {
   const useless = [
     'http://127.0.0.1:2380',
     'https://[::1]:2380',

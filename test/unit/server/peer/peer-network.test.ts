@@ -15,7 +15,7 @@ import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 import { configOf } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-it('serves the member that it is bound to, until it is closed', () => {
+it('createPeerNetwork serves its member until closed, then releases timers and threads', () => {
   const clock = new FakeClock({ wallOffsetMs: 0 });
   const disk = new MemoryDisk(clock);
   let threads = 0;

@@ -47,17 +47,17 @@ const answering = (
         : done(undefined, { status, headers: {}, body: Buffer.from(text) }),
   }) as unknown as PeerClient;
 
-describe('versions', () => {
+describe('fetchPeerVersion', () => {
   it.each([
     ['3.7.0', { server: '3.7.1', cluster: '3.7.0' }],
     [undefined, { server: '3.7.1', cluster: 'not_decided' }],
-  ])('of a cluster at %s', (version, expected) => {
+  ])("returns the peer's versions when the cluster version is %s", (version, expected) => {
     const port = new PeerPort({ cluster: { version }, backend: { get: () => utf8Bytes('3.6.0') } });
     expect(told<unknown>((done) => fetchPeerVersion(port.client, timeoutMs, done))[0]).toEqual(expected);
     expect(JSON.parse(port.request('GET', '/version').text)).toMatchObject({ storage: '3.6.0' });
   });
 
-  it('that are none say why', () => {
+  it('returns the reason when the request fails', () => {
     expect(told<unknown>((done) => fetchPeerVersion(answering(500), timeoutMs, done))).toEqual([
       undefined,
       'unexpected response with status 500',
@@ -69,7 +69,7 @@ describe('versions', () => {
   });
 });
 
-describe('times of revisions', () => {
+describe('peer request for revision times', () => {
   const port = new PeerPort({});
   port.times.add(5, 100, 'ann');
   port.times.add(9, 200, 'bob');
@@ -78,14 +78,14 @@ describe('times of revisions', () => {
       fetchPeerRevisionTimes(client, { from: 3, clusterId, timeoutMs }, done),
     )[0];
 
-  it('are those that the other member knows', () => {
+  it('returns the revision times recorded by the peer', () => {
     const table = new RevisionTimesTable();
     const reading = decodeRevisionTimes(ask(port.client) as Buffer, table);
     while (reading.next().done !== true);
     expect([5, 6, 9, 10].map((revision) => table.find(revision)?.user)).toEqual(['ann', 'bob', 'bob', undefined]);
   });
 
-  it('are not told to a member of another cluster, nor by an etcd', () => {
+  it('returns no times from another cluster, an etcd or an unreachable peer', () => {
     expect(ask(port.client, 5n)).toBeUndefined();
     expect(ask(answering(404, '404 page not found'))).toBe('unknown');
     expect(ask(answering(undefined, 'away'))).toBeUndefined();
@@ -93,7 +93,7 @@ describe('times of revisions', () => {
   });
 });
 
-describe('hashes', () => {
+describe('peer HashKV request', () => {
   const result = { hash: 123, hashRevision: 5, compactRevision: 3, bare: false };
   const portWith = (outcome: object | undefined, code?: string): PeerPort =>
     new PeerPort({
@@ -109,13 +109,13 @@ describe('hashes', () => {
   const ask = (client: PeerClient, clusterId = own.clusterId): unknown =>
     told<unknown>((done) => fetchPeerHashKv(client, { rev: 5, clusterId, timeoutMs }, done))[0];
 
-  it('come with the revision they are of', () => {
+  it('returns the hash with its revision and compaction revision', () => {
     expect(ask(portWith(result).client)).toEqual({ hash: 123, hashRevision: 5, compactRevision: 3, revision: 9 });
     expect(ask(portWith({ ...result, bare: true }).client)).toMatchObject({ compactRevision: emptyKeyspaceCompactRev });
     expect(ask(portWith({ ...result, bare: true, compactRevision: -1 }).client)).toMatchObject({ compactRevision: -1 });
   });
 
-  it('are not needed for the newest revision, nor made by an etcd that has no newer one', () => {
+  it('is the fallback that fetchPeerRevision uses for an etcd peer', () => {
     const revisions: unknown[] = [];
     const timeouts = new Set<number>();
     /** An etcd at revision 9, compacted at 5, which has no ids to tell. */
@@ -155,7 +155,7 @@ describe('hashes', () => {
     expect([newest(answering(undefined, 'away'), 1), newest(answering(500), 1)]).toEqual([undefined, undefined]);
   });
 
-  it('of another cluster, or of a revision that is not there, are none', () => {
+  it('returns nothing for another cluster, a compacted revision or invalid JSON', () => {
     expect(ask(portWith(result).client, 5n)).toBeUndefined();
     expect(ask(portWith(undefined, 'compacted').client)).toBeUndefined();
     expect(ask(answering(200, '{'))).toBeUndefined();
@@ -168,13 +168,13 @@ describe('hashes', () => {
     ['{"revision":"5"}', 400, 'error unmarshalling request\n'],
     ['null', 400, 'error unmarshalling request\n'],
     ['', 400, 'error unmarshalling request\n'],
-  ])('asked for with %j: %i', (body, status, text) => {
+  ])('with body %j gets status %i', (body, status, text) => {
     const answer = portWith(result).request('GET', '/members/hashkv', {}, body);
     expect(answer.status).toBe(status);
     if (text !== '') expect(answer.text).toBe(text);
   });
 
-  it('say whether a revision is to come or gone', () => {
+  it('distinguishes a future revision from a compacted one', () => {
     const textOf = (code: string): string =>
       portWith(undefined, code).request('GET', '/members/hashkv', {}, '{"revision":5}').text;
     expect(textOf('future-revision')).toBe('mvcc: required revision is a future revision\n');
@@ -182,7 +182,7 @@ describe('hashes', () => {
   });
 });
 
-describe('rows', () => {
+describe('peer request for a stored row', () => {
   const damaged = new StoreCorruptError({ path: 'x', offset: 1, what: 'x' });
   const reported: unknown[] = [];
   const port = new PeerPort(
@@ -196,23 +196,23 @@ describe('rows', () => {
   const ask = (main: number, client = port.client, from = own): unknown =>
     told<unknown>((done) => fetchPeerRow(client, { own: from, revision: { main, sub: 2 }, timeoutMs }, done))[0];
 
-  it('come as they are on the disk, if they are there and sound', () => {
+  it('returns the raw bytes, or false if the row is missing or corrupt', () => {
     expect([...(ask(7) as Buffer)]).toEqual([7, 2, 0xff]);
     expect(ask(6)).toBe(false);
     expect([ask(5), reported]).toEqual([false, [damaged]]);
   });
 
-  it('are not given to other clusters, and not expected of an etcd', () => {
+  it('returns no row from another cluster or from an etcd', () => {
     expect(ask(7, port.client, { ...own, clusterId: 5n })).toBeUndefined();
     expect(ask(7, answering(404))).toBe(false);
   });
 
-  it('may still be had of a member that does not answer, or is starting', () => {
+  it('does not treat the row as missing when the peer is unreachable or starting', () => {
     expect([ask(7, answering(undefined)), ask(7, answering(503))]).toEqual([undefined, undefined]);
   });
 });
 
-describe('leases', () => {
+describe('lease forwarding', () => {
   const id = -7n;
   const info = { ttl: 33, grantedTtl: 60, keys: [Buffer.from('k')] };
   const portWith = (error: Status | undefined, value: unknown, isLeader = true): PeerPort =>
@@ -232,14 +232,14 @@ describe('leases', () => {
   const timeToLive = (client: PeerClient): unknown[] =>
     told<unknown>((done) => forwardLeaseTimeToLive(client, { id, withKeys: true, timeoutMs }, done));
 
-  it('are renewed and told of by the leader', () => {
+  it("returns the leader's renewal and time-to-live responses", () => {
     expect(renew(portWith(undefined, 60).client)).toEqual([undefined, 60]);
     const [error, found] = timeToLive(portWith(undefined, info).client);
     expect([error, found]).toEqual([undefined, { ...info, keys: [expect.anything()] }]);
     expect(String((found as typeof info).keys[0])).toBe('k');
   });
 
-  it('that are gone are none; other failures are asked again', () => {
+  it('reports a missing lease, and maps other failures to a retryable "no leader"', () => {
     const gone = { ttl: -1, grantedTtl: 0, keys: [] };
     expect(renew(portWith(errors.leaseNotFound, 0).client)).toEqual([errors.leaseNotFound, 0]);
     expect(timeToLive(portWith(undefined, gone).client)).toEqual([undefined, gone]);
@@ -253,7 +253,7 @@ describe('leases', () => {
     }
   });
 
-  it('may have keys for 100 MiB; a renewal is short', () => {
+  it('limits time-to-live responses to 100 MiB and renewal responses to 4 MiB', () => {
     const asked: unknown[] = [];
     const client = {
       request: (options: PeerRequestOptions) => asked.push([options.path, options.timeoutMs, options.bytesMax]),
@@ -266,7 +266,7 @@ describe('leases', () => {
     ]);
   });
 
-  it('are asked for in 64 KiB at most', () => {
+  it('rejects a request body above 64 KiB', () => {
     const port = portWith(undefined, 60);
     expect(port.request('POST', '/leases', {}, new Uint8Array(65_537))).toMatchObject({ status: 413 });
     expect(port.request('POST', '/leases', {}, new Uint8Array(65_536))).toMatchObject({ status: 400 });
@@ -277,7 +277,7 @@ describe('leases', () => {
   });
 });
 
-describe('promotions', () => {
+describe('member promotion forwarding', () => {
   const members: ClusterMember[] = [1n, 2n].map((id) => ({
     id,
     name: `m${id}`,
@@ -295,18 +295,18 @@ describe('promotions', () => {
   const promote = (client: PeerClient): unknown[] =>
     told<unknown>((done) => forwardMemberPromote(client, { id: 2n, timeoutMs }, done));
 
-  it('come back with all members', () => {
+  it('returns the promoted member and the member list', () => {
     expect(promote(portWith(undefined).client)).toEqual([undefined, { member: members[1], members }]);
   });
 
   it.each([errors.memberNotFound, errors.memberNotLearner, errors.learnerNotReady, errors.timeout])(
-    'are refused in the same words: $message',
+    "preserves the leader's error: $message",
     (error) => {
       expect(promote(portWith(error).client)[0]).toBe(error);
     },
   );
 
-  it('that fail otherwise say what is known', () => {
+  it('maps other failures to timeout, no-leader or unknown errors', () => {
     expect(promote(portWith(errors.timeoutDueToLeaderFail).client)[0]).toBe(errors.timeout);
     expect(promote(portWith(errors.unhealthy).client)[0]).toMatchObject({
       message: /^member promote: unknown error\(.*Internal Server Error/,
@@ -317,15 +317,18 @@ describe('promotions', () => {
     expect(promote(answering(undefined, 'ECONNREFUSED'))[0]).toBe(errors.noLeader);
   });
 
-  it.each(['', 'x', '-1', '18446744073709551616', '1'.repeat(21)])('of %j find no member', (id) => {
-    expect(portWith(undefined).request('POST', `/members/promote/${id}`)).toMatchObject({
-      status: 404,
-      text: `member ${id} not found in cluster\n`,
-    });
-  });
+  it.each(['', 'x', '-1', '18446744073709551616', '1'.repeat(21)])(
+    'responds with 404 to the invalid member ID %j',
+    (id) => {
+      expect(portWith(undefined).request('POST', `/members/promote/${id}`)).toMatchObject({
+        status: 404,
+        text: `member ${id} not found in cluster\n`,
+      });
+    },
+  );
 });
 
-it('whether a downgrade is under way is told once the member has caught up', () => {
+it('GET /downgrade/enabled returns the downgrade state after a linearizable read', () => {
   const portWith = (error: Status | undefined, enabled: boolean): PeerPort =>
     new PeerPort({
       cluster: { downgrade: { enabled } },
@@ -339,7 +342,7 @@ it('whether a downgrade is under way is told once the member has caught up', () 
   expect(portWith(errors.timeout, true).request('GET', '/downgrade/enabled').status).toBe(500);
 });
 
-it('what an answer leaves out is nothing', () => {
+it('peer requests default missing response fields to zero', () => {
   const hash = told<unknown>((done) =>
     fetchPeerHashKv(answering(200, '{}'), { rev: 5, clusterId: 1n, timeoutMs }, done),
   )[0];
@@ -351,7 +354,7 @@ it('what an answer leaves out is nothing', () => {
     ]);
 });
 
-describe('a list of members', () => {
+describe('parseMembersResponse', () => {
   const named = (name: string, i: number): ClusterMember => ({
     id: BigInt(i + 1),
     name,
@@ -360,12 +363,12 @@ describe('a list of members', () => {
     isLearner: false,
   });
 
-  it('is read whatever their names hold', () => {
+  it('parses names that contain quotes, braces and backslashes', () => {
     const all = ['a"}', '{"', '\\', '\\"{', '}{', '"'].map(named);
     expect(parseMembersResponse(`[${all.map(formatMemberJson).join(',')}]`)).toEqual(all);
   });
 
-  it('may have fields of a later version, with objects in them', () => {
+  it('ignores unknown fields with nested objects', () => {
     const found = parseMembersResponse('[{"id":1,"more":{"a":{},"b":[{}]},"name":"x"}, {"id":2,"name":"y"}]');
     expect(found?.map((m) => `${m.id} ${m.name}`)).toEqual(['1 x', '2 y']);
     expect([parseMembersResponse('[]'), parseMembersResponse('['), parseMembersResponse('[{"id":1}')]).toEqual([

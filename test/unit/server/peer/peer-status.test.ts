@@ -6,7 +6,7 @@ import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { PeerStatus } from '../../../../src/server/peer/peer-status.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-it('counts as active from the first success to the first failure behind it', () => {
+it('PeerStatus is active from the first success until the next failure', () => {
   const clock = new FakeClock();
   const told: unknown[] = [];
   const log = {

@@ -94,7 +94,7 @@ const attach = (peer: Peer, kind: PeerStreamKind): Stream => {
   return stream;
 };
 
-it('entries go on their own stream, all else on the other, and by post what has none', () => {
+it('Peer sends appends on msgapp, other messages on the message stream, or falls back to POST', () => {
   const peer = new Peer(options);
   const send = (...messages: Message[]): void => {
     for (const m of messages) peer.send(m);
@@ -113,7 +113,7 @@ it('entries go on their own stream, all else on the other, and by post what has 
   peer.stop();
 });
 
-it('a message that finds no room is lost, and raft is told', () => {
+it('Peer drops a message and reports the peer unreachable when the send buffer is full', () => {
   const peer = new Peer(options);
   const message = attach(peer, 'message');
   message.bufferedBytes = 2 ** 30;
@@ -122,7 +122,7 @@ it('a message that finds no room is lost, and raft is told', () => {
   peer.stop();
 });
 
-it('dials both streams, and hands on what comes with its sender', () => {
+it('Peer dials both streams and delivers received messages with the sender ID', () => {
   const peer = new Peer(options);
   expect(dials).toEqual([]);
   peer.start();
@@ -138,7 +138,7 @@ it('dials both streams, and hands on what comes with its sender', () => {
   peer.stop();
 });
 
-it('an answered post makes a peer active, and a failed one inactive and unreachable', () => {
+it('Peer becomes active after a successful POST and unreachable after a failed one', () => {
   const peer = new Peer(options);
   peer.send(vote(1));
   peer.send(vote(2));
@@ -151,7 +151,7 @@ it('an answered post makes a peer active, and a failed one inactive and unreacha
   peer.stop();
 });
 
-it('a stop ends streams both ways, posts, probes and connections, once', () => {
+it('Peer.stop closes all streams, requests and connections, and is idempotent', () => {
   const peer = new Peer(options);
   peer.start();
   peer.send(vote(1));
@@ -168,7 +168,7 @@ it('a stop ends streams both ways, posts, probes and connections, once', () => {
   expect([closed, unreachable, clock.step()]).toEqual([1, [], false]);
 });
 
-it('a remote has posts alone, and ends with them', () => {
+it('SendOnlyPeer sends only by POST and cancels pending requests when stopped', () => {
   const remote = new SendOnlyPeer(options);
   remote.send(append(1));
   remote.flush();
@@ -180,7 +180,7 @@ it('a remote has posts alone, and ends with them', () => {
   expect([posts[0]?.cancelled, closed]).toEqual([true, 1]);
 });
 
-it('sends a large forwarded proposal by POST, so that it does not delay heartbeats', () => {
+it('Peer sends a large forwarded proposal by POST, so that it does not delay heartbeats', () => {
   const peer = new Peer(options);
   const stream = new Stream('message');
   peer.attach('message', stream as unknown as HttpResponse);

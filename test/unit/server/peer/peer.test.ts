@@ -9,7 +9,7 @@ import type { HttpResponse } from '../../../../src/wire/http.ts';
 import { nobody } from '../../../support/nobody.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-it('a stream that its peer closes makes it inactive, and unreachable to raft', () => {
+it('Peer becomes inactive and is reported unreachable when the remote end closes a stream', () => {
   const told: unknown[] = [];
   const warn = (message: string, fields?: Record<string, unknown>): void =>
     void told.push([message, fields?.['error']]);

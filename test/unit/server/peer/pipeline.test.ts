@@ -47,7 +47,7 @@ const sendUntilFull = (bytes?: number): number => {
   for (let n = 0; ; n++) if (!pipeline.send(message(bytes))) return n;
 };
 
-it('has four posts under way, and the next when one is answered', () => {
+it('PeerPostPipeline keeps four POSTs in flight and starts the next when one completes', () => {
   for (let i = 0; i < 6; i++) expect(pipeline.send(message())).toBe(true);
   expect(posts.length).toBe(4);
   expect(posts[0]?.options).toMatchObject({ method: 'POST', path: '/raft', timeoutMs: 30_000 });
@@ -58,14 +58,14 @@ it('has four posts under way, and the next when one is answered', () => {
   expect(told).toEqual(['up', 'sent true', 'down: write away', 'failed']);
 });
 
-describe('has room', () => {
-  it('for 64 messages beside the four', () => {
+describe('PeerPostPipeline queue', () => {
+  it('holds 64 messages in addition to the four in flight', () => {
     expect(sendUntilFull()).toBe(68);
     posts[0]?.done(undefined, answer(204));
     expect(sendUntilFull()).toBe(1);
   });
 
-  it('for 64 MiB of them', () => {
+  it('rejects further messages once it holds more than 64 MiB', () => {
     const n = sendUntilFull(4 << 20);
     expect(n).toBe(4 + 16);
     posts[0]?.done(undefined, answer(204));
@@ -79,19 +79,19 @@ it.each([
   [410, 'removed member', false],
   [412, 'cluster ID mismatch', false],
   [500, 'error processing raft message', false],
-])('an answer of %i, “%s”, is a failure; it tells this member to go: %s', (status, text, removed) => {
+])('PeerPostPipeline treats %i "%s" as a failure (member removed: %s)', (status, text, removed) => {
   pipeline.send(message());
   posts[0]?.done(undefined, answer(status, text));
   expect(told).toEqual([...(removed ? ['removed'] : []), `down: write ${text}`, 'failed']);
 });
 
-it('a refusal of what another member asked, and this one passes on, does not tell this one to go', () => {
+it('PeerPostPipeline does not report this member as removed on 403 for a relayed message', () => {
   pipeline.send({ ...message(), from: 3n });
   posts[0]?.done(undefined, answer(403, 'cannot process message from removed member'));
   expect(told).toEqual(['down: write cannot process message from removed member', 'failed']);
 });
 
-it('a stop ends all of it, and says nothing more', () => {
+it('PeerPostPipeline.stop cancels requests in flight and ignores late responses', () => {
   for (let i = 0; i < 6; i++) pipeline.send(message());
   pipeline.stop();
   expect(posts.map((p) => p.cancelled)).toEqual([true, true, true, true]);
@@ -99,7 +99,7 @@ it('a stop ends all of it, and says nothing more', () => {
   expect([pipeline.send(message()), posts.length, told]).toEqual([false, 4, []]);
 });
 
-it('sixty-four mebibytes that wait are not too many yet', () => {
+it('PeerPostPipeline accepts another message when exactly 64 MiB are queued', () => {
   const each = 4 << 20;
   const around = MessageCodec.encode(message(each)).length - each;
   expect(sendUntilFull(each - around)).toBe(4 + 17);

@@ -41,7 +41,7 @@ const answer = (driftMs: number, tookMs: number): void => {
   asked.shift()?.(undefined, { status: 200, headers: {}, body: Buffer.from(`{"OK":true,"Now":"${now}"}`) });
 };
 
-it('asks every four seconds, one question at a time, and reports after five seconds, then every thirty', () => {
+it('PeerProber probes every 4 s and reports the round-trip time after 5 s, then every 30 s', () => {
   runTo(3999);
   expect(asked.length).toBe(0);
   runTo(4000);
@@ -66,7 +66,7 @@ it.each([
   [1000, false],
   [1001, true],
   [-1001, true],
-])('a clock that is %i ms behind is worth a warning: %s', (driftMs, warns) => {
+])('PeerProber warns only of clock drift above 1 s (drift %i ms, warns: %s)', (driftMs, warns) => {
   runTo(4000);
   answer(driftMs, 100);
   runTo(30_000);
@@ -77,7 +77,7 @@ it.each([
   );
 });
 
-it('a peer that does not answer, or not as it should, is told of every five seconds until it does', () => {
+it('PeerProber warns every 5 s about an unhealthy peer until it recovers', () => {
   runTo(4000);
   asked.shift()?.(new Error('away'), undefined);
   runTo(5000);
@@ -99,13 +99,13 @@ it('a peer that does not answer, or not as it should, is told of every five seco
   expect(warnings).toHaveLength(3);
 });
 
-it('a stop ends the question and the next ones', () => {
+it('PeerProber.stop cancels the pending probe and its timers', () => {
   runTo(4000);
   prober.stop();
   expect([cancelled, clock.step()]).toEqual([1, false]);
 });
 
-it("tells what the peer's clock shows, also after the clock here was set", () => {
+it("PeerProber tracks the peer's wall clock even after the local clock is changed", () => {
   expect(prober.wallMs).toBeUndefined();
   prober.probe();
   answer(-60_000, 100);
@@ -114,7 +114,7 @@ it("tells what the peer's clock shows, also after the clock here was set", () =>
   expect(prober.wallMs).toBe(clock.now + 60_000);
 });
 
-it('does not know the clock of a peer that fails to answer, or answers while this process is paused', () => {
+it("PeerProber discards the peer's clock reading after a failed or very slow probe", () => {
   for (const fail of [() => answer(0, 20_000), () => asked.shift()?.(new Error('refused'), undefined)]) {
     prober.probe();
     answer(0, 100);

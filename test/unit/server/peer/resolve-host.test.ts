@@ -3,6 +3,6 @@ import { isIP } from 'node:net';
 import { expect, it } from 'vitest';
 import { createHostResolver } from '../../../../src/server/peer/resolve-host.ts';
 
-it('localhost has one', async () => {
+it('createHostResolver resolves localhost to an IP address', async () => {
   expect(isIP((await createHostResolver(() => 0)('localhost')) ?? '')).not.toBe(0);
 });

@@ -13,7 +13,7 @@ import { own, PeerPort } from './exchange.ts';
 const peer = peerIdentityHeaders({ ...own, memberId: 2n });
 const clusterId = { 'X-Etcd-Cluster-Id': '9c' };
 
-it('the members of the cluster are a list, with the id of the cluster', () => {
+it('GET /members returns the member list with the cluster ID header', () => {
   const members = [1n, 2n].map((id) => ({
     id,
     name: `m${id}`,
@@ -46,12 +46,12 @@ it.each([
   ['/leases', 'POST'],
   ['/leases/internal', 'POST'],
   ['/downgrade/enabled', 'GET'],
-])('%s takes %s alone', (path, allow) => {
+])('peer route %s allows only %s', (path, allow) => {
   const answer = new PeerPort({}).request(allow === 'GET' ? 'POST' : 'GET', path, peer, '');
   expect(answer).toMatchObject({ status: 405, headers: { allow }, text: 'Method Not Allowed\n', ended: true });
 });
 
-describe('hashes', () => {
+describe('GET /members/hashkv', () => {
   const ask = (code: string | undefined, headers = {}, body = '{"revision":5}'): ReturnType<PeerPort['request']> => {
     const result = code === undefined ? { hash: 1, hashRevision: 5, compactRevision: 3, bare: false } : undefined;
     const hashByRev = (_rev: number, done: (error: unknown, result: unknown) => void): void =>
@@ -59,7 +59,7 @@ describe('hashes', () => {
     return new PeerPort({ kv: { currentRev: 9, hashByRev } }).request('GET', '/members/hashkv', headers, body);
   };
 
-  it('are JSON, also for who does not say which cluster is meant', () => {
+  it('returns JSON when the cluster ID header matches or is absent', () => {
     for (const headers of [{}, { 'X-Etcd-Cluster-ID': '' }, { 'X-Etcd-Cluster-ID': '9c' }])
       expect(ask(undefined, headers)).toMatchObject({
         status: 200,
@@ -67,7 +67,7 @@ describe('hashes', () => {
       });
   });
 
-  it('that are not to be had are refused', () => {
+  it("rejects a compacted revision, another cluster's ID and a malformed body", () => {
     expect([ask('compacted').status, ask(undefined, { 'X-Etcd-Cluster-ID': '9d' }).status]).toEqual([400, 412]);
     for (const body of ['5', '[', 'x'.repeat(70_000)]) expect(ask(undefined, {}, body).status).toBe(400);
     const port = new PeerPort({ kv: {} });
@@ -85,14 +85,14 @@ it.each<[Status, number, string]>([
   [errors.timeoutDueToConnectionLost, 408, `${errors.timeoutDueToConnectionLost.message}\n`],
   [errors.timeoutDueToLeaderFail, 408, `${errors.timeoutDueToLeaderFail.message}\n`],
   [errors.noLeader, 500, '{"message":"Internal Server Error"}'],
-])('a promotion that fails with $message is answered with %i', (error, status, text) => {
+])('POST /members/promote maps the error $message to status %i', (error, status, text) => {
   const promoteMember = (_id: bigint, done: (error: Status) => void): void => done(error);
   const answer = new PeerPort({ promoteMember }).request('POST', '/members/promote/2');
   expect(answer).toMatchObject({ status, headers: clusterId });
   expect(answer.text.trim()).toBe(text.trim());
 });
 
-describe('a lease', () => {
+describe('peer lease routes', () => {
   const paths = [
     ['/leases', LeaseKeepAliveRequest.encode({ ID: 7n })],
     ['/leases/internal', LeaseInternalRequest.encode({ LeaseTimeToLiveRequest: { ID: 7n, keys: false } })],
@@ -105,7 +105,7 @@ describe('a lease', () => {
         done(error, error === undefined ? { ttl: 0, grantedTtl: 60, keys: [] } : undefined),
     });
 
-  it.each(paths)('at %s has its answer from the leader', (path, body) => {
+  it.each(paths)('POST %s succeeds on the leader and maps failures to HTTP errors', (path, body) => {
     expect(portWith(undefined).request('POST', path, {}, body)).toMatchObject({
       status: 200,
       headers: { 'content-type': 'application/protobuf' },
@@ -129,7 +129,7 @@ describe('a lease', () => {
   });
 });
 
-describe('a snapshot', () => {
+describe('POST /raft/snapshot', () => {
   const framed = (type: MessageType): Buffer => {
     const metadata = { index: 42, term: 2, confState: undefined };
     const encoded = MessageCodec.encode({
@@ -148,7 +148,7 @@ describe('a snapshot', () => {
     return answer;
   };
 
-  it('that raft does not want is refused, as is another message', () => {
+  it('fails when raft rejects the snapshot or the message has the wrong type', () => {
     expect(send(portWhose(raftNotRunningMessage))).toMatchObject({
       status: 500,
       text: `failed to process raft message (${raftNotRunningMessage})\n`,
@@ -160,12 +160,12 @@ describe('a snapshot', () => {
     expect(send(portWhose(), MessageType.MsgApp)).toMatchObject({ status: 400, text: 'wrong raft message type\n' });
   });
 
-  it('has room again when the ones before are done', () => {
+  it('does not count completed transfers against the concurrency limit', () => {
     const port = portWhose();
     for (let i = 0; i < 5; i++) expect(send(port).status).toBe(204);
   });
 
-  it('uses one thread of the disk, which a close ends', () => {
+  it('shares one disk thread between transfers and releases it on close', () => {
     const port = portWhose();
     let [threads, closed] = [0, 0];
     const make = port.disk.thread.bind(port.disk);

@@ -15,7 +15,7 @@ import { createPeerRoutes, type PeerRoutesOptions } from '../../../../src/server
 import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
 
 // etcd's prober reads the answer, and counts a peer without one as away.
-it('the answer to a probe is well and has the time', () => {
+it('the peer probing route returns OK and the current time', () => {
   const clock = { wall: () => Date.UTC(2026, 0, 2, 3, 4, 5, 6) };
   const { handler, close } = createPeerRoutes({ member: { clock } } as unknown as PeerRoutesOptions);
   const answer: unknown[] = [];
@@ -57,10 +57,10 @@ beforeEach(() => {
   );
 });
 
-describe('a message', () => {
+describe('POST /raft', () => {
   const message = MessageCodec.encode({ ...newRaftMessage(MessageType.MsgHeartbeat, 1n), from: 2n });
 
-  it('is taken from a member of this cluster', () => {
+  it('accepts a message from a member of this cluster', () => {
     expect(port.request('POST', '/raft', from(2n), message)).toMatchObject({
       status: 204,
       headers: { 'X-Etcd-Cluster-Id': '9c' },
@@ -73,19 +73,19 @@ describe('a message', () => {
     [raftNotRunningMessage, 500, 'error processing raft message\n'],
     [removedSenderMessage, 403, `{"message":"${removedSenderMessage}"}`],
     [wrongReceiverMessage, 403, `{"message":"${wrongReceiverMessage}"}`],
-  ])('that the transport refuses (%s) is answered with %i', (why, status, text) => {
+  ])('maps the transport rejection "%s" to status %i', (why, status, text) => {
     refused = why;
     const answer = port.request('POST', '/raft', from(2n), message);
     expect([answer.status, answer.text.trim()]).toEqual([status, text.trim()]);
   });
 
-  it('that a member passes on for one that was removed does not tell that member to go', () => {
+  it('responds with 204, not 403, to a message relayed for a removed member', () => {
     refused = removedSenderMessage;
     const passedOn = MessageCodec.encode({ ...newRaftMessage(MessageType.MsgReadIndex, 1n), from: 3n });
     expect(port.request('POST', '/raft', from(2n), passedOn)).toMatchObject({ status: 204, text: '' });
   });
 
-  it('of another cluster, by another method or without sense goes no further', () => {
+  it('rejects a wrong cluster ID, a wrong method and a malformed body', () => {
     expect(port.request('POST', '/raft', from(2n, { 'X-Etcd-Cluster-ID': '9d' }), message).status).toBe(412);
     expect(port.request('GET', '/raft', from(2n), message)).toMatchObject({ status: 405, headers: { allow: 'POST' } });
     expect(port.request('POST', '/raft', from(2n), 'x')).toMatchObject({
@@ -98,18 +98,18 @@ describe('a message', () => {
   });
 });
 
-describe('a sender that is not known', () => {
+describe('X-PeerURLs header', () => {
   const announce = (id: bigint, urls: string): unknown[][] => {
     remotes = [];
     port.request('POST', '/raft', from(id, { 'X-PeerURLs': urls }), '');
     return remotes;
   };
 
-  it('is answered where it says that it is', () => {
+  it('registers an unknown sender at the URLs it announces', () => {
     expect(announce(4n, 'http://d:1,unixs:///d')).toEqual([[4n, ['http://d:1', 'unixs:///d']]]);
   });
 
-  it('is not when it was removed, is known after all, or says nothing of use', () => {
+  it('is ignored for removed or known members and for invalid URLs', () => {
     expect([
       announce(3n, 'http://c:1'),
       announce(2n, 'http://b:1'),
@@ -119,11 +119,11 @@ describe('a sender that is not known', () => {
   });
 });
 
-describe('a stream', () => {
+describe('GET /raft/stream', () => {
   const open = (path: string, headers: object = {}): ReturnType<PeerPort['request']> =>
     port.request('GET', path, from(2n, { 'X-Raft-To': '1', ...headers }));
 
-  it.each(['message', 'msgapp'])('of kind %s lasts until the peer goes', (kind) => {
+  it.each(['message', 'msgapp'])('keeps a %s stream attached until the peer disconnects', (kind) => {
     const stream = open(`/raft/stream/${kind}/2`);
     expect(stream).toMatchObject({
       status: 200,
@@ -144,13 +144,13 @@ describe('a stream', () => {
     ['/raft/stream/message/4', {}, 404, 'error sender not found'],
     ['/raft/stream/message/2', { 'X-Raft-To': '5' }, 412, 'to field mismatch'],
     ['/raft/stream/message/2', { 'X-Etcd-Cluster-ID': '5' }, 412, 'cluster ID mismatch'],
-  ])('%s with %j is refused: %i', (path, headers, status, text) => {
+  ])('rejects %s with headers %j with status %i', (path, headers, status, text) => {
     expect(open(path, headers)).toMatchObject({ status, text: `${text}\n` });
     expect(streams).toEqual([]);
   });
 });
 
-describe('a snapshot', () => {
+describe('POST /raft/snapshot', () => {
   const encoded = MessageCodec.encode({
     ...newRaftMessage(MessageType.MsgSnap, 1n),
     snapshot: { data: new Uint8Array(0), metadata: { index: 42, term: 2, confState: undefined } },
@@ -166,7 +166,7 @@ describe('a snapshot', () => {
     while (port.clock.step());
   };
 
-  it('goes to raft once its database is kept', () => {
+  it('delivers the message to raft only after the database is saved', () => {
     const sending = begin();
     sending.request.onEnd?.();
     expect([sending.status, received]).toEqual([0, []]);
@@ -174,7 +174,7 @@ describe('a snapshot', () => {
     expect([sending.status, received.length, port.disk.list('snap')]).toEqual([204, 1, ['42.snap.db']]);
   });
 
-  it('is one of four at most', () => {
+  it('accepts at most four concurrent transfers', () => {
     const sendings = Array.from({ length: 4 }, begin);
     const refused = port.request('POST', '/raft/snapshot', from(2n));
     expect(refused.status).toBe(500);
@@ -188,7 +188,7 @@ describe('a snapshot', () => {
   it.each<[string, (exchange: ReturnType<PeerPort['request']>) => unknown, number, string]>([
     ['that ends early', (e) => e.request.onEnd?.(), 400, 'failed to decode raft message (unexpected EOF)'],
     [
-      'that does not fit',
+      'that does not fit on the disk',
       (e) => (
         (port.disk.fault = (op) => (op === 'open' ? 'ENOSPC' : undefined)),
         e.request.onData?.(Buffer.concat([head, encoded]))
@@ -196,7 +196,7 @@ describe('a snapshot', () => {
       500,
       'failed to save KV snapshot (open snap/tmp-snapshot-7: ENOSPC)',
     ],
-  ])('%s is refused', (_, go, status, text) => {
+  ])('rejects a snapshot %s', (_, go, status, text) => {
     const exchange = port.request('POST', '/raft/snapshot', from(2n));
     go(exchange);
     settle();
@@ -205,7 +205,7 @@ describe('a snapshot', () => {
   });
 });
 
-it('what is nobody’s path is not found', () => {
+it('peer routes respond with 404 to unknown paths', () => {
   for (const path of ['/', '/raft/', '/members/promote', '/keys']) expect(port.request('GET', path).status).toBe(404);
   expect(port.request('GET', '/raft/probing?x=1').status).toBe(200);
 });

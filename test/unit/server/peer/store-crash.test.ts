@@ -12,7 +12,7 @@ import { compare, open } from '../../store/revlog/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { Leader } from './store-delivery.ts';
 
-it('is there whole or not at all', async () => {
+it('a crash at any point of a store transfer leaves a complete store or none', async () => {
   const leader = new Leader(1, 150);
   const body = await leader.body();
   const dir = 'member/snap';

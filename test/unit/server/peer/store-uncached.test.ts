@@ -22,10 +22,10 @@ function countUncached(disk: Disk): { bytes: number } {
 }
 
 it.each([
-  ['none of a small store', 0, indexPageLayout.runs],
+  ['no files of a small store', 0, indexPageLayout.runs],
   ['the segments of a large store, and not its index', pageCacheBypassBytesMin, indexPageLayout.runs],
-  ['none on a member that has to build the index', pageCacheBypassBytesMin, 0],
-])('%s', async (_, moreBytes, layout) => {
+  ['no writes on a receiver that has to build the index', pageCacheBypassBytesMin, 0],
+])('a store transfer bypasses the page cache for %s', async (_, moreBytes, layout) => {
   const [leader, receiver] = [new Leader(), new Receiver()];
   const files = await leader.files();
   const [first] = files.files;

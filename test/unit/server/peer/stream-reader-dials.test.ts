@@ -95,13 +95,13 @@ const framed = (index: number): Uint8Array => {
 const dialling = 'dial 2b on stream Message';
 const lost = (what: string): string[] => [`failed ${url}`, what];
 
-it('says who asks whom', () => {
+it('PeerStreamReader sends the sender, receiver and cluster IDs when dialling', () => {
   expect(last().options).toMatchObject({ method: 'GET', path: '/raft/stream/message/1a' });
   expect(last().options.headers).toMatchObject({ 'X-Server-From': '1a', 'X-Raft-To': '2b', 'X-Etcd-Cluster-ID': '9c' });
   expect([last().ended, told]).toEqual([true, []]);
 });
 
-it('gives what comes, until the peer ends it; then it is dialled again', () => {
+it('PeerStreamReader delivers messages and redials when the peer ends the stream', () => {
   const stream = last().answer(200);
   expect(told).toEqual(['up']);
   const bytes = framed(7);
@@ -122,20 +122,20 @@ it('gives what comes, until the peer ends it; then it is dialled again', () => {
 });
 
 it.each<[string, (dial: Dial, stream: EventEmitter) => unknown, string]>([
-  ['is cut', (_, stream) => stream.emit('aborted'), 'unexpected EOF'],
+  ['is aborted', (_, stream) => stream.emit('aborted'), 'unexpected EOF'],
   ['fails', (_, stream) => stream.emit('error', new Error('ECONNRESET')), 'ECONNRESET'],
-  ['fails as a request', (dial) => dial.emit('error', new Error('EPIPE')), 'EPIPE'],
+  ['has a request error', (dial) => dial.emit('error', new Error('EPIPE')), 'EPIPE'],
   [
-    'has no messages in it',
+    'contains invalid data',
     (_, stream) => stream.emit('data', Buffer.alloc(16, 255)),
     'a record of 18446744073709552000 bytes is above the limit of 536870912',
   ],
-])('a stream that %s is lost while reading', (_, end, error) => {
+])('PeerStreamReader reports a read error when the stream %s', (_, end, error) => {
   end(last(), last().answer(200));
   expect(told).toEqual(['up', ...lost(`read stream Message: ${error}`)]);
 });
 
-it('is dialled ten times a second at most', () => {
+it('PeerStreamReader dials at most ten times per second', () => {
   for (let i = 1; i <= 3; i++) {
     last().emit('error', new Error('away'));
     runTo(i * 100 - 1);
@@ -147,7 +147,7 @@ it('is dialled ten times a second at most', () => {
   expect(told).toEqual(Array.from({ length: 3 }, () => lost(`${dialling}: away`)).flat());
 });
 
-it('a connection that takes long is not a silent one: the client has its own limits for that', () => {
+it('PeerStreamReader does not apply the read timeout while it is still connecting', () => {
   connects = false;
   last().emit('error', new Error('away'));
   runTo(100);
@@ -159,7 +159,7 @@ it('a connection that takes long is not a silent one: the client has its own lim
   expect([dials.length, told.at(-1)]).toEqual([2, 'up']);
 });
 
-it('a dial that cannot be made at all is one that failed', () => {
+it('PeerStreamReader reports a failure and retries when dialling throws', () => {
   last().emit('error', new Error('away'));
   refuses = new Error('Invalid URL');
   runTo(100);
@@ -171,14 +171,14 @@ it('a dial that cannot be made at all is one that failed', () => {
   expect(told.at(-1)).toBe('up');
 });
 
-describe('an answer', () => {
+describe('PeerStreamReader dial', () => {
   it.each([
     [410, 'gone', 'the member has been permanently removed from the cluster'],
     [412, ' cluster ID mismatch\n', 'cluster ID mismatch'],
     [404, 'error sender not found\n', 'error sender not found'],
     [404, '', 'could not find the member'],
     [500, 'x\n', 'unhandled error "x" (status 500)'],
-  ])('of %i, %j, refuses the stream', (status, text, error) => {
+  ])('fails on status %i with body %j', (status, text, error) => {
     const response = last().answer(status);
     response.emit('data', text);
     expect(told).toEqual([]);
@@ -186,7 +186,7 @@ describe('an answer', () => {
     expect(told).toEqual([...(status === 410 ? ['removed'] : []), ...lost(`${dialling}: ${error}`)]);
   });
 
-  it('that refuses is read to 1 KiB, and may break off', () => {
+  it('reads about 1 KiB of an error body and handles a reset while reading it', () => {
     const response = last().answer(404);
     for (const part of ['a'.repeat(1023), 'bb', 'cc']) response.emit('data', part);
     response.emit('end');
@@ -196,12 +196,15 @@ describe('an answer', () => {
     expect(told[3]).toBe(`${dialling}: ECONNRESET`);
   });
 
-  it.each([{}, { 'x-server-version': '2.0.9' }])('of a server without streams (%j) is none', (headers) => {
-    last().answer(200, headers);
-    expect(told).toEqual(lost(`${dialling}: stream type is unsupported by the peer`));
-  });
+  it.each([{}, { 'x-server-version': '2.0.9' }])(
+    'fails when the peer version does not support streams (%j)',
+    (headers) => {
+      last().answer(200, headers);
+      expect(told).toEqual(lost(`${dialling}: stream type is unsupported by the peer`));
+    },
+  );
 
-  it('that does not come in time is a dead link', () => {
+  it('times out without a response and ignores a late one', () => {
     runTo(5000);
     expect(told).toEqual([]);
     runTo(6250);
@@ -213,7 +216,7 @@ describe('an answer', () => {
   });
 });
 
-describe('a stream that fell silent', () => {
+describe('PeerStreamReader after a read timeout', () => {
   let silent: EventEmitter;
   beforeEach(() => {
     silent = last().answer(200);
@@ -224,7 +227,7 @@ describe('a stream that fell silent', () => {
     expect(dials.map((d) => d.destroyed)).toEqual([false, false]);
   });
 
-  it('is still read, and its own end is no news', () => {
+  it('keeps reading the old stream and does not report its end as another failure', () => {
     silent.emit('data', framed(3));
     expect(messages.map((m) => m.index)).toEqual([3]);
     const before = told.length;
@@ -234,14 +237,14 @@ describe('a stream that fell silent', () => {
     expect(messages).toHaveLength(1);
   });
 
-  it('goes when another one is there', () => {
+  it('closes the old stream once a new one is established', () => {
     last().answer(200);
     expect([dials.map((d) => d.destroyed), told.at(-1)]).toEqual([[true, false], 'up']);
     reader.stop();
     expect(clock.step()).toBe(false);
   });
 
-  it('is given up after a minute', () => {
+  it('closes the old stream after a minute', () => {
     const first = dials[0] as Dial;
     runTo(60_249);
     expect(first.destroyed).toBe(false);
@@ -249,7 +252,7 @@ describe('a stream that fell silent', () => {
     expect(first.destroyed).toBe(true);
   });
 
-  it('ends with the reader', () => {
+  it('closes both the old stream and the new dial when stopped', () => {
     reader.stop();
     expect([dials.map((d) => d.destroyed), clock.step()]).toEqual([[true, true], false]);
   });
@@ -258,14 +261,14 @@ describe('a stream that fell silent', () => {
 it.each([
   [5000, 1],
   [5001, 0],
-])('what waited while the process stood still for %i ms is read: %i', (ms, count) => {
+])('PeerStreamReader drops buffered data after a pause above 5 s (%i ms: %i delivered)', (ms, count) => {
   const stream = last().answer(200);
   clock.now += ms;
   stream.emit('data', framed(1));
   expect([messages.length, last().destroyed]).toEqual([count, count === 0]);
 });
 
-it('an answer counts as a sign of life', () => {
+it('PeerStreamReader restarts the read timeout when response headers arrive', () => {
   runTo(4000);
   const stream = last().answer(200);
   runTo(8000);
@@ -274,7 +277,7 @@ it('an answer counts as a sign of life', () => {
   expect([messages.length, told, dials.length]).toEqual([1, ['up'], 1]);
 });
 
-it('lives as long as something comes within the time', () => {
+it('PeerStreamReader keeps a stream open while data arrives within the timeout', () => {
   const stream = last().answer(200);
   for (let ms = 4000; ms <= 40_000; ms += 4000) {
     runTo(ms);
@@ -283,15 +286,15 @@ it('lives as long as something comes within the time', () => {
   expect([messages.length, told]).toEqual([10, ['up']]);
 });
 
-describe('a stop', () => {
-  it('ends the stream without a word, and nothing is dialled again', () => {
+describe('PeerStreamReader.stop', () => {
+  it('closes the stream without reporting an error or redialling', () => {
     const stream = last().answer(200);
     reader.stop();
     stream.emit('aborted');
     expect([last().destroyed, told, clock.step(), dials.length]).toEqual([true, ['up'], false, 1]);
   });
 
-  it('ends the wait for the next dial', () => {
+  it('cancels a scheduled redial', () => {
     last().emit('error', new Error('away'));
     reader.stop();
     expect([clock.step(), dials.length]).toEqual([false, 1]);
@@ -300,7 +303,7 @@ describe('a stop', () => {
   });
 });
 
-it('what looked after a stream that ended leaves the next one alone', () => {
+it("PeerStreamReader does not apply an ended stream's timeout to the next stream", () => {
   last().answer(200).emit('end');
   runTo(100);
   const stream = last().answer(200);
@@ -311,14 +314,14 @@ it('what looked after a stream that ended leaves the next one alone', () => {
   expect([dials.length, told]).toEqual([2, ['up', ...lost('read stream Message: EOF'), 'up']]);
 });
 
-it('a stream that was silent while the process stood still is not kept beside another', () => {
+it('PeerStreamReader closes a stream that timed out while the process was paused', () => {
   last().answer(200);
   clock.now = 7000;
   clock.step();
   expect([last().destroyed, told]).toEqual([true, ['up', ...lost('read stream Message: i/o timeout')]]);
 });
 
-it('a peer that stays away is logged once for each reason, and again after it was there', () => {
+it('PeerStreamReader logs a repeated error once, and again after a successful connection', () => {
   for (const [i, error] of ['away', 'away', 'gone', 'away'].entries()) {
     last().emit('error', new Error(error));
     runTo(100 * (i + 1));
@@ -328,7 +331,7 @@ it('a peer that stays away is logged once for each reason, and again after it wa
   expect(warnings).toHaveLength(4);
 });
 
-it('a refusal is text, wherever its bytes are parted', async () => {
+it('PeerStreamReader decodes an error body that is split inside a UTF-8 character', async () => {
   const response = Object.assign(new PassThrough(), { statusCode: 404, headers: {} });
   last().emit('response', response);
   const ended = once(response, 'end');

@@ -51,7 +51,7 @@ const indexesIn = (bytes: Uint8Array | undefined): number[] => {
   return found;
 };
 
-it('takes nothing without a stream, and begins one with a heartbeat', () => {
+it('PeerStreamWriter rejects messages while detached and sends a heartbeat on attach', () => {
   expect([writer.attached, writer.send(message())]).toEqual([false, false]);
   writer.flush();
   writer.heartbeat();
@@ -61,7 +61,7 @@ it('takes nothing without a stream, and begins one with a heartbeat', () => {
   expect([writer.attached, told, response.writes.length]).toEqual([true, ['up'], 1]);
 });
 
-it('messages of one turn leave in one write', () => {
+it('PeerStreamWriter batches messages into one write per flush', () => {
   writer.attach(asHttp(response));
   for (const index of [5, 6]) expect(writer.send(message(index))).toBe(true);
   expect(response.writes).toHaveLength(1);
@@ -72,7 +72,7 @@ it('messages of one turn leave in one write', () => {
   expect(sent).toEqual(response.writes.map((bytes) => bytes.length));
 });
 
-it('raft’s heartbeats go as other messages do, unless a failpoint loses them and those of the link', () => {
+it('PeerStreamWriter sends heartbeats unless a failpoint drops them', () => {
   const heartbeat = (index: number): Message => ({ ...newRaftMessage(MessageType.MsgHeartbeat, 2n), from: 1n, index });
   writer.attach(asHttp(response));
   expect(writer.send(heartbeat(8))).toBe(true);
@@ -93,11 +93,11 @@ it('raft’s heartbeats go as other messages do, unless a failpoint loses them a
   }
 });
 
-describe('a peer that takes little', () => {
+describe('PeerStreamWriter with a slow peer', () => {
   const limit = 32 * 1024 * 1024;
   beforeEach(() => writer.attach(asHttp(response)));
 
-  it('gets no more beyond 32 MiB, with what waits for its turn', () => {
+  it('rejects messages while more than 32 MiB are buffered', () => {
     response.bufferedBytes = limit;
     expect(writer.send(message())).toBe(true);
     expect(writer.send(message())).toBe(false);
@@ -105,7 +105,7 @@ describe('a peer that takes little', () => {
     expect(writer.send(message())).toBe(true);
   });
 
-  it('is cut when it has taken nothing for the time of a write', () => {
+  it('aborts the stream when nothing drains within the write timeout', () => {
     const beatAt = (ms: number, buffered: number): void => {
       clock.now = ms;
       response.bufferedBytes = buffered;
@@ -121,7 +121,7 @@ describe('a peer that takes little', () => {
     expect([response.aborted, writer.attached, told]).toEqual([true, false, ['up', 'i/o timeout']]);
   });
 
-  it('is not cut when only the last write is buffered at each check, as with TLS', () => {
+  it('keeps the stream when only the last write is buffered at each check, as with TLS', () => {
     for (let index = 1; index <= 10; index++) {
       clock.now += 1700;
       writer.send(message(index));
@@ -132,14 +132,14 @@ describe('a peer that takes little', () => {
     expect(response.aborted).toBe(false);
   });
 
-  it('that has taken all lives, however long ago', () => {
+  it('keeps an idle stream whose buffer is empty', () => {
     clock.now = 100_000;
     writer.heartbeat();
     expect([response.aborted, response.writes.length]).toEqual([false, 2]);
   });
 });
 
-it('a newer stream takes the place of the older one, whose end is no news', () => {
+it('PeerStreamWriter replaces an old stream with a new one and ignores the old one closing', () => {
   writer.attach(asHttp(response));
   const newer = new Response();
   clock.now = 100_000;
@@ -151,7 +151,7 @@ it('a newer stream takes the place of the older one, whose end is no news', () =
   expect([writer.attached, told.at(-1), newer.aborted]).toEqual([false, 'closed', false]);
 });
 
-it('a new stream whose head is still on its way is not cut for the time before it', () => {
+it('PeerStreamWriter restarts the write timeout for a newly attached stream', () => {
   const newer = new Response();
   newer.bufferedBytes = 100;
   clock.now = 100_000;
@@ -159,7 +159,7 @@ it('a new stream whose head is still on its way is not cut for the time before i
   expect([writer.attached, newer.aborted, told]).toEqual([true, false, ['up']]);
 });
 
-it('keeps a stream open while 20 MB drain at 2 Mbit/s', () => {
+it('PeerStreamWriter keeps a stream open while 20 MB drain at 2 Mbit/s', () => {
   // Like Node's socket, this one reports nothing until all that was written is sent.
   response.write = (bytes) => (response.bufferedBytes += bytes.length) < 16_384;
   writer.attach(asHttp(response));
@@ -179,7 +179,7 @@ it('keeps a stream open while 20 MB drain at 2 Mbit/s', () => {
   expect(told).toEqual(['up']);
 });
 
-it('waits a minute for the socket of a peer whose own streams work', () => {
+it('PeerStreamWriter waits a minute for a blocked socket while the inbound streams work', () => {
   response.write = (bytes) => (response.bufferedBytes += bytes.length) < 16_384;
   writer.attach(asHttp(response));
   for (; writer.attached; writer.heartbeat(true)) clock.now += 1000;

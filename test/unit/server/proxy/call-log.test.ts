@@ -7,7 +7,7 @@ import type { CompletedCallInfo } from '../../../../src/wire/observer.ts';
 import { keptLog } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-it('a call is told when it begins and when it has ended, also to who counts calls', () => {
+it('createGrpcCallLogger logs the start and end of a call and notifies the wrapped observer', () => {
   const { log, lines } = keptLog();
   const counted: unknown[] = [];
   const inner = {
@@ -59,7 +59,7 @@ it.each([
     ],
   ],
   ['error', [Code.Unknown, Code.Unimplemented, Code.Internal, Code.DataLoss]],
-] as const)('%s: codes %j', (level, codes) => {
+] as const)('createGrpcCallLogger logs at level %s for the status codes %j', (level, codes) => {
   const { log, lines } = keptLog();
   const inner = { started() {}, handled() {}, received() {}, sent() {} };
   const observer = createGrpcCallLogger({ method: () => inner }, log, new FakeClock({ startMs: 1000 })).method(

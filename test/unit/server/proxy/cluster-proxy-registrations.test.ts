@@ -70,7 +70,7 @@ async function tell(...events: readonly object[]): Promise<void> {
   await turns();
 }
 
-it('names whom it finds, and follows what becomes of them from the next revision on', async () => {
+it('ClusterProxy lists registered proxies and watches for changes from the next revision', async () => {
   stored = [kv('p/a', named('a:1', 'ann')), kv('p/b', named('b:1', 'bob'))];
   const { proxy, members } = await start();
   expect(asked).toEqual([
@@ -92,7 +92,7 @@ it('names whom it finds, and follows what becomes of them from the next revision
   expect([cancelled, asked.length]).toEqual([1, 2]);
 });
 
-it('asks again a second after the members were away, or the watch has ended, and then forgets who has gone', async () => {
+it('ClusterProxy reloads registrations one second after a failed read or an ended watch', async () => {
   away = true;
   const { proxy, members } = await start();
   expect([asked.length, members()]).toEqual([1, ['edge@self:1']]);

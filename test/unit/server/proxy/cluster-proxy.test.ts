@@ -7,7 +7,7 @@ import { ClusterProxy } from '../../../../src/server/proxy/cluster-proxy.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 
-it('a proxy alone names itself', async () => {
+it('ClusterProxy lists only itself when there is no resolver prefix', async () => {
   const proxy = new ClusterProxy({
     upstream: { pass: () => undefined },
     log: silentLog,

@@ -49,8 +49,8 @@ function get(path: string, more: Partial<ProxyRoutesOptions> = {}, request: Part
 
 const plain = 'text/plain; charset=utf-8';
 
-describe('metrics', () => {
-  it('are a member’s, by the way the question came, or the proxy’s own', async () => {
+describe('proxy metrics endpoints', () => {
+  it("serve a member's metrics at /metrics and the proxy's at /proxy/metrics", async () => {
     const type = 'text/plain; version=0.0.4';
     expect(await get('/metrics?x=1')).toEqual({ status: 200, headers: { 'content-type': type }, body: 'figures' });
     expect((await get('/metrics', {}, { secure: true })).body).toBe('secure figures');
@@ -62,7 +62,7 @@ describe('metrics', () => {
     expect(await get('/proxy/metrics')).toEqual(own);
   });
 
-  it('that no member has are an error', async () => {
+  it("respond with 500 when the member's metrics cannot be fetched", async () => {
     const away = await get('/metrics', { memberMetrics: () => Promise.reject(new Error('away')) });
     expect(away).toEqual({
       status: 500,
@@ -72,17 +72,17 @@ describe('metrics', () => {
   });
 });
 
-it('profiles are served where they are wanted; nothing else is there', async () => {
+it('the proxy serves /debug/pprof only when enabled, and 404 for unknown paths', async () => {
   const profiles: ProxyRoutesOptions['profiles'] = (_request, response) => response.end('profile');
   expect((await get('/debug/pprof/heap', { profiles })).body).toBe('profile');
   for (const reply of [await get('/debug/pprof/heap'), await get('/other', { profiles }), await get('/')])
     expect([reply.status, reply.body]).toEqual([404, '404 page not found\n']);
 });
 
-describe('the members’ health', () => {
+describe('proxy GET /health', () => {
   const well = { status: 200, body: '{"health":"true","reason":""}' };
 
-  it('is a read that they answer within a second, if only to refuse it', async () => {
+  it('is healthy when a read succeeds or is denied permission within one second', async () => {
     expect(await get('/health')).toMatchObject(well);
     expect(asked).toEqual([['a', { timeoutMs: 1000 }]]);
     readError = new RpcError({ code: Code.PermissionDenied, message: 'no' });
@@ -91,7 +91,7 @@ describe('the members’ health', () => {
   });
 
   it.each([new RpcError({ code: Code.Unavailable, message: 'away "all"' }), new Error('away "all"')])(
-    'is bad after %j, and says why',
+    'responds with 503 and the reason when the read fails with %j',
     async (error) => {
       readError = error;
       const reason = 'GET ERROR:away "all"';
@@ -101,7 +101,7 @@ describe('the members’ health', () => {
     },
   );
 
-  it('is asked for by GET alone', async () => {
+  it('rejects POST with 405', async () => {
     for (const path of ['/health', '/proxy/health'])
       expect(await get(path, {}, { method: 'POST' })).toMatchObject({
         status: 405,
@@ -112,7 +112,7 @@ describe('the members’ health', () => {
   });
 });
 
-describe('the proxy’s own health', () => {
+describe('GET /proxy/health', () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
   interface Watching {
@@ -129,7 +129,7 @@ describe('the proxy’s own health', () => {
     return { own: { ...reader, watch } as unknown as Client, watcher };
   };
 
-  it('needs a client, a read and a watch', async () => {
+  it('is healthy only if the proxy can read and watch through itself', async () => {
     expect(JSON.parse((await get('/proxy/health')).body)).toEqual({
       health: 'false',
       reason: 'no connection to proxy',
@@ -149,7 +149,7 @@ describe('the proxy’s own health', () => {
     expect(watcher.cancelled).toBe(0);
   });
 
-  it('waits three seconds for the watch', async () => {
+  it('responds with 503 when the watch is not created within three seconds', async () => {
     const { own, watcher } = watched(() => undefined);
     let reply: Reply | undefined;
     void get('/proxy/health', { own }).then((r) => (reply = r));

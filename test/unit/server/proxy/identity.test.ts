@@ -5,7 +5,7 @@ import { credentialsCacheKey, identityFromMetadata } from '../../../../src/serve
 const of = (metadata: Readonly<Record<string, string | Uint8Array>>): ReturnType<typeof identityFromMetadata> =>
   identityFromMetadata(new Map(Object.entries(metadata).map(([name, value]) => [name, [value]])));
 
-it('is told by what members read of a call, and by nothing else', () => {
+it('identityFromMetadata uses only the credentials and the require-leader flag', () => {
   const nobody = of({ 'user-agent': 'x', token: '', 'authorization-bin': Uint8Array.of(1) });
   expect(nobody).toEqual({ key: '', metadata: {}, requireLeader: false });
   const ann = of({ token: 'ann', hasleader: 'true', other: 'x' });
@@ -18,7 +18,7 @@ it('is told by what members read of a call, and by nothing else', () => {
   expect(new Set(keys).size).toBe(5);
 });
 
-it('answers are shared by credentials alone: whether one asks for a leader says nothing about what it may read', () => {
+it('credentialsCacheKey depends on the credentials and ignores the require-leader flag', () => {
   expect(credentialsCacheKey(of({ hasleader: 'true' }))).toBe(credentialsCacheKey(of({})));
   expect(credentialsCacheKey(of({ token: 'ann', hasleader: 'true' }))).toBe(credentialsCacheKey(of({ token: 'ann' })));
   const all = [of({}), of({ token: 'a' }), of({ authorization: 'a' }), of({ token: 'a', authorization: 'a' })].map(

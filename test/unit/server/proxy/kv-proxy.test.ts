@@ -60,8 +60,8 @@ async function keep(what: Read = {}): Promise<void> {
   await members.calls.pop()?.answer({ kvs: [kv(what.key ?? 'k', 'v')], count: 1 });
 }
 
-describe('a range', () => {
-  it('is kept for serializable reads of who asked; others go to the members', async () => {
+describe('KV proxy Range', () => {
+  it('serves only serializable reads with the same credentials from the cache', async () => {
     // A linearizable read is kept as well, and never served from memory.
     const first = read({ serializable: false });
     await members.calls.pop()?.answer({ kvs: [kv('k', 'v')], count: 1 });
@@ -76,13 +76,13 @@ describe('a range', () => {
     expect([metrics.cacheHits.value, metrics.cacheMisses.value]).toEqual([2, 2]);
   });
 
-  it('that fails is not kept, and says why', async () => {
+  it('forwards an upstream error and caches nothing', async () => {
     const first = read();
     await members.calls.pop()?.refuse(refused);
     expect([first.failure, isKept()]).toEqual([refused, false]);
   });
 
-  it('of a compacted revision is refused without the members', async () => {
+  it('rejects a serializable read of a compacted revision without an upstream call', async () => {
     const compaction = callAt(table, KV.compact, { revision: 7 });
     expect(isKept({ revision: 6 })).toBe(false);
     expect(read({ revision: 6 }).failure).toBeUndefined();
@@ -97,7 +97,7 @@ describe('a range', () => {
     ]);
   });
 
-  it('is refused by no compaction that failed', async () => {
+  it('does not treat a revision as compacted after a failed compaction', async () => {
     const compaction = callAt(table, KV.compact, { revision: 7 });
     await members.calls.pop()?.refuse(refused);
     expect(compaction.failure).toEqual(refused);
@@ -108,22 +108,22 @@ describe('a range', () => {
 const put = (key: string): object => ({ requestPut: { key: b(key) } });
 const range = (key: string, revision = 0): object => ({ requestRange: { key: b(key), revision } });
 
-describe('what a write may change', () => {
+describe('KV proxy cache', () => {
   it.each([
     ['a put', () => callAt(table, KV.put, { key: b('k') })],
     ['a delete of a range', () => callAt(table, KV.deleteRange, { key: b('a'), rangeEnd: b('z') })],
     ['a txn that puts', () => callAt(table, KV.txn, { success: [put('k')] })],
-    ['one that puts when it fails', () => callAt(table, KV.txn, { failure: [put('k')] })],
+    ['a txn that puts in its failure branch', () => callAt(table, KV.txn, { failure: [put('k')] })],
     [
-      'one that deletes',
+      'a txn that deletes',
       () => callAt(table, KV.txn, { success: [{ requestDeleteRange: { key: b('a'), rangeEnd: b('z') } }] }),
     ],
-    ['one inside another', () => callAt(table, KV.txn, { success: [{ requestTxn: { failure: [put('k')] } }] })],
-    ['a compare, which is a hint that it moves', () => callAt(table, KV.txn, { compare: [{ key: b('k') }] })],
-    ['one that reads too', () => callAt(table, KV.txn, { success: [put('k'), range('x')] })],
+    ['a nested txn that puts', () => callAt(table, KV.txn, { success: [{ requestTxn: { failure: [put('k')] } }] })],
+    ['a txn that compares the key', () => callAt(table, KV.txn, { compare: [{ key: b('k') }] })],
+    ['a txn that puts and reads', () => callAt(table, KV.txn, { success: [put('k'), range('x')] })],
     ['an unlock', () => callAt(table, Lock.unlock, { key: b('x') })],
-    ['a new role of a user', () => callAt(table, Auth.userGrantRole, { user: 'u', role: 'r' })],
-  ])('%s is forgotten before it leaves, and after its answer or failure', async (_name, write) => {
+    ['UserGrantRole', () => callAt(table, Auth.userGrantRole, { user: 'u', role: 'r' })],
+  ])('is invalidated both before and after forwarding %s', async (_name, write) => {
     for (const how of ['answer', 'refuse'] as const) {
       await keep();
       const outcome = write();
@@ -145,13 +145,13 @@ describe('what a write may change', () => {
   });
 
   it.each([
-    ['a put elsewhere', () => callAt(table, KV.put, { key: b('other') })],
-    ['a txn elsewhere', () => callAt(table, KV.txn, { success: [put('other')] })],
+    ['a put of another key', () => callAt(table, KV.put, { key: b('other') })],
+    ['a txn on another key', () => callAt(table, KV.txn, { success: [put('other')] })],
     ['a login', () => callAt(table, Auth.authenticate, { name: 'a', password: 'b' })],
-    ['a look at a user', () => callAt(table, Auth.userGet, { name: 'a' })],
-    ['a list of roles', () => callAt(table, Auth.roleList, {})],
-    ['a look at the state of access control', () => callAt(table, Auth.authStatus, {})],
-  ])('is not touched by %s', async (_name, call) => {
+    ['UserGet', () => callAt(table, Auth.userGet, { name: 'a' })],
+    ['RoleList', () => callAt(table, Auth.roleList, {})],
+    ['AuthStatus', () => callAt(table, Auth.authStatus, {})],
+  ])('is not invalidated by %s', async (_name, call) => {
     await keep();
     const outcome = call();
     await members.calls.pop()?.answer();
@@ -159,12 +159,12 @@ describe('what a write may change', () => {
   });
 });
 
-describe('what a txn reads', () => {
+describe('KV proxy Txn', () => {
   const answer = (...keys: readonly string[]): object => ({
     responses: keys.map((key) => ({ responseRange: { kvs: [kv(key, 'read')], count: 1 } })),
   });
 
-  it('is kept, of the branch that was taken', async () => {
+  it('caches the ranges of the executed branch', async () => {
     for (const succeeded of [true, false]) {
       cache.clear();
       const txn = { success: [range('a'), range('b', 5)], failure: [range('c')] };
@@ -179,7 +179,7 @@ describe('what a txn reads', () => {
     }
   });
 
-  it('and writes as well is not, whoever wrote', async () => {
+  it('does not cache ranges written by the same txn or a concurrent put', async () => {
     callAt(table, KV.txn, { success: [range('a'), put('a'), range('b'), range('c')] });
     const [txn] = members.calls.splice(0);
     callAt(table, KV.put, { key: b('b') });
@@ -191,14 +191,14 @@ describe('what a txn reads', () => {
     expect(['a', 'b', 'c'].map((key) => isKept({ key }))).toEqual([false, false, true]);
   });
 
-  it('is not when it failed', async () => {
+  it('caches nothing when the txn fails', async () => {
     const outcome = callAt(table, KV.txn, { success: [range('a')] });
     await members.calls.pop()?.refuse(refused);
     expect([outcome.failure, isKept({ key: 'a' })]).toEqual([refused, false]);
   });
 });
 
-it('a stream of ranges goes through', async () => {
+it('the KV proxy forwards RangeStream upstream', async () => {
   const { ClientCall } = await import('./fake-members.ts');
   const client = new ClientCall(table, KV.rangeStream);
   await client.ask({ key: b('k') });

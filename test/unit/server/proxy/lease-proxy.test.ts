@@ -28,8 +28,8 @@ const idsSent = (stream: MemberStream | undefined): unknown[] => stream?.sent.ma
 const answersOf = (call: ClientCall): unknown[] => call.take().map((m) => [m['ID'], m['TTL']]);
 const lost = { code: Code.Unavailable, message: 'gone' };
 
-describe('renewals', () => {
-  it('of one lease under way share one question and its answer; later ones ask anew', async () => {
+describe('lease proxy keepalive', () => {
+  it('coalesces concurrent renewals of one lease into one upstream request', async () => {
     const [a, b] = [client(), client()];
     await a.ask({ ID: 5n });
     await b.ask({ ID: 5n }, { ID: 6n });
@@ -45,14 +45,14 @@ describe('renewals', () => {
     expect([answersOf(a), answersOf(b)]).toEqual([[], []]);
   });
 
-  it('of different users do not share a stream, and each has its token', async () => {
+  it('uses a separate upstream stream for each auth token', async () => {
     const [a, b] = [client({ token: 'a' }), client({ token: 'b' })];
     await a.ask({ ID: 5n });
     await b.ask({ ID: 5n });
     expect(members.streams.map((s) => s.options.metadata)).toEqual([{ token: 'a' }, { token: 'b' }]);
   });
 
-  it('end with the client: its stream when all is answered, the members’ with the last client', async () => {
+  it('ends a half-closed stream once answered, and the upstream one with the last client', async () => {
     const [a, b] = [client(), client()];
     await a.ask({ ID: 5n });
     await b.ask({ ID: 5n });
@@ -74,7 +74,7 @@ describe('renewals', () => {
     await client().halfClose();
   });
 
-  it('of a client that left are not waited for, and others keep theirs', async () => {
+  it("drops a disconnected client's pending renewals without affecting others", async () => {
     const [a, b] = [client(), client()];
     await a.ask({ ID: 5n }, { ID: 6n });
     await b.ask({ ID: 5n });
@@ -88,7 +88,7 @@ describe('renewals', () => {
     expect(idsSent(stream)).toEqual([5n, 6n, 6n]);
   });
 
-  it('of a client that came while its stream was opened and left again open none', async () => {
+  it('cancels the upstream stream if the client disconnects while it is opening', async () => {
     const a = client();
     const asked = a.ask({ ID: 5n });
     void a.cancel();
@@ -97,8 +97,8 @@ describe('renewals', () => {
   });
 });
 
-describe('a client that asks for much', () => {
-  it('is held back from 1024 open questions on', async () => {
+describe('lease proxy backpressure', () => {
+  it('pauses a client with 1024 pending renewals', async () => {
     const a = client();
     const ids = Array.from({ length: 1024 }, (_, i) => ({ ID: BigInt(i + 1) }));
     await a.ask(...ids.slice(1));
@@ -109,7 +109,7 @@ describe('a client that asks for much', () => {
     expect(a.paused).toBe(false);
   });
 
-  it('and does not read its answers is held back until it does', async () => {
+  it('pauses a client until it reads its responses', async () => {
     const a = client();
     await a.ask({ ID: 1n });
     a.reads = false;
@@ -120,8 +120,8 @@ describe('a client that asks for much', () => {
   });
 });
 
-describe('a member that goes away', () => {
-  it('without a word is replaced after 2 s; the first answer counts', async () => {
+describe('lease proxy failover', () => {
+  it('tries another member after 2 s without a response and uses the first reply', async () => {
     members.endpoints = ['a', 'b', 'c'];
     const a = client();
     await a.ask({ ID: 5n });
@@ -140,7 +140,7 @@ describe('a member that goes away', () => {
   });
 
   it.each([Code.Unavailable, Code.OK, Code.Internal])(
-    'with code %i is replaced after 200 ms, and asked what is open',
+    'reconnects 200 ms after status %i and resends pending renewals',
     async (code) => {
       const a = client();
       await a.ask({ ID: 5n }, { ID: 6n });
@@ -164,7 +164,7 @@ describe('a member that goes away', () => {
     },
   );
 
-  it('while nothing is open is not replaced before somebody asks', async () => {
+  it('does not reconnect until the next renewal when none is pending', async () => {
     const a = client();
     await a.ask({ ID: 5n });
     members.streams[0]?.say({ ID: 5n, TTL: 9 });
@@ -174,7 +174,7 @@ describe('a member that goes away', () => {
     expect(idsSent(members.streams[1])).toEqual([5n]);
   });
 
-  it('is looked for again and again, until the last client leaves', async () => {
+  it('keeps retrying until the last client disconnects', async () => {
     members.away = lost;
     const a = client();
     await a.ask({ ID: 5n });
@@ -187,7 +187,7 @@ describe('a member that goes away', () => {
     expect(clock.idle).toBe(true);
   });
 
-  it('as its old stream says nothing more to the new one', async () => {
+  it('ignores a late status from a replaced upstream stream', async () => {
     const a = client();
     await a.ask({ ID: 5n });
     const [first] = members.streams;
@@ -200,7 +200,7 @@ describe('a member that goes away', () => {
 });
 
 it.each([{ code: Code.Unauthenticated, message: 'who are you' }, errors.noLeader])(
-  'a refusal is for the clients to know: %j',
+  'the lease proxy ends all client streams with the upstream rejection %j',
   async (status) => {
     const [a, b] = [client(), client()];
     await a.ask({ ID: 5n });
@@ -216,7 +216,7 @@ it.each([{ code: Code.Unauthenticated, message: 'who are you' }, errors.noLeader
   },
 );
 
-it('a lease that is revoked takes its keys along: nothing read before is served after', async () => {
+it('the lease proxy clears the range cache before and after LeaseRevoke', async () => {
   const id = 'range';
   const keep = (): void => cache.add(cache.begin(Buffer.from('k'), new Uint8Array(0)), id, 0, Buffer.from('v'));
   keep();

@@ -5,7 +5,7 @@ import { Code } from '../../../../src/api/status.ts';
 import { ProxyMetrics, grpcMethodType } from '../../../../src/server/proxy/metrics.ts';
 import type { CompletedCallInfo } from '../../../../src/wire/observer.ts';
 
-it('a call is counted with its method, its shape and its end', () => {
+it('ProxyMetrics counts a call by method, type and status code', () => {
   const one = (value: number) => (): number => value;
   const metrics = new ProxyMetrics({
     cpuSeconds: one(1),
@@ -50,6 +50,9 @@ it.each([
   [false, true, 'server_stream'],
   [true, false, 'client_stream'],
   [true, true, 'bidi_stream'],
-])('requests stream: %s, answers stream: %s: %s', (requestStream, responseStream, type) => {
-  expect(grpcMethodType({ requestStream, responseStream })).toBe(type);
-});
+])(
+  'grpcMethodType maps request streaming %s and response streaming %s to %s',
+  (requestStream, responseStream, type) => {
+    expect(grpcMethodType({ requestStream, responseStream })).toBe(type);
+  },
+);

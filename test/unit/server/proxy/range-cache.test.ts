@@ -17,8 +17,8 @@ function filled(entries: readonly (readonly [id: string, key: string, end: strin
 }
 const kept = (cache: RangeCache, ...ids: string[]): string[] => ids.filter((id) => cache.get(id) !== undefined);
 
-describe('range cache', () => {
-  it('forgets what a write touches and nothing else', () => {
+describe('RangeCache', () => {
+  it('invalidates only the entries that a write overlaps', () => {
     const all = [
       ['a', 'a', ''],
       ['b', 'b', ''],
@@ -40,7 +40,7 @@ describe('range cache', () => {
     expect(after('e')).toEqual(['a', 'b', 'a-c', 'c-d']);
   });
 
-  it('forgets a range if, and only if, a key of it is written, whatever its ends', () => {
+  it('detects overlap correctly for single keys, bounded and open-ended ranges', () => {
     const ends = ['', 'a', 'b', 'b\0', 'c', '\0'];
     const ranges = ['a', 'b', 'b\0', 'c'].flatMap((key) => ends.map((end) => [key, end] as const));
     /** Whether a key lies in a range: an empty end is the key alone, a zero byte no end. */
@@ -59,7 +59,7 @@ describe('range cache', () => {
     }
   });
 
-  it('looks after answers under way for as long as somebody waits for them', () => {
+  it('tracks a pending read only until it is added or abandoned', () => {
     const cache = filled([]);
     const [given, kept, pinned] = [cache.begin(b('a'), none), cache.begin(b('a'), none), cache.begin(b('a'), none, 5)];
     cache.abandon(given);
@@ -70,7 +70,7 @@ describe('range cache', () => {
     expect([given, kept, pinned].map((p) => p.touched)).toEqual([false, false, true]);
   });
 
-  it('counts what it keeps', () => {
+  it('reports its entry count in the gauge', () => {
     const gauge = new Gauge();
     const cache = new RangeCache(gauge, clock);
     const keep = (id: string): void => cache.add(cache.begin(b(id), none), id, 0, b(id));
@@ -96,7 +96,7 @@ describe('range cache', () => {
     expect(cache.size).toBe(0);
   });
 
-  it('does not keep an answer that a write overtook', () => {
+  it('does not cache a response that was invalidated while in flight', () => {
     const cache = filled([]);
     const pending = cache.begin(b('a'), none);
     cache.invalidate(b('a'), none);
@@ -104,7 +104,7 @@ describe('range cache', () => {
     expect(cache.get('a')).toBeUndefined();
   });
 
-  it('keeps answers of a revision through writes, until it is compacted', () => {
+  it('keeps responses for a fixed revision across writes, until it is compacted', () => {
     const cache = filled([['a@5', 'a', '', 5]]);
     cache.invalidate(b('a'), none);
     expect(kept(cache, 'a@5')).toEqual(['a@5']);
@@ -116,7 +116,7 @@ describe('range cache', () => {
     expect(kept(cache, 'a@6', 'a@7')).toEqual(['a@7']);
   });
 
-  it('asks again for what has grown old, and for everything when rights change', () => {
+  it('expires entries after 30 s, and drops entries and pending reads on clear', () => {
     const cache = filled([
       ['a', 'a', ''],
       ['a@5', 'a', '', 5],
@@ -132,7 +132,7 @@ describe('range cache', () => {
     expect(kept(other, 'a@5', 'b@6')).toEqual([]);
   });
 
-  it('is bounded in entries and bytes, and forgets the least used first', () => {
+  it('evicts least recently used entries at its entry and byte limits', () => {
     const gauge = new Gauge();
     const cache = new RangeCache(gauge, clock);
     for (let i = 0; i < 2048; i++) cache.add(cache.begin(b(`k${i}`), none), `k${i}`, 0, b('v'));

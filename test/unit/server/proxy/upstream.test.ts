@@ -21,8 +21,8 @@ const open = (raw: boolean): void => {
 beforeEach(() => open(false));
 const away = { code: Code.Unavailable, message: 'away' };
 
-describe('a call', () => {
-  it('has the token of its caller, what is left of its time, and its end', async () => {
+describe('ProxyUpstream unary call', () => {
+  it("forwards the caller's token, remaining deadline and cancellation", async () => {
     const metadata = { token: 'ann', other: 'x' };
     const call = callAt(table, KV.range, { limit: 3 }, { metadata, deadline: clock.mono() + 500 });
     const [asked] = members.calls;
@@ -40,7 +40,7 @@ describe('a call', () => {
     expect(call.response).toMatchObject({ count: 4 });
   });
 
-  it('names its client, behind those that other proxies have named', () => {
+  it('appends the client address to x-forwarded-for', () => {
     const peer = { address: '10.0.0.1:5', commonName: undefined, viaGateway: false };
     callAt(table, KV.range, {}, { peer });
     callAt(table, KV.range, {}, { peer, metadata: { 'x-forwarded-for': '10.0.0.9' } });
@@ -48,13 +48,13 @@ describe('a call', () => {
     expect(named).toEqual(['10.0.0.1:5', '10.0.0.9, 10.0.0.1:5']);
   });
 
-  it('that a member refuses is refused in its words', async () => {
+  it("returns the member's error status unchanged", async () => {
     const call = callAt(table, KV.range, {});
     await members.calls[0]?.refuse(away);
     expect([call.failure, call.response]).toEqual([away, undefined]);
   });
 
-  it('without a layer that looks into answers gets them as they are', async () => {
+  it('passes response bytes through undecoded in raw mode', async () => {
     open(true);
     const call = callAt(table, KV.range, {});
     // What is not decoded is the bytes of the answer.
@@ -63,8 +63,8 @@ describe('a call', () => {
   });
 });
 
-describe('an answer that is a stream', () => {
-  it.each([false, true])('comes at the pace of the client; raw: %j', async (raw) => {
+describe('ProxyUpstream server stream', () => {
+  it.each([false, true])('pauses the upstream stream while the client is not reading (raw: %j)', async (raw) => {
     open(raw);
     const client = new ClientCall(table, Maintenance.snapshot, { token: 'ann' });
     await client.ask({});
@@ -88,7 +88,7 @@ describe('an answer that is a stream', () => {
     expect(client.status?.code).toBe(Code.OK);
   });
 
-  it('ends as it ended there, or when the client leaves', async () => {
+  it("propagates the upstream status and the client's cancellation", async () => {
     const [a, b] = [new ClientCall(table, Maintenance.snapshot), new ClientCall(table, Maintenance.snapshot)];
     await a.ask({});
     await b.ask({});
@@ -98,7 +98,7 @@ describe('an answer that is a stream', () => {
     expect(members.streams.map((s) => s.cancelled)).toEqual([false, true]);
   });
 
-  it('is given back when the client left before it was there, and refused where there is none', async () => {
+  it('is cancelled if the client leaves while it opens, and fails if no member is reachable', async () => {
     const client = new ClientCall(table, Maintenance.snapshot);
     const asked = client.ask({});
     void client.cancel();
@@ -111,7 +111,7 @@ describe('an answer that is a stream', () => {
   });
 });
 
-it('what is no answer of a member is told all the same', () => {
+it('upstreamErrorStatus keeps gRPC statuses and maps other errors to Unknown', () => {
   expect(upstreamErrorStatus(new RpcError(away))).toEqual(away);
   expect([upstreamErrorStatus(new Error('why')), upstreamErrorStatus('why')]).toEqual(
     Array.from({ length: 2 }, () => ({ code: Code.Unknown, message: 'why' })),

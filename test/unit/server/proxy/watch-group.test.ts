@@ -87,13 +87,13 @@ const places = (...receivers: readonly WatchReceiver[]): number[] => {
   return found.map((b) => found.indexOf(b));
 };
 
-describe('a watcher', () => {
-  it('of the present joins a watch that stands there, and begins where that is', () => {
+describe('proxy watch coalescing', () => {
+  it('puts two watchers of the current revision on one upstream watch', () => {
     const [first, second] = [join(11, true), join(11, true)];
     expect(places(first, second)).toEqual([0, 0]);
   });
 
-  it('of the present begins no earlier than what it knows, and not behind what was delivered', async () => {
+  it("starts a new watcher at the later of its own and the shared watch's next revision", async () => {
     const first = join(11, true);
     await turns();
     confirm(0);
@@ -103,14 +103,14 @@ describe('a watcher', () => {
     expect([places(first, late, ahead), late.nextRevision, ahead.nextRevision]).toEqual([[0, 0, 0], 15, 20]);
   });
 
-  it('of the present keeps away from a watch that is far behind, and from one of the future', () => {
+  it('keeps a current watcher apart from historical and future watches', () => {
     const future = join(12);
     const past = join(3);
     const now = join(11, true);
     expect(places(future, past, now)).toEqual([0, 1, 2]);
   });
 
-  it('of the past that has come as far is joined, also before it is known to be there', async () => {
+  it('adds a current watcher to a historical watch that has caught up', async () => {
     const past = join(10);
     await turns();
     confirm(0);
@@ -119,7 +119,7 @@ describe('a watcher', () => {
     expect(places(past, now)).toEqual([0, 0]);
   });
 
-  it('of a revision joins the nearest watch at or before it', async () => {
+  it('adds a watcher to the nearest watch at or before its start revision', async () => {
     const [a, b] = [join(3), join(3)];
     const between = join(6);
     expect(places(a, b, between)).toEqual([0, 0, 0]);
@@ -129,7 +129,7 @@ describe('a watcher', () => {
     expect(places(a, older, exact, later)).toEqual([0, 1, 1, 0]);
   });
 
-  it('of the very next revision is of the present, one further on of the future until that has come', async () => {
+  it('shares a watch of a future revision only once that revision is reached', async () => {
     const next = join(11);
     expect(places(next, join(11, true))).toEqual([0, 0]);
     group = hub.group(Buffer.from('other'), none, false);
@@ -144,8 +144,8 @@ describe('a watcher', () => {
   });
 });
 
-describe('two watches of one range', () => {
-  it('become one as soon as they stand at the same place: the older stays', async () => {
+describe('upstream watches of the same range', () => {
+  it('merge when the first-created watch catches up with the second', async () => {
     const [old, now] = [join(8), join(11, true)];
     await turns();
     confirm(0);
@@ -161,7 +161,7 @@ describe('two watches of one range', () => {
     expect(clock.idle).toBe(true);
   });
 
-  it('also when it is the younger that moves', async () => {
+  it('merge into the first-created watch when the second catches up', async () => {
     const [now, old] = [join(11, true), join(8)];
     await turns();
     confirm(0);
@@ -172,7 +172,7 @@ describe('two watches of one range', () => {
     expect(stream().sent.at(-1)).toEqual({ cancelRequest: { watchId: 1 } });
   });
 
-  it('are asked for their progress after 250 ms, then after twice as long each time, up to 8 s', async () => {
+  it('request progress with exponential backoff from 250 ms to 8 s', async () => {
     const [old, now] = [join(3), join(11, true)];
     await turns();
     sent();
@@ -193,7 +193,7 @@ describe('two watches of one range', () => {
     expect([clock.mono() - before, places(now, again)]).toEqual([250, [0, 1]]);
   });
 
-  it('and a third go on being asked when one leaves', async () => {
+  it('keep requesting progress when one of three is removed', async () => {
     const all = [join(3), join(2), join(11, true)] as const;
     await turns();
     broadcastForReceiver(all[1])?.remove(all[1]);
@@ -203,8 +203,8 @@ describe('two watches of one range', () => {
   });
 });
 
-describe('an answer for all watches', () => {
-  it('is told once, when each watch has had it', async () => {
+describe('upstream progress notification', () => {
+  it('is reported once when it applies to all watches of the stream', async () => {
     const marks: number[] = [];
     hub.onMark = (revision) => marks.push(revision);
     const [a, b] = [join(3), join(11, true)];
@@ -218,7 +218,7 @@ describe('an answer for all watches', () => {
     expect([marks, a.told, b.told]).toEqual([[12, 13], [], []]);
   });
 
-  it('of before does not set a watch back', async () => {
+  it('does not move a watch back to an older revision', async () => {
     const a = join(11, true);
     await turns();
     confirm(0);
@@ -230,8 +230,8 @@ describe('an answer for all watches', () => {
   });
 });
 
-describe('the end', () => {
-  it('of its last watcher ends a watch, and of its last user the stream', async () => {
+describe('shared watch cancellation', () => {
+  it('cancels the upstream watch and stream when the last watcher leaves', async () => {
     const [a, b] = [join(11, true), join(11, true)];
     await turns();
     confirm(0);
@@ -251,7 +251,7 @@ describe('the end', () => {
     expect(idle).toBe(1);
   });
 
-  it('of a watcher while it is told leaves the others theirs', async () => {
+  it('keeps delivering to other watchers when some are removed during delivery', async () => {
     const [a, b, c] = [join(11, true), join(11, true), join(11, true)];
     await turns();
     confirm(0);
@@ -264,7 +264,7 @@ describe('the end', () => {
     expect(c.told).toEqual(['11-11', '12-12']);
   });
 
-  it('by the member is told to all, and to nobody who has left', async () => {
+  it('reports an upstream cancellation only to watchers that are still attached', async () => {
     const [a, b] = [join(11, true), join(11, true)];
     await turns();
     confirm(0);
@@ -275,7 +275,7 @@ describe('the end', () => {
   });
 });
 
-it('ranges and previous values are kept apart', () => {
+it('watchers share a group only if their key range and prevKv option are equal', () => {
   const end = Buffer.from('z');
   const groups = [
     group,
@@ -287,10 +287,10 @@ it('ranges and previous values are kept apart', () => {
   expect(hub.group(Buffer.from('k'), Buffer.from('z'), false)).toBe(groups[1]);
 });
 
-describe('what is encoded', () => {
+describe('proxy watch encoding', () => {
   const event = (modRevision: number): Event => ({ type: 0, kv: { key, modRevision } }) as unknown as Event;
 
-  it('once for all reads as the answer of a member', () => {
+  it('EncodedEventBatch encodes events once as a valid WatchResponse', () => {
     for (const revisions of [[4], [4, 5]]) {
       const batch = new EncodedEventBatch(revisions.map(event));
       expect([batch.firstRevision, batch.lastRevision]).toEqual([4, revisions.at(-1)]);
@@ -305,7 +305,7 @@ describe('what is encoded', () => {
     }
   });
 
-  it('is a header with another revision, or none at all', () => {
+  it('encodeWatchHeader overrides the revision, and is empty without header or revision', () => {
     expect(WatchResponse.decode(encodeWatchHeader({ memberId: 3n, revision: 7 }, 9)).header).toMatchObject({
       memberId: 3n,
       revision: 9,

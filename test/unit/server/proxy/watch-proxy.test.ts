@@ -86,8 +86,8 @@ const seen = (call: ClientCall): string[] =>
     return `${String(m['watchId'])}: ${list.map((e) => `${e.type === 1 ? 'del' : 'put'}@${e.kv.modRevision}`).join(' ')}${tail}`;
   });
 
-describe('a new watch', () => {
-  it('from now on begins behind the revision that the client is told', async () => {
+describe('watch proxy create request', () => {
+  it('starts after the revision in the created response when no revision is given', async () => {
     const a = client({ token: 'ann' });
     await a.ask({ createRequest: { key } });
     expect(members.calls[0]).toMatchObject({
@@ -106,19 +106,19 @@ describe('a new watch', () => {
     expect(seen(a)).toEqual(['0: put@11']);
   });
 
-  it('at a member that does not tell its revision begins with the first', async () => {
+  it("starts at revision 1 when the member's response has no header", async () => {
     const a = client();
     await a.ask({ createRequest: { key } });
     await members.calls.pop()?.answer({});
     expect([a.take(), asked()]).toMatchObject([[{ created: true, header: { revision: 0 } }], ['from 1']]);
   });
 
-  it('from a revision is told the store’s', async () => {
+  it("returns the store's current revision when a start revision is given", async () => {
     expect(await create(client(), { startRevision: 4 })).toMatchObject({ created: true, ...header(10) });
     expect(asked()).toEqual(['from 3']);
   });
 
-  it('of all keys is asked for as the members want it', async () => {
+  it('sends an empty key upstream as a zero byte', async () => {
     await client().ask({ createRequest: { key: new Uint8Array(0), rangeEnd: Uint8Array.of(0) } });
     expect(members.calls[0]?.request).toMatchObject({ key: Buffer.of(0), rangeEnd: Buffer.of(0) });
     await members.calls.pop()?.answer(header(10));
@@ -127,7 +127,7 @@ describe('a new watch', () => {
     });
   });
 
-  it('has the id that the client chose, or the next free one', async () => {
+  it("uses the client's watch ID, or assigns the next free one", async () => {
     const a = client();
     const ids = [];
     for (const watchId of [0, 1, 0, 0, -5]) ids.push(((await create(a, { watchId })) as { watchId: number }).watchId);
@@ -148,7 +148,7 @@ describe('a new watch', () => {
     [{ startRevision: -1 }, errors.compacted.message],
     [{ rangeEnd: Buffer.from('k') }, 'mvcc: watcher range is empty'],
     [{ rangeEnd: Buffer.from('a') }, 'mvcc: watcher range is empty'],
-  ])('%j is refused without the members', async (request, cancelReason) => {
+  ])('rejects %j without an upstream call', async (request, cancelReason) => {
     const a = client();
     await a.ask({ createRequest: { key, ...request } });
     expect(a.take()).toMatchObject([{ created: true, canceled: true, watchId: -1, cancelReason }]);
@@ -156,13 +156,13 @@ describe('a new watch', () => {
   });
 
   it.each([{ rangeEnd: Buffer.from('l') }, { rangeEnd: Uint8Array.of(0) }, {}])(
-    '%j is no empty range',
+    'accepts the non-empty range %j',
     async (request) => {
       expect(await create(client(), request)).toMatchObject({ created: true, canceled: false });
     },
   );
 
-  it('that the members do not allow is refused; without a leader the whole stream is', async () => {
+  it('cancels the watch on permission denied, and ends the stream on "no leader"', async () => {
     const a = client({ hasleader: 'true' });
     await a.ask({ createRequest: { key } });
     await members.calls.pop()?.refuse(errors.permissionDenied);
@@ -172,7 +172,7 @@ describe('a new watch', () => {
     expect([a.status, a.take()]).toEqual([errors.noLeader, []]);
   });
 
-  it('waits for members that are away, unless the proxy is closing', async () => {
+  it('retries while members are unavailable, unless the proxy is closing', async () => {
     const a = client();
     const away = { code: Code.Unavailable, message: 'away' };
     await a.ask({ createRequest: { key } });
@@ -184,7 +184,7 @@ describe('a new watch', () => {
     expect(a.take()).toMatchObject([{ canceled: true, cancelReason: 'away' }]);
   });
 
-  it('joins the question of others that has not left yet, and no other', async () => {
+  it('shares a permission check only with identical checks not yet sent', async () => {
     const [a, b, c] = [client(), client(), client()];
     for (const call of [a, b, c]) await call.ask({ createRequest: { key } });
     // What the first asked may have been answered before the others came: they share the next one.
@@ -202,7 +202,7 @@ describe('a new watch', () => {
     for (const call of members.calls.splice(0)) await call.answer(header(12));
   });
 
-  it('and what comes behind it are answered in their order', async () => {
+  it('is answered before later requests on the same stream', async () => {
     const a = client();
     await a.ask(
       { createRequest: { key, watchId: 7 } },
@@ -218,7 +218,7 @@ describe('a new watch', () => {
     ]);
   });
 
-  it('holds its client back while 1024 requests wait', async () => {
+  it('pauses the client while 1024 requests are queued', async () => {
     const a = client();
     const many = Array.from({ length: 1023 }, () => ({ cancelRequest: { watchId: 1 } }));
     await a.ask({ createRequest: { key } }, ...many.slice(1));
@@ -230,8 +230,8 @@ describe('a new watch', () => {
   });
 });
 
-describe('events', () => {
-  it('go to all who want them, once each, whole revisions from where they begin', async () => {
+describe('watch proxy events', () => {
+  it('reach each watcher exactly once, from its start revision', async () => {
     const [a, b] = [client(), client()];
     await create(a, { startRevision: 5 });
     await create(a, { startRevision: 7, watchId: 3 });
@@ -245,7 +245,7 @@ describe('events', () => {
     expect(metrics.watchersCoalescing.value).toBe(2);
   });
 
-  it('of a kind that is not wanted are left out', async () => {
+  it('are filtered by NOPUT and NODELETE', async () => {
     const a = client();
     // 0: no put, 1: no delete.
     await create(a, { filters: [0], watchId: 1 });
@@ -257,7 +257,7 @@ describe('events', () => {
     expect(seen(a)).toEqual(['1: del@12', '2: put@11', '2: put@13']);
   });
 
-  it('come in pieces below 2 MiB to who asks for that', async () => {
+  it('are split into fragments below 2 MiB for watchers that request it', async () => {
     const a = client();
     await create(a, { fragment: true, watchId: 1 });
     await create(a, { watchId: 2 });
@@ -269,7 +269,7 @@ describe('events', () => {
     expect(seen(a)).toEqual(['1: put@11 …', '1: put@11 put@11 …', '1: put@11', '2: put@11 put@11 put@11 put@11']);
   });
 
-  it('make the proxy forget what it kept of their keys', async () => {
+  it('invalidate cached ranges of their keys', async () => {
     cache.add(cache.begin(key, new Uint8Array(0)), 'kept', 0, key);
     await create(client());
     confirm(0);
@@ -278,7 +278,7 @@ describe('events', () => {
     expect(cache.get('kept')).toBeUndefined();
   });
 
-  it('of users that are not the same come by streams of their own', async () => {
+  it('use a separate upstream stream for each auth token', async () => {
     await create(client());
     await create(client({ token: 'ann' }));
     await create(client({ token: 'ann' }));
@@ -289,8 +289,8 @@ describe('events', () => {
   });
 });
 
-describe('marks of progress', () => {
-  it('of a watch go to those who asked for them, and have begun', async () => {
+describe('watch proxy progress notifications', () => {
+  it('reach only watchers that enabled them and whose start revision is reached', async () => {
     const a = client();
     await create(a, { watchId: 1 });
     await create(a, { watchId: 2, progressNotify: true });
@@ -305,7 +305,7 @@ describe('marks of progress', () => {
     ]);
   });
 
-  it('that a client asks for come when all its watches are there; it is asked for again each second until then', async () => {
+  it("are requested upstream every second until all of the client's watches are synced", async () => {
     const a = client();
     await a.ask({ progressRequest: {} });
     expect(members.streams).toEqual([]);
@@ -333,7 +333,7 @@ describe('marks of progress', () => {
     expect([asked(), clock.idle]).toEqual([[], true]);
   });
 
-  it('wait for watches that are still behind, and for nobody who has left', async () => {
+  it('wait for unconfirmed watches, but not for disconnected clients', async () => {
     const [a, b] = [client(), client()];
     await create(a);
     await create(a, { key: Buffer.from('other') });
@@ -352,7 +352,7 @@ describe('marks of progress', () => {
     expect(a.take()).toMatchObject([{ watchId: -1, ...header(12) }]);
   });
 
-  it('are kept for a client that does not read, until it has what lies before them', async () => {
+  it('are held for a slow client until it has received the earlier events', async () => {
     const a = client();
     await create(a);
     confirm(0);
@@ -372,10 +372,10 @@ describe('marks of progress', () => {
   });
 });
 
-describe('a client that does not read', () => {
+describe('watch proxy with a slow client', () => {
   const half = 'x'.repeat(2 * 1024 * 1024 - 100);
 
-  it('leaves the shared watch when more than 4 MiB wait for it, and comes back where it stopped', async () => {
+  it('detaches it from the shared watch above 4 MiB of backlog, and resumes without a gap', async () => {
     const [a, b] = [client(), client()];
     await create(a);
     await create(b);
@@ -402,7 +402,7 @@ describe('a client that does not read', () => {
     expect([seen(a), seen(b)]).toEqual([['0: put@15'], ['0: put@15']]);
   });
 
-  it('is not given new watches before it reads', async () => {
+  it('starts no new upstream watches for it until it reads again', async () => {
     const a = client();
     await create(a);
     confirm(0);
@@ -421,8 +421,8 @@ describe('a client that does not read', () => {
   });
 });
 
-describe('an end', () => {
-  it('of one watch leaves the others, and the last one takes the members’ along', async () => {
+describe('watch proxy cancellation', () => {
+  it('cancels the upstream watch only when its last watcher is cancelled', async () => {
     const [a, b] = [client(), client()];
     await create(a);
     await create(b);
@@ -444,7 +444,7 @@ describe('an end', () => {
     expect([members.streams.length, asked()]).toEqual([2, ['from 10']]);
   });
 
-  it('by a compaction is told to each, and its id is free again', async () => {
+  it('reports a compaction to every watcher and frees the watch ID', async () => {
     const [a, b] = [client(), client()];
     for (const call of [a, b]) await create(call, { startRevision: 3 });
     confirm(0);
@@ -456,7 +456,7 @@ describe('an end', () => {
     expect(await create(a, { watchId: 0 })).toMatchObject({ created: true, canceled: false });
   });
 
-  it('for another reason is told with it', async () => {
+  it('forwards the upstream cancel reason', async () => {
     const a = client();
     await create(a);
     confirm(0);
@@ -465,7 +465,7 @@ describe('an end', () => {
   });
 
   it.each(['authOldRevision', 'invalidAuthToken'] as const)(
-    'for a token that has ended (%s) lets clients log in again and go on',
+    'ends client streams with a retryable status when the token is stale (%s)',
     async (name) => {
       const retried = { code: Code.Unavailable, message: errors.invalidAuthToken.message };
       const [a, b] = [client({ token: 'ann' }), client({ token: 'ann' })];
@@ -485,7 +485,7 @@ describe('an end', () => {
     },
   );
 
-  it('by a member that refuses the stream is the clients’ too', async () => {
+  it('ends client streams with the status of a rejected upstream stream', async () => {
     const [a, b] = [client(), client()];
     for (const call of [a, b]) await create(call);
     confirm(0);
@@ -494,7 +494,7 @@ describe('an end', () => {
     expect([a.status, b.status]).toEqual([status, status]);
   });
 
-  it('for a reason that is none of the members’ is told as it is', async () => {
+  it('uses the message of a non-gRPC error as the cancel reason', async () => {
     members.away = new Error('no way there');
     const a = client();
     await a.ask({ createRequest: { key } });
@@ -502,7 +502,7 @@ describe('an end', () => {
     expect(a.take()[1]).toMatchObject({ canceled: true, compactRevision: 0, cancelReason: 'no way there' });
   });
 
-  it('while its admission is under way is the end', async () => {
+  it('opens no upstream stream if the client cancels during the permission check', async () => {
     const a = client();
     await a.ask({ createRequest: { key } });
     await a.cancel();

@@ -21,7 +21,7 @@ function keptIn(s: Opened<ChangesRequest, ChangesResponse>): string[] {
   return bytes.flatMap((main, i) => (i % 2 === 0 ? [`${main}.${bytes[i + 1]}`] : []));
 }
 
-it('names the rows that a compaction left, and sends a file with the later ones', async () => {
+it('the differential backup RPC lists rows that survived compaction and sends newer rows', async () => {
   const services = new Services();
   const { member, snapshots } = services;
   const open = snapshots.open.bind(snapshots);
@@ -46,7 +46,7 @@ it('names the rows that a compaction left, and sends a file with the later ones'
   expect([asked, snapshots.readers]).toEqual([[6, 6, 5], 0]);
 });
 
-it('the store must have the earlier revision', async () => {
+it('the differential backup RPC rejects a base revision that the store does not have', async () => {
   const services = new Services();
   expect([(await changesSince(services, 2)).end, (await changesSince(services, 0)).end]).toEqual([
     errors.futureRev,
@@ -54,7 +54,7 @@ it('the store must have the earlier revision', async () => {
   ]);
 });
 
-it('a compaction meanwhile ends it, so that no row is missing', async () => {
+it('the differential backup RPC is aborted by a concurrent compaction', async () => {
   const services = new Services();
   const { member, snapshots } = services;
   for (let i = 0; i < 600; i++) await services.put(`k${i}`);

@@ -11,8 +11,8 @@ import { refusal, Services } from './lone-member.ts';
 const key = utf8Bytes('k');
 const openEnd = new Uint8Array(1);
 
-describe('admission', () => {
-  it('S-039: refuses a client version that is no text', async () => {
+describe('RPC admission', () => {
+  it('S-039: rejects a client API version that is not valid UTF-8', async () => {
     const { channel } = new Services();
     for (const version of ['\xff\xfe', '\x80', '3.7\x80']) {
       const metadata = { 'client-api-version': version };
@@ -21,7 +21,7 @@ describe('admission', () => {
     await channel.unary(KV.range, { key }, { metadata: { 'client-api-version': 'caf\xc3\xa9' } });
   });
 
-  it('answers "no leader" only to those who ask for one', async () => {
+  it('fails with "no leader" only for calls that require a leader', async () => {
     const { channel, member } = new Services();
     member.loseLeader();
     const metadata = { hasleader: 'true' };
@@ -51,8 +51,8 @@ describe('admission', () => {
   });
 });
 
-describe('headers', () => {
-  it('carry ids, revision and term, also in encoded answers', async () => {
+describe('response headers', () => {
+  it('carry the cluster ID, member ID, revision and raft term', async () => {
     const { channel, member } = new Services();
     const expected = (revision: number) => ({
       clusterId: member.clusterId,
@@ -68,8 +68,8 @@ describe('headers', () => {
   });
 });
 
-describe('the list of leases', () => {
-  it('is etcd’s message, whatever the ids and however many there are', async () => {
+describe('LeaseLeases', () => {
+  it('lists thousands of leases, including extreme 64-bit IDs', async () => {
     const services = new Services();
     const ids = [
       -1n,
@@ -93,8 +93,8 @@ describe('the list of leases', () => {
   });
 });
 
-describe('range', () => {
-  it('S-085: of very many rows comes whole, built over several turns', async () => {
+describe('Range and RangeStream', () => {
+  it('S-085: return all 20,000 keys of a large range', async () => {
     const services = new Services();
     const n = 20_000;
     const txn = services.member.kv.write();
@@ -117,7 +117,7 @@ describe('range', () => {
     expect(chunks.at(-1)).toMatchObject({ count: n, more: false });
   });
 
-  it('streamed to a slow client stops with "compacted" when its revision goes', async () => {
+  it('fail a slow client\'s stream with "compacted" when its revision is compacted', async () => {
     const services = new Services();
     const txn = services.member.kv.write();
     for (let i = 0; i < 2000; i++) txn.put(utf8Bytes(`k${i}`), new Uint8Array(1000), 0n);
@@ -134,7 +134,7 @@ describe('range', () => {
     expect(stream.got.length).toBeLessThan(20);
   });
 
-  it('does nothing more for a call that was given up', async () => {
+  it('handle a cancelled call without a handler error', async () => {
     const { channel, errors: handlerErrors } = new Services();
     const abort = new AbortController();
     const call = channel.unary(KV.range, { key: openEnd, rangeEnd: openEnd }, { signal: abort.signal });
@@ -145,7 +145,7 @@ describe('range', () => {
   });
 });
 
-describe('requests that end a real etcd', () => {
+describe('requests that crash etcd', () => {
   it('S-040: are refused before they are proposed', async () => {
     const { channel, member } = new Services();
     const before = member.appliedIndex;
@@ -160,8 +160,8 @@ describe('requests that end a real etcd', () => {
   });
 });
 
-describe('keepalive', () => {
-  it('answers in the order of requests, all that came before the half-close', async () => {
+describe('LeaseKeepAlive', () => {
+  it('answers all requests sent before the half-close, in order', async () => {
     const services = new Services();
     for (const ID of [5n, 6n]) await services.channel.unary(Lease.leaseGrant, { ID, TTL: 60 + Number(ID) });
     const s = services.stream(Lease.leaseKeepAlive);
@@ -174,8 +174,8 @@ describe('keepalive', () => {
   });
 });
 
-describe('snapshot', () => {
-  it('counts down, closes with the digest, and lets its reader go', async () => {
+describe('Snapshot RPC', () => {
+  it('counts remainingBytes down to 0, ends with the SHA-256 and releases its reader', async () => {
     const services = new Services();
     const s = services.stream(Maintenance.snapshot);
     s.stream.send({});
@@ -190,7 +190,7 @@ describe('snapshot', () => {
     expect(services.snapshots.readers).toBe(0);
   });
 
-  it('waits for a client that does not read, and stops when it goes', async () => {
+  it('releases its reader when a paused client cancels', async () => {
     const services = new Services();
     const s = services.stream(Maintenance.snapshot);
     s.stream.pause();
@@ -204,7 +204,7 @@ describe('snapshot', () => {
 });
 
 describe('locks and elections', () => {
-  it('leave nothing behind when their callers give up', async () => {
+  it('leave no keys or listeners behind when a waiting call is cancelled', async () => {
     const services = new Services();
     const { channel, member } = services;
     for (const ID of [1n, 2n]) await channel.unary(Lease.leaseGrant, { ID, TTL: 60 });
@@ -226,7 +226,7 @@ describe('locks and elections', () => {
     expect(member.listeners).toBe(0);
   });
 
-  it('wait for those before them only, in order', async () => {
+  it('grant a lock to waiters in request order', async () => {
     const { channel } = new Services();
     const leases = [1n, 2n, 3n, 4n, 5n];
     for (const ID of leases) await channel.unary(Lease.leaseGrant, { ID, TTL: 60 });
@@ -258,7 +258,7 @@ it('a stopped member refuses a read, since its store may be closed', async () =>
   expect(await refusal(channel.unary(KV.range, { key: utf8Bytes('k'), serializable: true }))).toEqual(errors.stopped);
 });
 
-describe('peer URLs', () => {
+describe('normalizePeerUrls', () => {
   it.each([
     [
       ['http://10.0.0.2:2380', 'http://10.0.0.1:2380'],
@@ -278,7 +278,7 @@ describe('peer URLs', () => {
     [['http://a:1/path'], undefined],
     [['http://a:1?x'], ['http://a:1?x']],
     [['http://a:1', ''], undefined],
-  ])('%j', (given, wanted) => {
+  ])('validates and normalizes %j', (given, wanted) => {
     expect(normalizePeerUrls(given)).toEqual(wanted);
   });
 });

@@ -13,7 +13,7 @@ const self = {
   isLearner: false,
 };
 
-it('members are listed from this member alone, unless the list has to be the newest', async () => {
+it('MemberList needs a leader only when it is linearizable', async () => {
   const { channel, member } = new Services();
   const header = { clusterId: member.clusterId, memberId: member.memberId, raftTerm: 2, revision: 0 };
   for (const linearizable of [false, true])
@@ -23,7 +23,7 @@ it('members are listed from this member alone, unless the list has to be the new
   expect(await refusal(channel.unary(Cluster.memberList, { linearizable: true }))).toEqual(errors.noLeader);
 });
 
-it('a new member is answered with all members, an update with all of them as well', async () => {
+it('MemberAdd and MemberUpdate return the full member list', async () => {
   const { channel } = new Services();
   const added = await channel.unary(Cluster.memberAdd, {
     peerURLs: [...peerURLs, 'http://127.0.0.1:8'],
@@ -44,7 +44,7 @@ it('a new member is answered with all members, an update with all of them as wel
   expect(updated.header).toMatchObject({ revision: 0, memberId: self.ID });
 });
 
-it('what cannot be done is refused with its reason', async () => {
+it("membership RPCs reject invalid changes with etcd's errors", async () => {
   const { channel, member } = new Services();
   expect(await refusal(channel.unary(Cluster.memberAdd, { peerURLs: ['nonsense'] }))).toEqual(errors.memberBadURLs);
   expect(await refusal(channel.unary(Cluster.memberRemove, { ID: 5n }))).toEqual(errors.memberNotFound);

@@ -23,8 +23,8 @@ const candidates = async (): Promise<string[]> =>
     (kv) => `${bytesToLatin1(kv.key)}=${bytesToLatin1(kv.value)}`,
   );
 
-describe('a campaign', () => {
-  it('is won at once by who is alone, with a key of its lease', async () => {
+describe('Election.Campaign', () => {
+  it('elects a sole candidate at once, with a key attached to its lease', async () => {
     const won = await campaign(0x1an, 'a');
     expect(won.header?.revision).toBe(2);
     expect(won.leader).toMatchObject({ rev: 2, lease: 0x1an });
@@ -33,7 +33,7 @@ describe('a campaign', () => {
     expect(services.member.backend.leaseKeys(0x1an).map(bytesToLatin1)).toEqual(['e/1a']);
   });
 
-  it('of another waits for the leader to resign, and keeps its place in the line', async () => {
+  it('blocks a second candidate until the leader resigns', async () => {
     const first = await campaign(0x1an, 'a');
     let won = false;
     const second = campaign(0x1bn, 'b').then((answer) => {
@@ -50,7 +50,7 @@ describe('a campaign', () => {
     expect(services.member.listeners).toBe(0);
   });
 
-  it('is lost when the lease ends during the wait', async () => {
+  it("fails when the candidate's lease is revoked while it waits", async () => {
     const first = await campaign(0x1an, 'a');
     const second = refusal(campaign(0x1bn, 'b'));
     await until(() => services.member.kv.watchers.watcherCount === 1);
@@ -59,7 +59,7 @@ describe('a campaign', () => {
     expect(await second).toEqual(errors.electionNotLeader);
   });
 
-  it('made again by the leader proclaims its new value, and writes nothing when that is the old one', async () => {
+  it('updates the value when repeated by the leader, and writes nothing if it is unchanged', async () => {
     await campaign(0x1an, 'a');
     expect((await campaign(0x1an, 'a')).leader?.rev).toBe(2);
     expect(services.member.kv.currentRev).toBe(2);
@@ -68,7 +68,7 @@ describe('a campaign', () => {
     expect(await candidates()).toEqual(['e/1a=new']);
   });
 
-  it('without a lease is given one of a minute', async () => {
+  it('grants a 60 s lease when none is given', async () => {
     const { leader: won } = await campaign(0n, 'a');
     expect(won?.lease).not.toBe(0n);
     expect(bytesToLatin1(won!.key)).toBe(`e/${won?.lease.toString(16)}`);
@@ -76,8 +76,8 @@ describe('a campaign', () => {
   });
 });
 
-describe('who goes away', () => {
-  it('before it has a lease never stands', async () => {
+describe('a cancelled Election.Campaign', () => {
+  it('writes no key if it is cancelled before its lease is granted', async () => {
     const abort = new AbortController();
     const asked = refusal(services.channel.unary(Election.campaign, { name, value: name }, { signal: abort.signal }));
     abort.abort();
@@ -90,7 +90,7 @@ describe('who goes away', () => {
     { lease: 0n, left: [] },
     // The caller may campaign again with its lease, and find that it leads.
     { lease: 0x1an, left: ['e/1a=e'] },
-  ])('while it is being elected stands no more, unless it has a lease of its own: $lease', async ({ lease, left }) => {
+  ])('deletes its key unless the caller supplied the lease (lease $lease)', async ({ lease, left }) => {
     const abort = new AbortController();
     const { member } = services;
     const propose = member.proposeEncoded.bind(member);
@@ -105,8 +105,8 @@ describe('who goes away', () => {
   });
 });
 
-describe('a leader', () => {
-  it('proclaims values under its key and lease', async () => {
+describe('election leadership', () => {
+  it("Proclaim updates the leader's value and keeps its key and lease", async () => {
     const { leader: me } = await campaign(0x1an, 'a');
     expect(
       (await services.channel.unary(Election.proclaim, { leader: me, value: utf8Bytes('b') })).header?.revision,
@@ -115,7 +115,7 @@ describe('a leader', () => {
     expect(services.member.backend.leaseKeys(0x1an)).toHaveLength(1);
   });
 
-  it('of former times neither proclaims nor resigns', async () => {
+  it('Proclaim fails and Resign has no effect for a former leader', async () => {
     const { leader: former } = await campaign(0x1an, 'a');
     await services.channel.unary(Election.resign, { leader: former });
     expect(await candidates()).toEqual([]);
@@ -130,7 +130,7 @@ describe('a leader', () => {
     expect(await candidates()).toEqual(['e/1a=again']);
   });
 
-  it('is asked for in vain where nobody stands, and has to be named', async () => {
+  it('Leader fails without candidates, and Proclaim and Resign fail without a leader key', async () => {
     expect(await refusal(services.channel.unary(Election.leader, { name }))).toEqual(errors.electionNoLeader);
     expect(await refusal(services.channel.unary(Election.proclaim, { value: name }))).toEqual(
       errors.electionLeaderMissing,
@@ -138,7 +138,7 @@ describe('a leader', () => {
     expect(await refusal(services.channel.unary(Election.resign, {}))).toEqual(errors.electionLeaderMissing);
   });
 
-  it('is the candidate that came first, whatever its key and changes', async () => {
+  it('Leader returns the earliest candidate, regardless of key order and later updates', async () => {
     await campaign(0x1bn, 'first');
     const second = campaign(0x1an, 'second');
     await until(() => services.member.kv.watchers.watcherCount === 1);
@@ -150,7 +150,7 @@ describe('a leader', () => {
   });
 });
 
-describe('an observer', () => {
+describe('Election.Observe', () => {
   const observe = () => {
     const opened = services.stream(Election.observe);
     opened.stream.send({ name });
@@ -159,7 +159,7 @@ describe('an observer', () => {
   const told = (opened: ReturnType<typeof observe>): string[] =>
     opened.got.map((m) => `${bytesToLatin1(m.kv!.value)} at ${m.header?.revision}, ${m.kv?.modRevision}`);
 
-  it('is told of each leader and of what it proclaims, in order', async () => {
+  it('streams each new leader and proclaimed value in order', async () => {
     const { leader: first } = await campaign(0x1an, 'a');
     await services.put('other');
     const opened = observe();
@@ -178,7 +178,7 @@ describe('an observer', () => {
     expect(services.member.listeners).toBe(0);
   });
 
-  it('waits for the first leader where there is none', async () => {
+  it('waits for the first leader when there is none', async () => {
     const opened = observe();
     await until(() => services.member.kv.watchers.watcherCount === 1);
     await services.put('e');
@@ -192,7 +192,7 @@ describe('an observer', () => {
     expect(services.member.listeners).toBe(0);
   });
 
-  it('that does not read misses nothing', async () => {
+  it('loses no updates while the client is paused', async () => {
     const { leader: me } = await campaign(0x1an, 'a');
     const opened = observe();
     await until(() => opened.got.length === 1);
@@ -211,7 +211,7 @@ describe('an observer', () => {
     opened.stream.cancel();
   });
 
-  it('is let go when it leaves without having read', async () => {
+  it('releases its watcher when a paused client cancels', async () => {
     const { leader: me } = await campaign(0x1an, 'a');
     const opened = observe();
     await until(() => opened.got.length === 1);
@@ -223,7 +223,7 @@ describe('an observer', () => {
     expect(services.member.listeners).toBe(0);
   });
 
-  it('hears "server stopped" when the member stops', async () => {
+  it('ends with "server stopped" when the member stops', async () => {
     await campaign(0x1an, 'a');
     const opened = observe();
     await until(() => opened.got.length === 1);
@@ -232,7 +232,7 @@ describe('an observer', () => {
     expect(opened.end).toEqual(errors.stopped);
   });
 
-  it('who may not read the keys is sent away without a word', async () => {
+  it('ends with OK and no messages when the caller lacks read permission', async () => {
     const denied: Status = errors.permissionDenied;
     services = new Services({ auth: { ...noAuth, enabled: true, check: () => denied } });
     const opened = observe();

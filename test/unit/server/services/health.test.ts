@@ -55,7 +55,7 @@ function server() {
   return { state, call, table, lines: () => lines };
 }
 
-it('the server as a whole is serving, or not; single services are not known', () => {
+it('Health.Check reports the overall serving status and NotFound for a named service', () => {
   const { state, call } = server();
   expect(call('Check').answers).toEqual([{ status: 'SERVING' }]);
   expect(call('Check', 'etcdserverpb.KV').answers).toEqual([{ code: Code.NotFound, message: 'unknown service' }]);
@@ -65,7 +65,7 @@ it('the server as a whole is serving, or not; single services are not known', ()
   expect(call('List').answers).toEqual([{ statuses: { '': { status: 'NOT_SERVING' } } }]);
 });
 
-it('who watches is told the state and each change of it, until it goes', () => {
+it('Health.Watch streams the current status and each change until it is cancelled', () => {
   const { state, call } = server();
   const [one, other, unknown] = [call('Watch'), call('Watch'), call('Watch', 'odd')];
   state.set(true, 'defragment');
@@ -78,13 +78,13 @@ it('who watches is told the state and each change of it, until it goes', () => {
   expect(unknown.answers).toEqual([{ status: 'SERVICE_UNKNOWN' }]);
 });
 
-it('each change is logged, and what does not change is not', () => {
+it('GrpcHealthState logs only actual status changes', () => {
   const { state, lines } = server();
   for (const on of [true, false, false, true]) state.set(on, 'defragment');
   expect(lines()).toBe(2);
 });
 
-it('watching is a stream of answers, the others are single calls; what says nothing is empty', () => {
+it('the health service streams only Watch, and encodes a default status as zero bytes', () => {
   const { table } = server();
   const all = [...table.unary.values(), ...table.streams.values()].map(({ method: m }) => [
     m.name,

@@ -29,7 +29,7 @@ async function letGo(done: () => boolean): Promise<number> {
   return most;
 }
 
-it.each([true, false])('a watch stream, with a point that waits: %s', async (waits) => {
+it.each([true, false])('Watch delivers responses in order through a failpoint (blocking: %s)', async (waits) => {
   holds = waits;
   const w = services.stream(Watch.watch);
   for (const key of ['a', 'b']) w.stream.send({ createRequest: { key: utf8Bytes(key) } });
@@ -58,7 +58,7 @@ it.each([true, false])('a watch stream, with a point that waits: %s', async (wai
   expect(services.errors).toEqual([]);
 });
 
-it.each([true, false])('a range as a stream, with a point that waits: %s', async (waits) => {
+it.each([true, false])('RangeStream delivers all chunks in order through a failpoint (blocking: %s)', async (waits) => {
   holds = waits;
   const txn = services.member.kv.write();
   for (let i = 0; i < 35; i++) txn.put(utf8Bytes(`k${String(i).padStart(2, '0')}`), utf8Bytes('v'), 0n);
@@ -75,7 +75,7 @@ it.each([true, false])('a range as a stream, with a point that waits: %s', async
   expect(stream.end?.code).toBe(0);
 });
 
-it('what was held when its client went is not sent', async () => {
+it('RangeStream drops a chunk held at a failpoint when the client cancels', async () => {
   const stream = services.stream(KV.rangeStream);
   stream.stream.send({ key: utf8Bytes('k') });
   await until(() => held.length === 1);

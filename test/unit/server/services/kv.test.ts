@@ -12,7 +12,7 @@ const key = utf8Bytes('k');
 const put = { requestPut: { key, value: utf8Bytes('v') } };
 const range = (serializable = false) => ({ requestRange: { key, serializable } });
 
-it('a txn that only reads leaves the log alone, and needs a leader unless all its ranges are serializable', async () => {
+it('a read-only Txn is not proposed, and needs a leader unless all ranges are serializable', async () => {
   const services = new Services();
   const { channel, member } = services;
   await services.put('k', 'v');
@@ -32,7 +32,7 @@ it('a txn that only reads leaves the log alone, and needs a leader unless all it
   ).toEqual(errors.futureRev);
 });
 
-it('each request is checked before it is proposed', async () => {
+it('KV RPCs reject invalid requests before proposing them', async () => {
   const { channel, member } = new Services({ config: { maxTxnOps: 2 } });
   const index = member.appliedIndex;
   const none = new Uint8Array(0);
@@ -43,7 +43,7 @@ it('each request is checked before it is proposed', async () => {
   expect(member.appliedIndex).toBe(index);
 });
 
-it('a full store takes nothing more, raises the alarm, and lets keys be deleted', async () => {
+it('exceeding the quota rejects writes and raises NOSPACE, but still allows deletes', async () => {
   const { channel, member } = new Services({ config: { quotaBackendBytes: 1000 } });
   await channel.unary(KV.put, { key, value: new Uint8Array(600) });
   for (const large of [
@@ -64,13 +64,13 @@ it('a full store takes nothing more, raises the alarm, and lets keys be deleted'
   expect((await channel.unary(KV.deleteRange, { key })).deleted).toBe(1);
 });
 
-it('a lease is refused as well where there is no room for one', async () => {
+it('LeaseGrant fails and raises NOSPACE when the quota is exceeded', async () => {
   const { channel, member } = new Services({ config: { quotaBackendBytes: 64 } });
   expect(await refusal(channel.unary(Lease.leaseGrant, { ID: 1n, TTL: 60 }))).toEqual(errors.noSpace);
   expect([member.lessor.count, member.alarms.isRaised(AlarmType.NOSPACE)]).toEqual([0, true]);
 });
 
-it('a compaction answers when it is applied, a physical one when its last row is gone', async () => {
+it('Compact responds once applied, or with physical set, once the rows are removed', async () => {
   const { channel, member, ...services } = new Services();
   expect(await refusal(channel.unary(KV.compact, { revision: 5 }))).toEqual(errors.futureRev);
   let removed: (() => void) | undefined;
@@ -91,7 +91,7 @@ it('a compaction answers when it is applied, a physical one when its last row is
   expect(services.errors).toEqual([]);
 });
 
-it('a txn that writes goes through the log', async () => {
+it('a Txn that writes is proposed through raft', async () => {
   const { channel, member } = new Services();
   const index = member.appliedIndex;
   expect(await channel.unary(KV.txn, { success: [range(), put] })).toMatchObject({

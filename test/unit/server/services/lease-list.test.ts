@@ -43,9 +43,9 @@ function listsOf(
 }
 
 it.each([
-  ['all may be seen', 0],
-  ['one may not', 4000],
-])('50,000 leases of which %s take short turns', (_name, hidden) => {
+  ['all are permitted', 0],
+  ['one is denied', 4000],
+])('LeaseListResponder checks permissions of 50,000 leases in short slices when %s', (_name, hidden) => {
   const { lists, turn, checksOfTurns } = listsOf(50_000, hidden);
   const answers: (Status | number)[] = [];
   const call = {
@@ -60,7 +60,7 @@ it.each([
   expect(answers).toEqual([hidden === 0 ? expect.any(Number) : errors.permissionDenied]);
 });
 
-it('a call that was given up is looked after no further', () => {
+it('LeaseListResponder stops checking permissions when the call is cancelled', () => {
   const { lists, turn, checksOfTurns } = listsOf(50_000, 0);
   const call = { cancelled: false, fail: expect.unreachable, replyEncoded: expect.unreachable };
   lists.answer(call as never, user as never);

@@ -21,7 +21,7 @@ const keys = async (): Promise<string[]> =>
   );
 const waiting = (count: number) => until(() => services.member.kv.watchers.watcherCount === count);
 
-it('a free lock is held by a key of the lease, also when it is asked for again', async () => {
+it('Lock acquires a free lock with a leased key, and is idempotent for that lease', async () => {
   const first = await lock(0x1an);
   expect([bytesToLatin1(first.key), first.header?.revision]).toEqual(['l/1a', 2]);
   await services.put('other');
@@ -31,13 +31,13 @@ it('a free lock is held by a key of the lease, also when it is asked for again',
   expect(services.member.listeners).toBe(0);
 });
 
-it('without a lease one of a minute is made', async () => {
+it('Lock grants a 60 s lease when none is given', async () => {
   const { key } = await lock(0n);
   const id = BigInt(`0x${bytesToLatin1(key).slice(2)}`);
   expect(services.member.lessor.lookup(id)?.ttl).toBe(60);
 });
 
-it('who waits holds it as soon as the key before it is gone, as of that revision', async () => {
+it('Lock passes to the next waiter at the revision of the unlock', async () => {
   const { key } = await lock(0x1an);
   const second = lock(0x1bn);
   await waiting(1);
@@ -51,7 +51,7 @@ it('who waits holds it as soon as the key before it is gone, as of that revision
   await waiting(0);
 });
 
-it('whose lease ends while it waits is told that its session is over, and never holds the lock', async () => {
+it('Lock fails with "session expired" when the waiter\'s lease is revoked', async () => {
   const { key } = await lock(0x1an);
   const second = refusal(lock(0x1bn));
   await waiting(1);
@@ -63,12 +63,12 @@ it('whose lease ends while it waits is told that its session is over, and never 
   expect(services.member.kv.currentRev).toBe(rev + 1);
 });
 
-it('an unknown lease is refused with its reason, as an error of no kind', async () => {
+it('Lock rejects a missing lease with status Unknown and "lease not found"', async () => {
   expect(await refusal(lock(77n))).toEqual({ code: Code.Unknown, message: errors.leaseNotFound.message });
   expect(services.member.listeners).toBe(0);
 });
 
-describe('who goes away before it has the free lock', () => {
+describe('a Lock call cancelled while acquiring a free lock', () => {
   /** Asks for the lock, and leaves when the key is proposed. */
   const askAndLeave = async (lease: bigint): Promise<void> => {
     const abort = new AbortController();
@@ -82,13 +82,13 @@ describe('who goes away before it has the free lock', () => {
     member.proposeEncoded = propose;
   };
 
-  it('leaves no key when nobody knows its lease', async () => {
+  it('deletes its key if the server granted the lease', async () => {
     await askAndLeave(0n);
     await until(() => services.member.kv.currentRev === 3);
     expect(await keys()).toEqual([]);
   });
 
-  it('may ask again with its lease, and then keeps the lock', async () => {
+  it('keeps its key for a retry with the same lease', async () => {
     await askAndLeave(0x1an);
     const again = await lock(0x1an);
     expect(again.header?.revision).toBe(2);
@@ -104,7 +104,7 @@ describe('who goes away before it has the free lock', () => {
   });
 });
 
-it('who goes away before it has a lease takes no place in the line', async () => {
+it('a Lock call cancelled before its lease is granted writes no key', async () => {
   const abort = new AbortController();
   const asked = refusal(lock(0n, abort.signal));
   abort.abort();
@@ -113,7 +113,7 @@ it('who goes away before it has a lease takes no place in the line', async () =>
   expect(services.member.kv.currentRev).toBe(1);
 });
 
-describe('who goes away in the moment in which the lock becomes free', () => {
+describe('a Lock call cancelled just as the lock is released', () => {
   const leave = async (lease: bigint): Promise<void> => {
     const { key } = await lock(0x1an);
     const abort = new AbortController();
@@ -132,19 +132,19 @@ describe('who goes away in the moment in which the lock becomes free', () => {
     await until(() => member.listeners === 0);
   };
 
-  it('does not hold it', async () => {
+  it('deletes its key if the server granted the lease', async () => {
     await leave(0n);
     expect(await keys()).toEqual([]);
   });
 
-  it('may have asked again with its lease, so that this call leaves its key', async () => {
+  it('keeps its key for a retry if the caller supplied the lease', async () => {
     await leave(0x1bn);
     expect(await keys()).toEqual([`l/1b ${0x1b}`]);
     expect((await lock(0x1bn)).header?.revision).toBe(4);
   });
 });
 
-it('who waits when the member is about to stop leaves no key, whoever made its lease', async () => {
+it('shutdown fails waiting Lock calls and deletes their keys', async () => {
   await lock(0x1an);
   const waiters = [refusal(lock(0x1bn)), refusal(lock(0n))];
   await waiting(2);
@@ -154,7 +154,7 @@ it('who waits when the member is about to stop leaves no key, whoever made its l
   expect(services.member.listeners).toBe(0);
 });
 
-it('a stop does not wait long for keys that cannot be deleted', async () => {
+it('shutdown does not hang on lock keys that cannot be deleted without a quorum', async () => {
   await lock(0x1an);
   void refusal(lock(0x1bn));
   await waiting(1);
@@ -165,7 +165,7 @@ it('a stop does not wait long for keys that cannot be deleted', async () => {
   expect(member.listeners).toBe(1);
 });
 
-it('who gives up leaves the line to those behind', async () => {
+it('Lock passes to the next waiter when an earlier waiter cancels', async () => {
   const { key } = await lock(0x1an);
   const abort = new AbortController();
   const second = refusal(lock(0x1bn, abort.signal));
@@ -181,7 +181,7 @@ it('who gives up leaves the line to those behind', async () => {
   expect(services.member.listeners).toBe(0);
 });
 
-it('a key that was taken away and made anew has a new place in the line', async () => {
+it('Lock queues a waiter last when its key is deleted and recreated', async () => {
   const { key } = await lock(0x1an);
   const second = refusal(lock(0x1bn));
   await waiting(1);
@@ -196,7 +196,7 @@ it('a key that was taken away and made anew has a new place in the line', async 
   expect(bytesToLatin1((await again).key)).toBe('l/1b');
 });
 
-it('a wait outlasts the loss of the leader, also when the call was to have one', async () => {
+it('Lock keeps waiting through a leader loss, even with require-leader set', async () => {
   const { key } = await lock(0x1an);
   const second = services.channel.unary(Lock.lock, { name, lease: 0x1bn }, { metadata: { hasleader: 'true' } });
   await waiting(1);
@@ -208,7 +208,7 @@ it('a wait outlasts the loss of the leader, also when the call was to have one',
   expect(bytesToLatin1((await second).key)).toBe('l/1b');
 });
 
-it('a waiting call fails when the disk stalls while other members continue', async () => {
+it('a waiting Lock call fails when the disk stalls while other members continue', async () => {
   await lock(0x1an);
   const waiter = refusal(lock(0x1bn));
   await waiting(1);

@@ -9,7 +9,7 @@ import { refusal, Services } from './lone-member.ts';
 const gates = (on: boolean): Partial<ServerConfig> =>
   ({ featureGates: new Map([['StopGRPCServiceOnDefrag', on]]), dataDir: 'd' }) as never;
 
-it('status tells of the store, of raft and of what is wrong', async () => {
+it('Status reports store sizes, raft state and errors', async () => {
   const services = new Services();
   const { channel, member } = services;
   await services.put('k', 'v');
@@ -44,7 +44,7 @@ it('status tells of the store, of raft and of what is wrong', async () => {
 });
 
 it.each([true, false])(
-  'a defragmentation takes the health service away only where that is asked for: %s',
+  'Defragment sets gRPC health to NOT_SERVING only with the feature gate (enabled: %s)',
   async (on) => {
     const { channel, member, table } = new Services({ config: gates(on) });
     const check = table.unary.get('/grpc.health.v1.Health/Check')!;
@@ -65,7 +65,7 @@ it.each([true, false])(
   },
 );
 
-it('hashes are those of the store, as of a revision where one is asked for', async () => {
+it('Hash and HashKV hash the store, and HashKV honours the requested revision', async () => {
   const services = new Services();
   const { channel, member } = services;
   await services.put('a');
@@ -87,7 +87,7 @@ it('hashes are those of the store, as of a revision where one is asked for', asy
   expect((await channel.unary(Maintenance.hashKV, {})).compactRevision).toBe(3);
 });
 
-it('the leader alone hands over, and says when it cannot', async () => {
+it('MoveLeader fails on a follower and for an unknown target', async () => {
   const { channel, member } = new Services();
   expect((await channel.unary(Maintenance.moveLeader, { targetID: member.memberId })).header).toBeUndefined();
   expect(await refusal(channel.unary(Maintenance.moveLeader, { targetID: 7n }))).toEqual(errors.badLeaderTransferee);
@@ -97,7 +97,7 @@ it('the leader alone hands over, and says when it cannot', async () => {
 
 const [validate, enable, cancel] = [0, 1, 2];
 
-it('a downgrade goes one minor version back, once at a time, until it is cancelled', async () => {
+it('Downgrade allows only the previous minor version, and one downgrade at a time', async () => {
   const { channel, member } = new Services();
   const ask = (action: number, version = '') => channel.unary(Maintenance.downgrade, { action, version });
   for (const bad of ['3', '3.x', '3.6.0.1', 'v3.6']) {
@@ -120,7 +120,7 @@ it('a downgrade goes one minor version back, once at a time, until it is cancell
   expect([member.cluster.downgrade.enabled, member.appliedIndex]).toEqual([false, index + 2]);
 });
 
-it('a downgrade needs a known action, a leader, a version of the cluster and an entry that is applied', async () => {
+it('Downgrade fails on an unknown action, a failed proposal, no cluster version or no leader', async () => {
   const { channel, member } = new Services();
   const ask = (action: number) => refusal(channel.unary(Maintenance.downgrade, { action, version: '3.6.0' }));
   expect([await ask(-1), await ask(3)]).toEqual([errors.unknownMethod, errors.unknownMethod]);
@@ -151,14 +151,14 @@ async function snapshotOf(
   return { blobs: s.got.map((m) => m.blob.length), left: s.got.map((m) => m.remainingBytes), end: s.end!, closed };
 }
 
-it('a snapshot comes in equal pieces, whatever those of the file are', async () => {
+it("Snapshot streams 32 KiB chunks regardless of the reader's chunk size", async () => {
   const { blobs, left, end, closed } = await snapshotOf((n) => (n < 100 ? new Uint8Array(1000) : undefined));
   expect(blobs).toEqual([32_768, 32_768, 32_768, 1696, 32]);
   expect(left).toEqual([67_232, 34_464, 1696, 0, 0]);
   expect([end.code, closed]).toEqual([0, 1]);
 });
 
-it('a snapshot of whole pieces has no empty one at its end', async () => {
+it('Snapshot sends no empty chunk when the size is a multiple of 32 KiB', async () => {
   const { blobs, end } = await snapshotOf((n) =>
     n < 2 ? new Uint8Array(50_000) : n === 2 ? new Uint8Array(31_072) : undefined,
   );
@@ -168,7 +168,7 @@ it('a snapshot of whole pieces has no empty one at its end', async () => {
 it.each([
   [new Error('disk gone'), { code: Code.Unknown, message: 'disk gone' }],
   [new RpcError(errors.stopped), errors.stopped],
-])('a snapshot that cannot be read ends with the reason: %s', async (error, status) => {
+])('Snapshot fails with the read error and closes its reader: %s', async (error, status) => {
   const { end, closed } = await snapshotOf((n) => {
     if (n > 0) throw error;
     return new Uint8Array(10);

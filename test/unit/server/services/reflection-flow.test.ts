@@ -5,7 +5,7 @@ import type { Status } from '../../../../src/api/status.ts';
 import { registerReflectionService } from '../../../../src/server/services/reflection.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 
-it('stops reading requests while answers wait, and ends when all were asked', () => {
+it('gRPC reflection pauses requests under backpressure and ends after the half-close', () => {
   const table = new GrpcHandlerTable();
   registerReflectionService(table);
   const said: unknown[] = [];

@@ -6,7 +6,7 @@ import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { mustExist } from '../../../../src/base/invariant.ts';
 import { Services } from './lone-member.ts';
 
-it('every method of the protos is served, as the kind of call that it is', () => {
+it('every RPC in the proto files has a handler of the right kind, unary or streaming', () => {
   const { table } = new Services();
   for (const m of methods) {
     const isStream = m.requestStream || m.responseStream;
@@ -14,7 +14,7 @@ it('every method of the protos is served, as the kind of call that it is', () =>
   }
 });
 
-it('answers that may be large wait where much output does, those that cannot do not', () => {
+it('only RPCs with potentially large responses are subject to output backpressure', () => {
   const { table } = new Services();
   const large = [...table.unary.values()].filter((e) => e.short !== true).map((e) => e.method.name);
   const read = [
@@ -31,7 +31,7 @@ it('answers that may be large wait where much output does, those that cannot do 
   expect(large.filter((name) => name !== 'List' && name !== 'Check').sort()).toEqual(read.sort());
 });
 
-it('a transaction whose answer contains no keys does not wait either', () => {
+it('a Txn whose response contains no keys is exempt from output backpressure', () => {
   const { short } = mustExist(new Services().table.unary.get(KV.txn.path), 'there are transactions');
   const isShort = (...success: MessageInit<RequestOp>[]): unknown =>
     typeof short === 'function' && short(KV.txn.request.decode(KV.txn.request.encode({ success })) as never);

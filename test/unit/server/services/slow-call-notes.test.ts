@@ -26,19 +26,19 @@ beforeEach(() => {
 const all = { key: utf8Bytes('k'), rangeEnd: utf8Bytes('l') };
 
 it.each([
-  ['a range', all, 1100, true],
+  ['without a limit', all, 1100, true],
   ['with a limit', { ...all, limit: 1050 }, 1050, true],
-  ['a short one', { ...all, limit: 10 }, 10, false],
+  ['with a small limit', { ...all, limit: 10 }, 10, false],
   ['sorted', { ...all, sortOrder: 2 }, 1100, true],
   ['sorted, with a limit', { ...all, sortOrder: 2, limit: 10 }, 10, true],
-])('%s', async (_, request, rows, timed) => {
+])('Range records row counts and timings for the slow request log: %s', async (_, request, rows, timed) => {
   await channel.unary(KV.range, request);
   const [call] = handled;
   expect([call?.rows, call?.rowsInAll]).toEqual([rows, 1100]);
   expect([call?.agreedMs !== undefined, call?.workedMs !== undefined]).toEqual([true, timed]);
 });
 
-it('a serializable range agrees with nobody, and a compaction is done when it is applied', async () => {
+it('a serializable Range and Compact record work time but no read index wait', async () => {
   await channel.unary(KV.range, { ...all, serializable: true });
   await channel.unary(KV.compact, { revision: 2 });
   expect(handled.map((call) => [call.agreedMs !== undefined, call.workedMs !== undefined])).toEqual([

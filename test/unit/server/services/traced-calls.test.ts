@@ -51,7 +51,7 @@ function traced() {
 
 const key = utf8Bytes('k');
 
-it('what goes through the log is told of under the work of its call', async () => {
+it("traced write RPCs pass their operation's span to the raft proposal", async () => {
   const { channel, proposed } = traced();
   await channel.unary(KV.put, { key });
   await channel.unary(KV.deleteRange, { key });
@@ -60,14 +60,14 @@ it('what goes through the log is told of under the work of its call', async () =
   expect(proposed).toEqual(['put', 'delete_range', 'compact', 'lease_grant']);
 });
 
-it('a read tells how long it waits for the read index', async () => {
+it('a traced Range has a read index span only when it is linearizable', async () => {
   const { channel, calls } = traced();
   await channel.unary(KV.range, { key });
   await channel.unary(KV.range, { key, serializable: true });
   expect(calls.map(String)).toEqual(['call(range(read index.))', 'call(range)']);
 });
 
-it('streams tell of each thing that they are asked for', async () => {
+it('traced streaming RPCs create a child span for each request', async () => {
   const { channel, calls, member } = traced();
   member.lessor.grant(5n, 60);
   let answers = 0;

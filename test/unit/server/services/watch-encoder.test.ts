@@ -11,8 +11,8 @@ const event = (kvBytes: number): WatchEvent => ({
 });
 const events = (count: number, kvBytes: number): WatchEvent[] => Array.from({ length: count }, () => event(kvBytes));
 
-describe('an encoder remembers', () => {
-  it('the last sixty-four events', () => {
+describe('WatchEventEncoder', () => {
+  it('caches the encodings of the last 64 events', () => {
     const encoder = new WatchEventEncoder();
     const all = events(65, 10);
     const first = all.slice(0, 64).map((e) => encoder.encode(e));
@@ -23,7 +23,7 @@ describe('an encoder remembers', () => {
     expect(encoder.encode(all[0] as WatchEvent)).not.toBe(first[0]);
   });
 
-  it('a large event, and events that come together, for all watchers that get them', () => {
+  it('shares the encodings of large events and large batches between watchers', () => {
     const encoder = new WatchEventEncoder();
     const large = event(20_000);
     expect(encoder.encode(large)).toBe(encoder.encode(large));
@@ -38,12 +38,12 @@ describe('an encoder remembers', () => {
 
 it.each<[string, WatchEvent[], steps: number, parts: number]>([
   // Encoded 256 at a time, then put together 256 at a time.
-  ['small ones', events(1000, 10), 3 + 4, 4],
-  ['two whole steps of them', events(512, 10), 2 + 2, 2],
-  ['as large as is put together', events(4, 1018), 1, 1],
-  ['larger ones, which go as they are', events(4, 1019), 1, 4],
-  ['huge ones, of which four are a step', events(16, 65_528), 4 + 1, 16],
-])('very many events take short steps: %s', (_, list, steps, parts) => {
+  ['small events', events(1000, 10), 3 + 4, 4],
+  ['exactly two steps of small events', events(512, 10), 2 + 2, 2],
+  ['the largest events that are concatenated', events(4, 1018), 1, 1],
+  ['larger events, which are not concatenated', events(4, 1019), 1, 4],
+  ['huge events, four per step', events(16, 65_528), 4 + 1, 16],
+])('encodeLargeDelivery encodes in bounded steps: %s', (_, list, steps, parts) => {
   let [taken, made] = [0, 0];
   const work = encodeLargeDelivery(new Uint8Array(3), 3, list, 0, (messages) => (made = messages[0]?.length ?? 0));
   while (work.next().done !== true) taken++;

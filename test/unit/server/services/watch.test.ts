@@ -35,12 +35,12 @@ function wireIdOf(parts: readonly Uint8Array[]): bigint {
 }
 
 describe('watch ids', () => {
-  it('are any 64 bits, on the way in and out', () => {
+  it('are encoded exactly across the signed 64-bit range', () => {
     for (const id of [1n, 127n, 128n, 2n ** 53n + 1n, 2n ** 63n - 1n, -7n, -(2n ** 63n)])
       expect(wireIdOf(encodeWatchControlMessage(new Uint8Array(0), id, { created: true }))).toBe(id);
   });
 
-  it('beyond 2^53 are told apart, and cancelled by their own', async () => {
+  it('above 2^53 stay distinct and can be cancelled individually', async () => {
     const services = new Services();
     const { handler } = services.table.streams.get(Watch.watch.path)!;
     const { method } = services.table.streams.get(Watch.watch.path)!;
@@ -83,7 +83,7 @@ describe('watch ids', () => {
   });
 });
 
-describe('fragments', () => {
+describe('watch response encoding', () => {
   const event = (n: number, bytes: number): WatchEvent => ({
     type: 'put',
     kv: Buffer.concat([Buffer.from([10, 1, 97 + n, 42, 0x80 | (bytes & 127), bytes >> 7]), Buffer.alloc(bytes)]),
@@ -93,7 +93,7 @@ describe('fragments', () => {
   const decoded = (messages: readonly (readonly Uint8Array[])[]): WatchResponse[] =>
     messages.map((parts) => Watch.watch.response.decode(Buffer.concat(parts)));
 
-  it('cut between events, and all but the last are marked', () => {
+  it('splits fragments between events and flags all but the last', () => {
     const events = [0, 1, 2, 3, 4].map((n) => event(n, 1000));
     const cut = decoded(new WatchEventEncoder().messages(new Uint8Array(0), 3, events, 2500));
     expect(cut.map((m) => [m.events.length, m.fragment, m.watchId])).toEqual([
@@ -104,7 +104,7 @@ describe('fragments', () => {
     expect(cut.flatMap(keysOf)).toEqual(['a', 'b', 'c', 'd', 'e']);
   });
 
-  it('are not made of events that several watchers share, which are joined once', () => {
+  it('concatenates a batch of events once for all its watchers', () => {
     const events = [0, 1, 2].map((n) => event(n, 1000));
     const encoder = new WatchEventEncoder();
     const sent = [3, 4].map((id) => encoder.messages(new Uint8Array(0), id, events, 0));
@@ -117,7 +117,7 @@ describe('fragments', () => {
     expect(decoded(encoder.messages(new Uint8Array(0), 3, large, 0)).map((m) => m.events.length)).toEqual([6]);
   });
 
-  it('hold at least one event, however large, and are not made when nobody asked or nothing is too large', () => {
+  it('fragments only oversized responses on request, with at least one event each', () => {
     const big = [event(0, 5000), event(1, 5000)];
     const encoder = new WatchEventEncoder();
     expect(decoded(encoder.messages(new Uint8Array(0), 1, big, 100)).map((m) => [m.events.length, m.fragment])).toEqual(
@@ -136,7 +136,7 @@ describe('fragments', () => {
     ]);
   });
 
-  it('are the same for very many events, put together in steps', () => {
+  it('produces the same bytes incrementally as in a single step', () => {
     const events = Array.from({ length: 3000 }, (_, i) => event(i % 26, 1 + ((i * 7919) % 3000)));
     const header = Buffer.from([10, 1, 0]);
     const bytesOf = (messages: readonly (readonly Uint8Array[])[]): Buffer[] =>
@@ -154,7 +154,7 @@ describe('fragments', () => {
     }
   });
 
-  it('encode an event once for all its watchers', () => {
+  it('encodes an event once for all its watchers', () => {
     const encoder = new WatchEventEncoder();
     const one = event(0, 10);
     expect(encoder.encode({ ...one })).toBe(encoder.encode({ ...one }));
@@ -163,7 +163,7 @@ describe('fragments', () => {
 });
 
 describe('a watch stream', () => {
-  it('serves 10,000 watchers of one key in little time', async () => {
+  it('notifies 10,000 watchers of one key within three seconds', async () => {
     const services = new Services();
     const w = services.stream(Watch.watch);
     const n = 10_000;
@@ -179,7 +179,7 @@ describe('a watch stream', () => {
     await until(() => services.member.kv.watchers.watcherCount === 0);
   });
 
-  it('takes no deliveries and reads no requests while its client does not read, and loses nothing', async () => {
+  it('applies backpressure while the client is paused and loses no events', async () => {
     const services = new Services();
     const w = services.stream(Watch.watch);
     w.stream.send(create('k'));
@@ -199,7 +199,7 @@ describe('a watch stream', () => {
     ).toBe(true);
   });
 
-  it('takes several turns for very many events, and sends nothing in between', async () => {
+  it('encodes 30,000 events over several event loop turns without interleaving responses', async () => {
     const services = new Services();
     const { kv } = services.member;
     const w = services.stream(Watch.watch);
@@ -226,7 +226,7 @@ describe('a watch stream', () => {
     w.stream.cancel();
   });
 
-  it('ends when the leader is lost, for those who asked for one', async () => {
+  it('ends on leader loss only if require-leader is set', async () => {
     const services = new Services();
     const asked = services.stream(Watch.watch, { hasleader: 'true' });
     const plain = services.stream(Watch.watch);
@@ -247,7 +247,7 @@ describe('a watch stream', () => {
     expect(services.errors).toEqual([]);
   });
 
-  it('tells progress to idle watchers that asked, by the timer', async () => {
+  it('sends periodic progress notifications only to watchers that enabled them', async () => {
     const services = new Services({ config: { watchProgressNotifyMs: 40 } });
     const w = services.stream(Watch.watch);
     w.stream.send(create('a', { progressNotify: true }));
@@ -260,7 +260,7 @@ describe('a watch stream', () => {
   });
 });
 
-describe('a client that lets the member gather events', () => {
+describe('watch event batching', () => {
   const gather = (ms: number): Record<string, string> => ({ [watchBatchDelayMetadataKey]: String(ms) });
   const shown = (m: WatchResponse): unknown =>
     m.created ? 'created' : m.canceled ? 'canceled' : [keysOf(m).join(), m.header?.revision];
@@ -274,7 +274,7 @@ describe('a client that lets the member gather events', () => {
     }
   }
 
-  it('gets those of many revisions as one message, when the time is over', async () => {
+  it('sends the events of several revisions in one response after the delay', async () => {
     const clock = new HeldClock();
     const services = new Services({ clock });
     const w = services.stream(Watch.watch, gather(100));
@@ -291,7 +291,7 @@ describe('a client that lets the member gather events', () => {
     expect(w.got.map(shown)).toEqual(['created', ['a,b,a', 4], ['c', 5]]);
   });
 
-  it('gets them before anything else: large events, other watchers, progress, answers, the end', async () => {
+  it('flushes batched events before any other response and before the stream ends', async () => {
     const services = new Services({ clock: new HeldClock() });
     const w = services.stream(Watch.watch, gather(100));
     w.stream.send(create('a'));
@@ -324,7 +324,7 @@ describe('a client that lets the member gather events', () => {
     expect(services.errors).toEqual([]);
   });
 
-  it('does not wait for many events, and loses nothing while it does not read', async () => {
+  it('flushes a full batch early and loses no events while the client is paused', async () => {
     const services = new Services({ clock: new HeldClock() });
     const w = services.stream(Watch.watch, gather(100));
     w.stream.send(create('k', { fragment: true }));
@@ -340,7 +340,7 @@ describe('a client that lets the member gather events', () => {
     expect(seen()).toEqual(Array.from({ length: revisions }, (_, i) => i + 2));
   });
 
-  it('gets each event at once if there are many such streams', async () => {
+  it('is disabled for streams beyond the limit on batching streams', async () => {
     const services = new Services({ clock: new HeldClock() });
     const streams = Array.from({ length: batchingWatchStreamsMax + 1 }, () =>
       services.stream(Watch.watch, gather(100)),
@@ -361,7 +361,7 @@ describe('a client that lets the member gather events', () => {
     expect(next.got.length).toBe(1);
   });
 
-  it.each(['0', '-5', 'soon', ''])('gets each event at once if it asks for "%s" ms', async (ms) => {
+  it.each(['0', '-5', 'soon', ''])('is disabled when the requested delay is "%s"', async (ms) => {
     const services = new Services({ clock: new HeldClock() });
     const w = services.stream(Watch.watch, { [watchBatchDelayMetadataKey]: ms });
     w.stream.send(create('k'));

@@ -7,23 +7,23 @@ import { closed, confState, entries, machine, metadata, putFile, saved, state } 
 const dir = '/data/member/snap';
 
 it.each<[string, (s: Snapshotter) => void, number]>([
-  ['all that it knows', () => undefined, 5],
+  ['no other snapshots', () => undefined, 5],
   [
-    'one that it does not know',
+    'a newer unrecorded one',
     (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 7, term: 1, confState } }),
     5,
   ],
   [
-    'one of another history',
+    'another with a different term',
     (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 5, term: 2, confState } }),
     5,
   ],
   [
-    'one above its commit index',
+    'another above the commit index',
     (s) => s.saveSync({ data: Buffer.from('m'), metadata: { index: 9, term: 1, confState } }),
     5,
   ],
-])('a log is opened behind the newest snapshot that it knows, beside %s', async (_name, add, expected) => {
+])('openWalAtNewestSnapshot picks the newest snapshot recorded in the WAL, given %s', async (_name, add, expected) => {
   const m = machine();
   const wal = WAL.create(m.options, metadata);
   const snapshotter = new Snapshotter({ disk: m.disk, dir, log: m.options.log });
@@ -43,7 +43,7 @@ it.each<[string, (s: Snapshotter) => void, number]>([
   await closed(m, opened.wal);
 });
 
-it('a log without a snapshot is opened from its beginning, and an error of another kind is told', async () => {
+it('openWalAtNewestSnapshot reads from the start without a snapshot, and rethrows other errors', async () => {
   const m = machine();
   const snapshotter = new Snapshotter({ disk: m.disk, dir, log: m.options.log });
   const wal = WAL.create(m.options, metadata);

@@ -56,8 +56,8 @@ const newest = (s: Snapshotter, below = Infinity) =>
     .map((n) => s.load(n))
     .find((found) => found !== undefined);
 
-describe('snapshot files', () => {
-  test('round trip, with the name of term and index', async () => {
+describe('Snapshotter', () => {
+  test('saves a snapshot durably in a file named after its term and index', async () => {
     const m = machine();
     const s = snapshotterOf(m);
     let failure: unknown = 'not done';
@@ -73,7 +73,7 @@ describe('snapshot files', () => {
     expect(newest(snapshotterOf(m))?.metadata?.index).toBe(0x12ab);
   });
 
-  test('an empty snapshot is not written', async () => {
+  test('does not write an empty snapshot', async () => {
     const m = machine();
     const s = snapshotterOf(m);
     let done = false;
@@ -84,7 +84,7 @@ describe('snapshot files', () => {
     expect(m.disk.list(snapDir)).toEqual([]);
   });
 
-  test('an error is handed to the caller', async () => {
+  test('passes a sync error to the callback and leaves no snapshot', async () => {
     const m = machine();
     m.disk.faults.syncError = 1;
     let code: string | undefined;
@@ -94,7 +94,7 @@ describe('snapshot files', () => {
     expect(snapshotterOf(m).names()).toEqual([]);
   });
 
-  test('what a former try has left in its place does not end up in the file', async () => {
+  test('truncates a temporary file left by an earlier attempt', async () => {
     const m = machine();
     const s = snapshotterOf(m);
     for (const index of [5, 6])
@@ -106,7 +106,7 @@ describe('snapshot files', () => {
     expect(s.names().map((name) => s.read(name).metadata?.index)).toEqual([6, 5]);
   });
 
-  test('a bad file is renamed, and the next older one serves', () => {
+  test('renames corrupt files to .broken and falls back to an older snapshot', () => {
     const m = machine();
     const s = snapshotterOf(m);
     for (const i of [3, 5, 9, 12]) s.saveSync(snapshot(i));
@@ -122,7 +122,7 @@ describe('snapshot files', () => {
     expect(newest(s, 5)?.metadata?.index).toBe(3);
   });
 
-  test('every flipped bit is noticed', () => {
+  test('detects every flipped bit and every truncation', () => {
     const bytes = encodeSnapshotFile(snapshot(77, 2));
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const bad = bytes.slice();
@@ -133,7 +133,7 @@ describe('snapshot files', () => {
       expect(() => decodeSnapshotFile(bytes.slice(0, n), 'x')).toThrow(SnapshotFileError);
   });
 
-  test('a file under the name of another snapshot is not used', () => {
+  test('ignores a file whose name does not match its content', () => {
     const m = machine();
     const s = snapshotterOf(m);
     s.saveSync(snapshot(3));
@@ -144,7 +144,7 @@ describe('snapshot files', () => {
     expect(newest(s)).toBeUndefined();
   });
 
-  test('purge keeps the newest of each kind; orphans go', async () => {
+  test('purges old snapshots, old databases and orphaned temporary files', async () => {
     const m = machine();
     const s = snapshotterOf(m);
     for (const i of [1, 2, 3, 4]) s.saveSync(snapshot(i));
@@ -171,7 +171,7 @@ describe('snapshot files', () => {
     s.close();
   });
 
-  test('a received store that is not needed any more goes, however many are kept', async () => {
+  test('purges an obsolete received store regardless of the retention count', async () => {
     const m = machine();
     const s = snapshotterOf(m);
     for (const i of [5, 9]) {
@@ -190,7 +190,7 @@ describe('snapshot files', () => {
   });
 });
 
-test('databases stay when the disk does not list them, and the member goes on', () => {
+test('Snapshotter.releaseDatabases warns and keeps the files when listing the directory fails', () => {
   const m = machine();
   const s = snapshotterOf(m);
   putFile(m, s.databasePath(7), Buffer.from('db'));
@@ -206,8 +206,8 @@ test('databases stay when the disk does not list them, and the member goes on', 
   expect(s.releaseDatabases(9)).toEqual(['0000000000000007.snap.db']);
 });
 
-describe('recovery', () => {
-  test('from the newest snapshot that is sound and known', async () => {
+describe('recovery from snapshot and WAL', () => {
+  test('uses the newest intact snapshot recorded in the WAL', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     const s = await history(m, wal, [4, 8], 10);
@@ -229,7 +229,7 @@ describe('recovery', () => {
     expect(none.entries).toHaveLength(10);
   });
 
-  test('a snapshot whose record came, but not the commit index, does not count yet (rule D-8)', async () => {
+  test('ignores a recorded snapshot above the commit index (rule D-8)', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     const s = await history(m, wal, [4], 6);
@@ -251,7 +251,7 @@ describe('recovery', () => {
     expect(after.entries.map((e) => e.Index)).toEqual([21, 22]);
   });
 
-  test('without a usable snapshot and with the log’s beginning gone: refused (rule F-7)', async () => {
+  test('fails when no snapshot is usable and the start of the WAL is purged (rule F-7)', async () => {
     const m = machine({ segmentBytes: 1024 });
     const wal = WAL.create(m.options, metadata);
     const s = await history(m, wal, [30], 40);
@@ -267,7 +267,7 @@ describe('recovery', () => {
     expect(m.disk.list(snapDir)).toEqual(['0000000000000001-000000000000001e.snap.broken']);
   });
 
-  test('a crash anywhere between snapshot file, record and release leaves a way to start', async () => {
+  test('succeeds after a crash at any point of saving a snapshot and releasing the WAL', async () => {
     for (let seed = 1; seed <= 6; seed++) {
       for (let k = 1; ; k++) {
         const m = machine({ seed: seed * 1000 + k, segmentBytes: 1024 });

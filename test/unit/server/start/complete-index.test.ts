@@ -65,11 +65,11 @@ const damagesPage: Change = (name, content) => {
 };
 
 it.each([
-  ['has its index: the member adds the last rows itself', 3000, 100, undefined, false],
-  ['has an index without most of its rows', 3000, 3000, undefined, true],
-  ['has no index', 3000, 100, losesIndex, true],
-  ['has an index with a damaged page', 3000, 100, damagesPage, true],
-] as const)('a store that %s', async (_, indexed, rest, change, needsThread) => {
+  ['starts no worker when the index lacks only the last rows', 3000, 100, undefined, false],
+  ['starts a worker when the index lacks many rows', 3000, 3000, undefined, true],
+  ['starts a worker when there is no index', 3000, 100, losesIndex, true],
+  ['starts a worker when an index page is corrupt', 3000, 100, damagesPage, true],
+] as const)('ensureReceivedStoreIndex %s', async (_, indexed, rest, change, needsThread) => {
   const { clock, disk } = await received(indexed, rest, change);
   const built: string[] = [];
   const buildIndex = (dir: string): Promise<void> => {

@@ -48,7 +48,7 @@ describe('--bootstrap-defrag-threshold-megabytes', () => {
     [1, mib, 1],
     [2, 2 * mib - 1, 0],
     [2, 2 * mib, 1],
-  ])('%i: of %i bytes that could be freed a start frees them %i times', async (megabytes, freeable, times) => {
+  ])('set to %i with %i reclaimable bytes defragments %i times at start-up', async (megabytes, freeable, times) => {
     const store = openOn(newDisk(), { config: configOf([`--bootstrap-defrag-threshold-megabytes=${megabytes}`]) });
     let done = 0;
     const inUse = 10 * mib;
@@ -63,19 +63,19 @@ describe('--bootstrap-defrag-threshold-megabytes', () => {
   });
 });
 
-describe('a close', () => {
+describe('CurrentStore.close', () => {
   it.each([
     [true, true],
     [false, false],
     [undefined, false],
-  ])('with databaseFile %j leaves an export: %j', async (databaseFile, isExported) => {
+  ])('exports a bbolt file only on request (databaseFile: %j, exported: %j)', async (databaseFile, isExported) => {
     const disk = newDisk();
     await openOn(disk, { databaseFile }).close();
     expect(disk.stat(paths.databaseFile) !== undefined).toBe(isExported);
   });
 });
 
-describe('a store with a damaged place in it', () => {
+describe('opening a store with a corrupt bucket entry', () => {
   /** Its index is lost too: so the log is read, and the damage met. */
   async function damaged(bucket: BucketName, members: number): Promise<MemoryDisk> {
     const disk = newDisk();
@@ -115,7 +115,7 @@ describe('a store with a damaged place in it', () => {
     ['authRoles', 1, 'entries of authRoles, without which'],
     ['authUsers', 1, 'entries of authUsers, without which'],
     ['members_removed', 1, 'entries of members_removed, without which'],
-  ])('an entry of %s, with %i members: %s', async (bucket, members, refusal) => {
+  ])('succeeds only if the loss is tolerable (bucket %s, %i members, error: %s)', async (bucket, members, refusal) => {
     const disk = await damaged(bucket, members);
     if (refusal === undefined) {
       const store = openOn(disk);
@@ -128,11 +128,11 @@ describe('a store with a damaged place in it', () => {
   });
 });
 
-describe('a received snapshot', () => {
+describe('installing a received snapshot', () => {
   const confState = { voters: [2748n], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
   const snapshot: Snapshot = { data: new Uint8Array(0), metadata: { index: 900, term: 7, confState } };
 
-  it('leaves the store alone when the member stops first', async () => {
+  it('leaves the old or the new store intact when the member stops midway', async () => {
     const received = await fileOf(sample);
     for (let turns = 0; turns < 4; turns++) {
       const disk = newDisk();
@@ -153,7 +153,7 @@ describe('a received snapshot', () => {
     }
   });
 
-  it('puts its database in the store’s place; all read it anew before anything more is applied', async () => {
+  it('replaces the store and reloads all consumers before apply resumes', async () => {
     const disk = newDisk();
     write(disk, `${snapDir}/0000000000000384.snap.db`, await fileOf(sample));
     const store = openOn(disk);
@@ -206,7 +206,7 @@ describe('a received snapshot', () => {
     await store.close();
   });
 
-  it('without its database ends the member', async () => {
+  it('is a fatal error when its database file is missing', async () => {
     const fatal: Error[] = [];
     const store = openOn(newDisk(), {}, (error) => fatal.push(error));
     const never = (): never => {

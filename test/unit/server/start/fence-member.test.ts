@@ -7,7 +7,7 @@ it.each([
   ['an empty directory', 0, WalError, 1],
   ['an old copy', 4, WalError, 1],
   ['a restore', 1, UnusableDataError, 0],
-])('marks the log of a refused member as lost unless a retry is safe: %s', (_, snapshotTerm, type, expectedMarks) => {
+])('refuseKnownMember marks the WAL as lost unless a retry is safe: %s', (_, snapshotTerm, type, expectedMarks) => {
   let marks = 0;
   const markAllEntriesLost = (): WalError => {
     marks++;

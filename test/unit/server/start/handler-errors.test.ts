@@ -14,7 +14,7 @@ const broken = (): unknown => {
   }
 };
 
-it('the disk, stored bytes and invariants are shared; a mistake with one request is not', () => {
+it('disk, corruption and invariant errors in a handler are fatal, and others are logged', () => {
   const [fatal, logged]: unknown[][] = [[], []];
   const log = {
     ...silentLog,

@@ -22,12 +22,16 @@ function diskWith(logBytes: number, checkpoint?: string): MemoryDisk {
 }
 
 it.each([
-  ['a large log without an index', diskWith(threadedIndexLogBytesMin + 1), true],
-  ['a large log whose index is of another layout', diskWith(threadedIndexLogBytesMin + 1, 'TSINDEX1 and more'), true],
-  ['a large log with its index', diskWith(threadedIndexLogBytesMin + 1, 'TSINDEX4 and more'), false],
-  ['a small log without an index', diskWith(threadedIndexLogBytesMin), false],
-  ['no store yet', new MemoryDisk({ defer: () => undefined }), false],
-])('%s', async (_, disk, isBuilt) => {
+  ['builds the index of a large log that has none', diskWith(threadedIndexLogBytesMin + 1), true],
+  [
+    'rebuilds the index of a large log when its layout is unsupported',
+    diskWith(threadedIndexLogBytesMin + 1, 'TSINDEX1 and more'),
+    true,
+  ],
+  ['skips a large log that has an index', diskWith(threadedIndexLogBytesMin + 1, 'TSINDEX4 and more'), false],
+  ['skips a small log without an index', diskWith(threadedIndexLogBytesMin), false],
+  ['does nothing when there is no store', new MemoryDisk({ defer: () => undefined }), false],
+])('buildMissingIndex %s', async (_, disk, isBuilt) => {
   const built: string[] = [];
   let told = 0;
   let running = 0;

@@ -26,8 +26,8 @@ async function leftWith(keep: RegExp): Promise<MemoryDisk> {
   return disk;
 }
 
-describe('a bbolt file in the store’s place', () => {
-  it('that was never ours is left alone, unless the program was called as etcd', async () => {
+describe('start-up with a bbolt file at snap/db', () => {
+  it("refuses etcd's data directory unless the program was invoked as etcd", async () => {
     const disk = await leftWith(/^db$/);
     const undo: CleanupStack = [];
     await expect(prepareDataDir(optionsOn(disk), urls, undo)).rejects.toThrow(
@@ -43,14 +43,14 @@ describe('a bbolt file in the store’s place', () => {
     expect(isPlaceholderPath(disk, 'data/member/snap/db')).toBe(true);
   });
 
-  it('that we left, and others have changed, is taken over', async () => {
+  it('imports an exported file that another program has since modified', async () => {
     const member = await startOn(await leftWith(/^db(\.exported)?$/));
     expect(await member.client.getText('k')).toBe('of etcd');
     await member.stop();
   });
 });
 
-it('a placeholder that was copied without its store does not start an empty cluster', async () => {
+it('start-up fails when the placeholder db file was copied without its store', async () => {
   const disk = new MemoryDisk(clock);
   const member = await startOn(disk, { databaseFile: false });
   await member.stop();
@@ -58,7 +58,7 @@ it('a placeholder that was copied without its store does not start an empty clus
   await expect(startOn(disk)).rejects.toThrow(withReason('storeMissing', 'snap/db '));
 });
 
-it('the initial cluster matters to a new member alone', async () => {
+it('prepareDataDir validates --initial-cluster only for a new member', async () => {
   const strange = ['--initial-cluster=other=http://localhost:2380'];
   const disk = new MemoryDisk(clock);
   await expect(prepareDataDir(optionsOn(disk, strange), urls, [])).rejects.toThrow(`couldn't find local name`);

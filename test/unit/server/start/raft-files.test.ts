@@ -22,7 +22,7 @@ function filesOn(disk: MemoryDisk): { readonly save: () => void; readonly told: 
   return { save: () => files.save(snapshot, () => told.push('done')), told };
 }
 
-it('a snapshot is done when its file is there', async () => {
+it('saving a raft snapshot calls back only after its file is written', async () => {
   const disk = new MemoryDisk(clock);
   const { save, told } = filesOn(disk);
   save();
@@ -31,7 +31,7 @@ it('a snapshot is done when its file is there', async () => {
   expect([told, disk.list('snap')]).toEqual([['done'], ['0000000000000002-0000000000000005.snap']]);
 });
 
-it('one that cannot be written ends the member, and is never done', async () => {
+it('a failed sync of a raft snapshot is fatal and never reports success', async () => {
   const disk = new FaultyDisk(clock);
   const { save, told } = filesOn(disk);
   disk.fault = (op) => (op === 'sync' ? 'EIO' : undefined);

@@ -61,11 +61,11 @@ function open(args: readonly string[] = [], fill: (backend: LogBackend) => void 
   return { state: openReplicatedState({ server, store, backend, memberId: 1n, clusterId: 2n }, undo), backend, clock };
 }
 
-describe('leases', () => {
+describe('lease configuration', () => {
   it.each([
     [[], 2],
     [['--heartbeat-interval=500', '--election-timeout=5000'], 8],
-  ])('with %j last %i seconds at least: one and a half elections', (args, ttl) => {
+  ])('flags %j give a minimum TTL of %i s, or 1.5 election timeouts', (args, ttl) => {
     expect(open(args).state.lessor.grant(7n, 1).lease?.ttl).toBe(ttl);
   });
 
@@ -79,7 +79,7 @@ describe('leases', () => {
     ['3.7.0', [], 40],
     [undefined, gates('LeaseCheckpoint'), 0],
     [undefined, gates('LeaseCheckpoint', 'LeaseCheckpointPersist'), 40],
-  ])('in a cluster at %s with %j keep their checkpoints: %i', (version, args, kept) => {
+  ])('cluster version %s with flags %j persists a checkpointed TTL of %i', (version, args, kept) => {
     const { state, backend } = open(args, (b) => {
       if (version !== undefined) b.put('cluster', utf8Bytes('clusterVersion'), utf8Bytes(version));
     });
@@ -88,7 +88,7 @@ describe('leases', () => {
     expect(backend.entries('lease').map(([, value]) => LeaseCodec.decode(value).RemainingTTL)).toEqual([kept]);
   });
 
-  it('have a checkpoint every five minutes, when it is asked for', () => {
+  it('checkpoints are due after five minutes only with the LeaseCheckpoint gate', () => {
     for (const [args, due] of [
       [[], []],
       [gates('LeaseCheckpoint'), [{ id: 7n, remainingTtl: 700 }]],
@@ -104,7 +104,7 @@ describe('leases', () => {
   });
 });
 
-it('a member alone goes on without a damaged row; one with others must not go on without one that is needed', () => {
+it('a corrupt row is skipped by a single member, but awaits repair in a larger cluster', () => {
   const error = new StoreCorruptError({ path: '/db', offset: 1, what: 'x' });
   const withMembers = (...ids: readonly bigint[]): ReplicatedState =>
     open([], (b) => {

@@ -14,8 +14,8 @@ function startFields(args: readonly string[] = [], initialized = false): Readonl
   return lines[0]?.fields ?? {};
 }
 
-describe('the first line', () => {
-  it('has etcd’s defaults', () => {
+describe('logServerStart', () => {
+  it("logs etcd's default values when no flags are set", () => {
     expect(startFields()).toMatchObject({
       'max-cpu-set': 4,
       'member-initialized': false,
@@ -39,7 +39,7 @@ describe('the first line', () => {
     });
   });
 
-  it('of a member that was here before does not name a cluster to be made', () => {
+  it('logs an empty initial cluster for an initialized member', () => {
     expect(startFields([], true)).toMatchObject({
       'member-initialized': true,
       'initial-cluster': '',
@@ -47,7 +47,7 @@ describe('the first line', () => {
     });
   });
 
-  it('names what was changed', () => {
+  it('logs non-default feature gates and auto-compaction settings', () => {
     const gates = '--feature-gates=CompactHashCheck=true,FastLeaseKeepAlive=true';
     expect(startFields([gates, '--auto-compaction-retention=2'])).toMatchObject({
       'feature-gates': 'CompactHashCheck=true',
@@ -62,7 +62,7 @@ describe('the first line', () => {
     });
   });
 
-  it('tells who asks a discovery service, and not by which password', () => {
+  it('logs the discovery settings without the password', () => {
     const fields = startFields([
       '--discovery-token=t',
       '--discovery-endpoints=http://d:1,http://d:2',
@@ -84,13 +84,13 @@ it.each([
   [-1, 'disabled backend quota'],
   [2 ** 31, 'enabled backend quota with default value'],
   [2 ** 31 + 1, 'enabled backend quota'],
-])('a quota of %i bytes: %s', (bytes, message) => {
+])('logBackendQuota logs a quota of %i bytes as "%s"', (bytes, message) => {
   const { log, lines } = keptLog();
   logBackendQuota({ ...configOf(), quotaBackendBytes: bytes }, log);
   expect(lines).toMatchObject([{ message, fields: { 'quota-size-bytes': bytes } }]);
 });
 
-it('a cluster’s version is decided once its members are known', () => {
+it('logMemberServing logs the cluster version, or to_be_decided while it is unknown', () => {
   const fieldsAt = (version: string | undefined): unknown => {
     const { log, lines } = keptLog();
     logMemberServing(

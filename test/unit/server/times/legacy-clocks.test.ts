@@ -47,7 +47,7 @@ const fileOf = (...clocks: (readonly [boot: string, offsetMs: number])[]): strin
   JSON.stringify({ format: 1, stretches: clocks.map(([boot, offsetMs], i) => ({ boot, offsetMs, first: 2 + 2 * i })) });
 
 it.each([
-  ['a member left it', sample, []],
+  ['the file is unmodified', sample, []],
   ['the times were not confirmed', sample.replace(/"boot":"[^"]+"/, '"boot":"many"'), revisions],
   ['some were not confirmed', fileOf(['a', 0], ['many', 0], ['a', 0]), [4, 5]],
   ['the machine was restarted', fileOf(['a', 9e6], ['b', 0], ['c', 5e6]), []],
@@ -55,6 +55,6 @@ it.each([
   ['the clock was ahead', fileOf(['a', 0], ['a', 1e6], ['a', 0]), [4, 5]],
   ['the clock was behind', fileOf(['a', 0], ['a', -1e6], ['a', 0]), [4, 5]],
   ['the file is corrupt', '{"format":1,"stre', []],
-])('only doubtful times become unknown: %s', (_, content, unknown) => {
+])('upgrading a legacy revision-clocks file discards only unreliable times: %s', (_, content, unknown) => {
   expect(unknownAfterUpgrade(content)).toEqual(unknown);
 });

@@ -72,7 +72,7 @@ class Place {
   }
 }
 
-it('asks the leader, then the others, and those that are away when they are back', () => {
+it('RevisionTimesSync asks the leader first, and unreachable members once they return', () => {
   const place = new Place();
   place.other = new RevisionTimesTable();
   place.other.add(50, 1000, 'ann');
@@ -89,7 +89,7 @@ it('asks the leader, then the others, and those that are away when they are back
   expect(place.clock.idle).toBe(true);
 });
 
-it('asks nobody when nothing is missing, and when there is nobody', () => {
+it('RevisionTimesSync sends no requests when no times are missing or there are no peers', () => {
   const place = new Place();
   place.times.opened(1);
   const upkeep = place.start([1n, 2n, 3n]);
@@ -104,7 +104,7 @@ it('asks nobody when nothing is missing, and when there is nobody', () => {
   expect(alone.asked).toEqual([]);
 });
 
-it('forgets the revisions that a compaction removed, once there are many', () => {
+it('RevisionTimesSync trims the times of compacted revisions once there are many', () => {
   const place = new Place();
   const { times } = place;
   for (let revision = 1; revision <= 50_000; revision++) times.table.add(revision, 1000 + revision, '');
@@ -122,7 +122,7 @@ it('forgets the revisions that a compaction removed, once there are many', () =>
   upkeep.stop();
 });
 
-it('asks for missing times after those of the first revisions were forgotten', () => {
+it('RevisionTimesSync fetches missing times after the oldest ones were trimmed', () => {
   const place = new Place();
   place.times.table.begin({ first: 30, time: 900, user: 'bob' });
   place.other = new RevisionTimesTable();
@@ -134,7 +134,7 @@ it('asks for missing times after those of the first revisions were forgotten', (
   upkeep.stop();
 });
 
-it('asks a member again when more is missing, although another one is away', () => {
+it('RevisionTimesSync asks a member again for a new gap while another is unreachable', () => {
   const place = new Place();
   place.other = new RevisionTimesTable();
   place.other.add(50, 1000, 'ann');
@@ -150,7 +150,7 @@ it('asks a member again when more is missing, although another one is away', () 
   upkeep.stop();
 });
 
-it('asks members again for missing times that did not answer in time', () => {
+it('RevisionTimesSync retries members whose request timed out', () => {
   const place = new Place();
   place.other = new RevisionTimesTable();
   place.other.add(50, 1000, 'ann');
@@ -165,7 +165,7 @@ it('asks members again for missing times that did not answer in time', () => {
   upkeep.stop();
 });
 
-it('keeps a user whose name another member does not know', () => {
+it("RevisionTimesSync keeps a revision's user name when the peer does not have it", () => {
   const place = new Place();
   const header = { ID: 1n, username: 'bob', authRevision: 0, time: 0 };
   place.other = new RevisionTimesTable();
@@ -179,7 +179,7 @@ it('keeps a user whose name another member does not know', () => {
 });
 
 it.each(['stops', 'is idle'])(
-  'times that did not fit on the disk are saved when there is room and the member %s',
+  'RevisionTimesSync retries a save that failed on a full disk when the member %s',
   async (what) => {
     const place = new Place();
     place.times.opened(1);
@@ -199,7 +199,7 @@ it.each(['stops', 'is idle'])(
   },
 );
 
-it('times that other members told are saved although the store does not commit again', () => {
+it('RevisionTimesSync saves fetched times without waiting for a store commit', () => {
   const place = new Place();
   place.other = new RevisionTimesTable();
   place.other.add(2, 1000, 'bob');

@@ -83,8 +83,8 @@ class Life {
   }
 }
 
-describe('times of revisions', () => {
-  it.each([1, 2, 3, 4])('stay what they were over stops and kills: seed %i', (seed) => {
+describe('revision timestamps', () => {
+  it.each([1, 2, 3, 4])('survive restarts and kills (seed %i)', (seed) => {
     const next = random(seed);
     const pick = (below: number): number => Math.floor(next() * below);
     const life = new Life();
@@ -107,7 +107,7 @@ describe('times of revisions', () => {
     }
   });
 
-  it('are the same on all members, however late they apply an entry and whatever their clocks show', () => {
+  it('are the same on all members, regardless of apply delay and clock skew', () => {
     const [proposer, slow, restarted] = [new Life(), new Life(), new Life()];
     for (const aheadSeconds of [0, 4, 1, 2, 9]) proposer.write('ann', 1_700_000_000 + aheadSeconds);
     slow.clock.passed = 10_000;
@@ -130,14 +130,14 @@ describe('times of revisions', () => {
     expect(life.times.of(3).time).toBe(1_700_000_000 - 59);
   });
 
-  it('of a request of etcd are those at which it is applied', () => {
+  it('use the apply time for a request proposed by etcd', () => {
     const life = new Life();
     life.clock.passed = 7000;
     life.write('bob', 0);
     expect(life.times.of(2)).toEqual({ time: 1_700_000_007, user: 'bob' });
   });
 
-  it('are not saved after the end, when a store that is given up still commits', () => {
+  it('can be saved after close without throwing', () => {
     const life = new Life();
     life.write('ann');
     life.commit();
@@ -147,7 +147,7 @@ describe('times of revisions', () => {
     expect(() => life.times.save()).not.toThrow();
   });
 
-  it('of a request of etcd, read from the log after a kill, are unknown, and its user is known', () => {
+  it('are unknown for an etcd request replayed after a kill, but its user is kept', () => {
     const life = new Life();
     life.write('ann');
     life.commit();
@@ -177,7 +177,7 @@ describe('times of revisions', () => {
     expect([2, 3, 4].map((revision) => life.times.of(revision).user)).toEqual(['root', '', 'ann']);
   });
 
-  it('of what another program wrote in between are unknown', () => {
+  it('are unknown for revisions that another program wrote between restarts', () => {
     const life = new Life();
     life.write('ann');
     life.commit();
@@ -187,7 +187,7 @@ describe('times of revisions', () => {
     expect([2, 3, 10, 11].map((r) => life.times.of(r).time)).toEqual([1_700_000_000, 0, 0, 1_700_000_001]);
   });
 
-  it('of revisions that the store has no more are forgotten when they are written anew', () => {
+  it('are replaced when the store is rolled back and revisions are reused', () => {
     const life = new Life();
     for (let i = 0; i < 5; i++) life.write('ann');
     life.commit();
@@ -204,7 +204,7 @@ describe('times of revisions', () => {
   });
 });
 
-it('answers which revision there was at a time', () => {
+it('RevisionTimes.answer resolves at= and ago= to a revision and rejects invalid queries', () => {
   const life = new Life();
   const answer = (query: string): unknown => {
     const text = life.times.answer(new URLSearchParams(query));
@@ -245,8 +245,8 @@ function hour(wrongMs: number, from: number, to: number): Life {
 const ago = (life: Life, ...minutes: number[]): (number | undefined)[] =>
   minutes.map((one) => life.at(life.clock.wall() - one * 60_000 + 5000));
 
-describe('a member alone', () => {
-  it('knows that a restored store was unchanged from the start until the first write', () => {
+describe('revision lookup by time on a single member', () => {
+  it("returns a restored store's revision for times between start-up and the first write", () => {
     const life = new Life();
     life.committed = 10;
     life.kill(0);
@@ -255,7 +255,7 @@ describe('a member alone', () => {
     expect(ago(life, 5, 15)).toEqual([10, undefined]);
   });
 
-  it('knows that a store from etcd was unchanged from the start until the first write', () => {
+  it("returns etcd's last revision for times between start-up and the first write", () => {
     const life = new Life();
     life.write('ann');
     life.commit();
@@ -272,7 +272,7 @@ describe('a member alone', () => {
     expect(life.times.answer(new URLSearchParams('ago=1100'))).toContain('"candidates":[41,46]');
   });
 
-  it('selects writes that follow one stamp from a fast clock, after the time of that stamp has passed', () => {
+  it('resolves later writes correctly after a single timestamp from a fast clock', () => {
     expect(ago(hour(600_000, 41, 42), 5, 12, 18, 19, 21)).toEqual([56, 49, 43, undefined, 40]);
   });
 
@@ -309,18 +309,18 @@ describe('a member alone', () => {
     }
   });
 
-  it('knows what was written before and after its clock was behind for a while', () => {
+  it('resolves times before and after a period in which the clock was behind', () => {
     expect(ago(hour(-3_600_000, 41, 46), 1, 10, 14, 21, 30, 50)).toEqual([60, 51, 47, 40, 31, 11]);
   });
 
-  it('knows what was written before its machine was paused', () => {
+  it('resolves times before the machine was suspended', () => {
     const life = hour(0, 0, 0);
     life.clock.passed += 3_600_000;
     life.clock.asleep = 3_600_000;
     expect(ago(life, 30, 70, 90)).toEqual([61, 51, 31]);
   });
 
-  it('refuses a time before revisions whose times are unknown', () => {
+  it('refuses a time that may fall among revisions without timestamps', () => {
     const life = hour(0, 0, 0);
     life.committed += 5;
     life.kill(600_000);
@@ -328,7 +328,7 @@ describe('a member alone', () => {
   });
 });
 
-describe('a member of a cluster', () => {
+describe('revision timestamping in a cluster', () => {
   /** A member whose clock is wrong by the first of these, and whose peers' clocks by the others. */
   function among(wrongMs: number, ...peersWrongMs: number[]): Life {
     const life = hour(0, 0, 0);
@@ -342,17 +342,17 @@ describe('a member of a cluster', () => {
   const stamp = (life: Life): number | undefined => life.log.at(-1)?.time;
   const right = 1_700_000_000 + 61 * 60;
 
-  it('stamps its own time while most clocks are close to it', () => {
+  it('uses the local clock while a majority of clocks is close to it', () => {
     const life = among(3000, 0, 3_600_000);
     expect([stamp(life), ...ago(life, 10)]).toEqual([right + 3, 52]);
   });
 
-  it.each([3_600_000, -3_600_000])('stamps the time of the majority if its clock is off by %i ms', (wrongMs) => {
+  it.each([3_600_000, -3_600_000])("uses the majority's time when the local clock is off by %i ms", (wrongMs) => {
     const life = among(wrongMs, 0, 1000);
     expect([stamp(life), ...ago(life, 10)]).toEqual([right, undefined]);
   });
 
-  it('stamps no time while it knows the clocks of too few voters, so that its own does not hold back later ones', () => {
+  it("records no time while too few voters' clocks are known", () => {
     const life = among(0, 0, 0);
     const { clock } = life.times;
     clock.voterCount = () => 3;
@@ -366,14 +366,14 @@ describe('a member of a cluster', () => {
     expect(life.times.of(64).time).toBe(right);
   });
 
-  it('stamps no time if there is no majority, and says why it does not answer', () => {
+  it('records no time and reports clock skew when no majority of clocks agrees', () => {
     const life = among(3_600_000, 0);
     expect([stamp(life), life.times.of(62).time]).toEqual([0, 0]);
     expect(life.times.answer(new URLSearchParams('ago=600'))).toContain('"inDoubt":true,"isApart":true');
   });
 });
 
-it.each([1, -1])('tells other members its times, and earlier versions that ask with a sign of %i', (sign) => {
+it.each([1, -1])('RevisionTimes encodes its times for a peer whose start revision has the sign %i', (sign) => {
   const life = hour(0, 0, 0);
   const table = new RevisionTimesTable();
   const steps = decodeRevisionTimes(Buffer.concat([...life.times.encoded(sign * 60)]), table);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { WatchSendMetrics } from '../../../../src/server/times/watch-send-metrics.ts';
 
-it('the time of a delivery is counted in whole, and shared by its events', () => {
+it('WatchSendMetrics records the total and per-event duration of a delivery', () => {
   const times = new WatchSendMetrics();
   times.delivered(4, 2);
   expect([times.events.sum, times.perEvent.sum]).toEqual([0.002, 0.0005]);

@@ -9,10 +9,13 @@ const get = { requestRange: { key: Buffer.from('a') } };
 const check = (request: MessageInit<TxnRequest>, max: number): unknown =>
   checkTxnRequest(TxnRequest.decode(TxnRequest.encode(request)), max);
 
-it.each(['success', 'failure'] as const)('the limit of operations counts those nested under %s', (branch) => {
-  const inner = (['success', 'failure'] as const).map((b) => ({ requestTxn: { [b]: [get, get] } }));
-  for (const op of inner) {
-    expect(check({ [branch]: [op] }, 2)).toBe(errors.tooManyOps);
-    expect(check({ [branch]: [op] }, 3)).toBeUndefined();
-  }
-});
+it.each(['success', 'failure'] as const)(
+  'checkTxnRequest counts operations nested under %s against the limit',
+  (branch) => {
+    const inner = (['success', 'failure'] as const).map((b) => ({ requestTxn: { [b]: [get, get] } }));
+    for (const op of inner) {
+      expect(check({ [branch]: [op] }, 2)).toBe(errors.tooManyOps);
+      expect(check({ [branch]: [op] }, 3)).toBeUndefined();
+    }
+  },
+);

@@ -24,12 +24,12 @@ const nested = (success: Ops, failure: Ops = []): Op => ({ requestTxn: { success
 const txn = (success: Ops, failure: Ops = []): TxnRequest => TxnRequest.decode(TxnRequest.encode({ success, failure }));
 const check = (success: Ops, failure: Ops = [], max = 128): unknown => checkTxnRequest(txn(success, failure), max);
 
-describe('single requests', () => {
+describe('KV request validation', () => {
   const range = (r: MessageInit<RangeRequest>): unknown =>
     checkRangeRequest(RangeRequest.decode(RangeRequest.encode(r)));
   const written = (r: MessageInit<PutRequest>): unknown => checkPutRequest(PutRequest.decode(PutRequest.encode(r)));
 
-  it('need a key, and orders that there are', () => {
+  it('rejects an empty key and invalid sort options', () => {
     expect(range({})).toBe(errors.emptyKey);
     expect(checkDeleteRangeRequest(DeleteRangeRequest.create())).toBe(errors.emptyKey);
     expect(checkDeleteRangeRequest({ ...DeleteRangeRequest.create(), key: key('a') })).toBeUndefined();
@@ -39,7 +39,7 @@ describe('single requests', () => {
       expect(range({ key: key('a'), ...odd })).toBe(errors.invalidSortOption);
   });
 
-  it('put either what they bring or what is there', () => {
+  it('rejects a put with both value and ignoreValue, or lease and ignoreLease', () => {
     expect(written({ value: key('v') })).toBe(errors.emptyKey);
     expect(written({ key: key('a') })).toBeUndefined();
     expect(written({ key: key('a'), value: key('v'), lease: 5n })).toBeUndefined();
@@ -49,7 +49,7 @@ describe('single requests', () => {
     expect(written({ key: key('a'), value: key('v'), ignoreLease: true })).toBeUndefined();
   });
 
-  it('are looked at the same way inside a txn, in both branches and in compares', () => {
+  it('also applies to the compares and both branches of a txn', () => {
     const none = key('');
     for (const op of [
       { requestRange: { key: none } },
@@ -73,8 +73,8 @@ describe('single requests', () => {
   });
 });
 
-describe('limits of operations', () => {
-  it('are shared by nested txns', () => {
+describe('txn operation limit', () => {
+  it('is shared by nested txns', () => {
     expect(check([nested([put('a'), put('b')])], [], 3)).toBeUndefined();
     expect(check([nested([put('a'), put('b'), put('c')])], [], 3)).toBe(errors.tooManyOps);
     expect(check([put('x'), nested([put('a'), put('b')])], [], 3)).toBe(errors.tooManyOps);
@@ -82,7 +82,7 @@ describe('limits of operations', () => {
     expect(check([put('a'), put('b')], [put('a'), put('b'), put('c')], 3)).toBeUndefined();
   });
 
-  it('S-032: hold against deep nesting', () => {
+  it('S-032: rejects txns nested too deeply', () => {
     let op: Op = put('a');
     for (let i = 0; i < 127; i++) op = nested([op]);
     expect(check([op])).toBeUndefined();
@@ -90,56 +90,96 @@ describe('limits of operations', () => {
   });
 });
 
-describe('keys written twice', () => {
+describe('txn duplicate key check', () => {
   it.each<[string, Ops, boolean]>([
-    ['put and put', [put('a'), put('a')], true],
-    ['put and delete', [put('a'), del('a')], true],
-    ['delete and put', [del('a'), put('a')], true],
-    ['put inside a deleted range', [put('b'), del('a', 'c')], true],
-    ['put at the end of a deleted range', [put('c'), del('a', 'c')], false],
-    ['deletes that overlap', [del('a', 'c'), del('b', 'd')], false],
-    ['both branches of one nested txn', [nested([put('a')], [put('a')])], false],
-    ['a nested put twice', [nested([put('a')]), nested([put('a')])], true],
-    ['a nested put twice, in branches of two txns', [nested([put('a')]), nested([], [put('a')])], true],
-    ['delete and a put in the other branch', [del('a'), nested([], [put('a')])], true],
-    ['a nested put and one outside', [nested([], [put('a')]), put('a')], true],
-    ['nested put, then nested delete', [nested([put('a')]), nested([del('a')])], false],
-    ['nested delete, then nested put', [nested([del('a')]), nested([put('a')])], true],
-    ['nested delete and a put outside, in any order', [put('a'), nested([del('a')])], true],
-    ['delete in one branch, put in the other', [nested([del('a')], [put('a')])], false],
-    ['open-ended delete and put behind it', [del('b', '\0'), put('c')], false],
-    ['two levels down', [nested([nested([put('a')])]), nested([nested([], [put('a')])])], true],
+    ['rejects two puts of one key', [put('a'), put('a')], true],
+    ['rejects a put and then a delete of one key', [put('a'), del('a')], true],
+    ['rejects a delete and then a put of one key', [del('a'), put('a')], true],
+    ['rejects a put inside a deleted range', [put('b'), del('a', 'c')], true],
+    ['accepts a put at the exclusive end of a deleted range', [put('c'), del('a', 'c')], false],
+    ['accepts overlapping deletes', [del('a', 'c'), del('b', 'd')], false],
+    ['accepts the same put in both branches of a nested txn', [nested([put('a')], [put('a')])], false],
+    ['rejects the same put in two nested txns', [nested([put('a')]), nested([put('a')])], true],
+    [
+      'rejects the same put in opposite branches of two nested txns',
+      [nested([put('a')]), nested([], [put('a')])],
+      true,
+    ],
+    ['rejects a delete and a put in a nested failure branch', [del('a'), nested([], [put('a')])], true],
+    ['rejects a nested put and an outer put of one key', [nested([], [put('a')]), put('a')], true],
+    ['accepts a nested put followed by a nested delete', [nested([put('a')]), nested([del('a')])], false],
+    ['rejects a nested delete followed by a nested put', [nested([del('a')]), nested([put('a')])], true],
+    ['rejects an outer put followed by a nested delete', [put('a'), nested([del('a')])], true],
+    ['accepts a delete and a put in opposite branches', [nested([del('a')], [put('a')])], false],
+    ['accepts a put within an open-ended delete', [del('b', '\0'), put('c')], false],
+    [
+      'rejects duplicate puts nested two levels deep',
+      [nested([nested([put('a')])]), nested([nested([], [put('a')])])],
+      true,
+    ],
   ])('%s', (_, ops, refused) => {
     expect(check(ops)).toBe(refused ? errors.duplicateKey : undefined);
     expect(check([], ops)).toBe(refused ? errors.duplicateKey : undefined);
   });
 });
 
-describe('txns that would end a real etcd', () => {
+describe('validation of requests that crash etcd', () => {
   it.each<[string, Ops, boolean]>([
-    ['open-ended delete, then a put that keeps the value', [del('a', '\0'), keep('b')], true],
-    ['with the lease kept', [del('a', '\0'), put('b', { ignoreLease: true })], true],
-    ['the put comes first', [keep('b'), del('a', '\0')], false],
-    ['the put lies before the delete', [del('c', '\0'), keep('b')], false],
-    ['the put writes its value', [del('a', '\0'), put('b')], false],
-    ['the delete is nested', [nested([], [del('a', '\0')]), keep('b')], true],
-    ['the put is nested', [del('a', '\0'), nested([keep('b')])], true],
-    ['both are nested beside each other', [nested([del('a', '\0')]), nested([], [keep('b')])], true],
-    ['the put names the first key deleted', [del('b', '\0'), keep('b')], true],
-    ['a delete with an end, which is refused as a key written twice', [del('a', 'b'), keep('c')], false],
-    ['of several deletes the lowest counts', [del('c', '\0'), del('a', '\0'), keep('b')], true],
-    ['also when the lowest comes first', [del('a', '\0'), del('c', '\0'), keep('b')], true],
-    ['also from either branch of a nested txn', [nested([del('a', '\0')], [del('c', '\0')]), keep('b')], true],
-    ['the lowest stands in the other branch', [nested([del('c', '\0')], [del('a', '\0')]), keep('b')], true],
-    ['one branch deletes nothing', [nested([del('a', '\0')], [get('a')]), keep('b')], true],
-    ['the other deletes nothing', [nested([get('a')], [del('a', '\0')]), keep('b')], true],
-    ['both nested deletes lie behind the put', [nested([del('c', '\0')], [del('d', '\0')]), keep('b')], false],
+    ['rejects an ignoreValue put after an open-ended delete', [del('a', '\0'), keep('b')], true],
+    ['rejects an ignoreLease put after an open-ended delete', [del('a', '\0'), put('b', { ignoreLease: true })], true],
+    ['accepts an ignoreValue put before an open-ended delete', [keep('b'), del('a', '\0')], false],
+    ['accepts an ignoreValue put of a key below the deleted range', [del('c', '\0'), keep('b')], false],
+    ['accepts a plain put after an open-ended delete', [del('a', '\0'), put('b')], false],
+    ['rejects an ignoreValue put after a nested open-ended delete', [nested([], [del('a', '\0')]), keep('b')], true],
+    ['rejects a nested ignoreValue put after an open-ended delete', [del('a', '\0'), nested([keep('b')])], true],
     [
-      'the delete stands before a nested txn that changes nothing',
+      'rejects an open-ended delete and an ignoreValue put in sibling txns',
+      [nested([del('a', '\0')]), nested([], [keep('b')])],
+      true,
+    ],
+    ['rejects an ignoreValue put of the first deleted key', [del('b', '\0'), keep('b')], true],
+    ['accepts an ignoreValue put outside a bounded delete', [del('a', 'b'), keep('c')], false],
+    [
+      'rejects an ignoreValue put covered by the second of two deletes',
+      [del('c', '\0'), del('a', '\0'), keep('b')],
+      true,
+    ],
+    [
+      'rejects an ignoreValue put covered by the first of two deletes',
+      [del('a', '\0'), del('c', '\0'), keep('b')],
+      true,
+    ],
+    [
+      'rejects an ignoreValue put covered by the delete in a success branch',
+      [nested([del('a', '\0')], [del('c', '\0')]), keep('b')],
+      true,
+    ],
+    [
+      'rejects an ignoreValue put covered by the delete in a failure branch',
+      [nested([del('c', '\0')], [del('a', '\0')]), keep('b')],
+      true,
+    ],
+    [
+      'rejects an ignoreValue put when only the success branch deletes',
+      [nested([del('a', '\0')], [get('a')]), keep('b')],
+      true,
+    ],
+    [
+      'rejects an ignoreValue put when only the failure branch deletes',
+      [nested([get('a')], [del('a', '\0')]), keep('b')],
+      true,
+    ],
+    [
+      'accepts an ignoreValue put of a key below both nested deletes',
+      [nested([del('c', '\0')], [del('d', '\0')]), keep('b')],
+      false,
+    ],
+    [
+      'rejects an ignoreValue put separated from the delete by a read-only txn',
       [del('a', '\0'), nested([get('x')]), keep('b')],
       true,
     ],
-    ['they stand in branches that exclude each other', [nested([del('a', '\0')], [keep('b')])], false],
+    ['accepts a delete and an ignoreValue put in opposite branches', [nested([del('a', '\0')], [keep('b')])], false],
   ])('%s', (_, ops, refused) => {
     expect(check(ops)).toBe(refused ? errors.keyNotFound : undefined);
   });
@@ -151,7 +191,7 @@ describe('txns that would end a real etcd', () => {
     expect(checkAlarmRequest({ action: 0, memberID: 0n, alarm: 0 })).toBeUndefined();
   });
 
-  it('refuses to raise alarms of an unknown kind, and lets any be asked for or taken back', () => {
+  it('rejects activating an unknown alarm type, but allows getting or deactivating it', () => {
     for (const alarm of [0, 1, 2]) expect(checkAlarmRequest({ action: 1, memberID: 0n, alarm })).toBeUndefined();
     for (const alarm of [-1, 3]) {
       expect(checkAlarmRequest({ action: 1, memberID: 0n, alarm })).toBe(errors.unknownAlarmType);
@@ -163,8 +203,8 @@ describe('txns that would end a real etcd', () => {
   });
 });
 
-describe('reads', () => {
-  it('are txns of nothing but ranges', () => {
+describe('txn classification', () => {
+  it('isReadOnlyTxn is true only if every operation is a range', () => {
     expect(isReadOnlyTxn(txn([get('a')], [get('b')]))).toBe(true);
     expect(isReadOnlyTxn(txn([]))).toBe(true);
     expect(isReadOnlyTxn(txn([put('b')], [get('a')]))).toBe(false);
@@ -172,7 +212,7 @@ describe('reads', () => {
     expect(isReadOnlyTxn(txn([nested([get('a')])]))).toBe(false);
   });
 
-  it('are served locally when every range says so', () => {
+  it('isSerializableTxn is true only if every operation is a serializable range', () => {
     expect(isSerializableTxn(txn([get('a', true)], [get('b', true)]))).toBe(true);
     expect(isSerializableTxn(txn([get('a', true)], [get('b')]))).toBe(false);
     expect(isSerializableTxn(txn([get('a')], [get('b', true)]))).toBe(false);

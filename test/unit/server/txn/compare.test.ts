@@ -34,14 +34,14 @@ const [equal, greater, less, notEqual] = [0, 1, 2, 3];
 const [version, create, mod, value, lease] = [0, 1, 2, 3, 4];
 const row: Row = { name: 'k', version: 5, createRevision: 15, modRevision: 25, value: utf8Bytes('m'), lease: 35n };
 
-describe('a compare of a key', () => {
+describe('txn compare on a single key', () => {
   it.each([
     [version, [{ version: 4 }, { version: 5 }, { version: 6 }]],
     [create, [{ createRevision: 14 }, { createRevision: 15 }, { createRevision: 16 }]],
     [mod, [{ modRevision: 24 }, { modRevision: 25 }, { modRevision: 26 }]],
     [value, [{ value: utf8Bytes('l') }, { value: utf8Bytes('m') }, { value: utf8Bytes('n') }]],
     [lease, [{ lease: 34n }, { lease: 35n }, { lease: 36n }]],
-  ])('by target %d holds for what stands below, at and above it', (target, operands) => {
+  ])('evaluates each operator on target %d for smaller, equal and larger operands', (target, operands) => {
     const outcome = (result: number): boolean[] =>
       operands.map((o) => holds([row], { key: utf8Bytes('k'), target, result, ...o }));
     expect(outcome(equal)).toEqual([false, true, false]);
@@ -53,7 +53,7 @@ describe('a compare of a key', () => {
     expect(holds([row], { key: utf8Bytes('k'), target: 9, result: equal })).toBe(true);
   });
 
-  it('takes an operand of another kind as nothing', () => {
+  it('treats a missing operand as zero or empty', () => {
     for (const target of [version, create, mod, value, lease]) {
       expect(holds([row], { key: utf8Bytes('k'), target, result: greater })).toBe(true);
       expect(holds([row], { key: utf8Bytes('k'), target, result: equal })).toBe(false);
@@ -61,7 +61,7 @@ describe('a compare of a key', () => {
     }
   });
 
-  it('that is not there sees zeros, and no value whatever', () => {
+  it('treats the fields of a missing key as zero, and fails every value compare', () => {
     for (const target of [version, create, mod, lease])
       expect(holds([], { key: utf8Bytes('k'), target, result: equal })).toBe(true);
     for (const result of [equal, greater, less, notEqual, 9])
@@ -69,7 +69,7 @@ describe('a compare of a key', () => {
   });
 });
 
-describe('a compare of a range', () => {
+describe('txn compare on a range', () => {
   const many = Array.from({ length: 3 * keysPerStep }, (_, i) => ({
     name: `k${String(i).padStart(4, '0')}`,
     version: 1,
@@ -77,7 +77,7 @@ describe('a compare of a range', () => {
   const all = { key: utf8Bytes('k'), rangeEnd: utf8Bytes('l'), target: version, result: equal, version: 1 };
 
   it.each([1, keysPerStep - 1, keysPerStep, keysPerStep + 1, 3 * keysPerStep])(
-    'holds when it does for each of %d keys',
+    'succeeds only if it holds for all %d keys',
     (count) => {
       const rows = many.slice(0, count);
       expect(holds(rows, all)).toBe(true);
@@ -92,13 +92,13 @@ describe('a compare of a range', () => {
     },
   );
 
-  it('without keys is that of a key which is not there', () => {
+  it('treats an empty range as a missing key', () => {
     expect(holds([], { ...all, version: 0 })).toBe(true);
     expect(holds([], all)).toBe(false);
     expect(holds([], { ...all, target: value, result: notEqual })).toBe(false);
   });
 
-  it('may pause between pages', () => {
+  it('yields between pages of keys when its time slice is over', () => {
     const txn = TxnRequest.decode(TxnRequest.encode({ compare: [all] }));
     const steps = chooseTxnBranches(viewOf(many), txn, { isOver: () => true });
     let pauses = 0;
@@ -107,7 +107,7 @@ describe('a compare of a range', () => {
   });
 });
 
-it('the branches of nested txns are decided in order, those of the branch not taken never', () => {
+it('chooseTxnBranches evaluates nested txns in order and skips the branch not taken', () => {
   const there = { key: utf8Bytes('k'), target: version, result: greater };
   const gone = { ...there, result: equal };
   const nested = (compare: MessageInit<Compare>[], success: MessageInit<TxnRequest>['success'] = []) => ({

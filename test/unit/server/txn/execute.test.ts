@@ -68,13 +68,13 @@ const del = (key: string, end = '', more: object = {}): Op => ({
   requestDeleteRange: { key: utf8Bytes(key), rangeEnd: utf8Bytes(end), ...more },
 });
 
-describe('a put', () => {
+describe('a put in a txn', () => {
   it.each([
     ['writes value and lease', { lease: 6n }, 'a=new@6'],
-    ['takes the key off its lease', {}, 'a=new@0'],
-    ['keeps the lease', { ignoreLease: true }, 'a=new@5'],
-    ['keeps the value', { ignoreValue: true, value: new Uint8Array(0), lease: 6n }, 'a=1@6'],
-    ['keeps both', { ignoreValue: true, ignoreLease: true }, 'a=1@5'],
+    ['detaches the lease when none is given', {}, 'a=new@0'],
+    ['keeps the lease with ignoreLease', { ignoreLease: true }, 'a=new@5'],
+    ['keeps the value with ignoreValue', { ignoreValue: true, value: new Uint8Array(0), lease: 6n }, 'a=1@6'],
+    ['keeps value and lease with ignoreValue and ignoreLease', { ignoreValue: true, ignoreLease: true }, 'a=1@5'],
   ])('%s', (_, more, wanted) => {
     const { answer } = run([put('a', 'new', more)]);
     expect(answer.responses[0]?.responsePut).toEqual({
@@ -84,7 +84,7 @@ describe('a put', () => {
     expect(content()).toEqual([wanted, 'b=2@0', 'c=3@5']);
   });
 
-  it('gives the former row where it is wanted and there is one', () => {
+  it('returns prevKv on request if the key existed', () => {
     const { answer } = run([put('a', 'new', { prevKv: true }), put('d', 'new', { prevKv: true })]);
     const [former, none] = answer.responses.map((r) => r.responsePut?.prevKv);
     expect([former?.value, former?.modRevision, former?.lease]).toEqual(
@@ -94,7 +94,7 @@ describe('a put', () => {
   });
 });
 
-it('a delete tells how many keys it removed, and which where that is wanted', () => {
+it('a delete in a txn returns the deleted count, and prevKvs on request', () => {
   const { answer } = run([del('a', 'c', { prevKv: true }), del('c'), del('x')]);
   const deletes = answer.responses.map((r) => r.responseDeleteRange!);
   expect(deletes.map((d) => [d.deleted, d.header?.revision])).toEqual([
@@ -106,7 +106,7 @@ it('a delete tells how many keys it removed, and which where that is wanted', ()
   expect(content()).toEqual([]);
 });
 
-it('operations see what those before them did, compares do not', () => {
+it('txn operations see earlier writes of the txn, but nested compares do not', () => {
   const range = { requestRange: { key: utf8Bytes('a'), rangeEnd: utf8Bytes('z') } };
   const there = { key: utf8Bytes('x'), target: 0, result: 1 };
   const { answer } = run([
@@ -133,7 +133,7 @@ it('operations see what those before them did, compares do not', () => {
 });
 
 it.each([true, false])(
-  'a compare of versions and revisions needs the row only where the index does not know them: %s',
+  'version and revision compares read the row only if the index lacks them (indexed: %s)',
   (isKnown) => {
     run([put('a', 'x'), del('c')]);
     const { latest } = backend;
@@ -162,7 +162,7 @@ it.each([true, false])(
   },
 );
 
-it('a nested txn runs in its place, and answers for itself', () => {
+it('a nested txn runs in sequence and returns its own response', () => {
   const { answer } = run([
     { requestTxn: { success: [put('n', '1'), { requestRange: { key: utf8Bytes('n') } }] } },
     { requestRange: { key: utf8Bytes('n') } },
@@ -176,49 +176,57 @@ it('a nested txn runs in its place, and answers for itself', () => {
   expect(after?.responseRange?.count).toBe(1);
 });
 
-it('the branch that was not taken neither runs nor is checked', () => {
+it('the txn branch not taken is neither executed nor validated', () => {
   const gone = { key: utf8Bytes('x'), target: 0, result: 1 };
   const { error, answer } = run([put('a', 'no', { lease: 99n })], { compare: [gone], failure: [put('b', 'yes')] });
   expect([error, answer.succeeded, answer.responses.length]).toEqual([undefined, false, 1]);
   expect(content()).toEqual(['a=1@5', 'b=yes@0', 'c=3@5']);
 });
 
-describe('refused as a whole', () => {
+describe('txn checks before execution', () => {
   const keep = (key: string, what: object = { ignoreValue: true }): Op => ({
     requestPut: { key: utf8Bytes(key), ...what },
   });
   it.each<[string, Op[], Status]>([
-    ['a lease that is not there', [put('x', '1', { lease: 7n })], errors.leaseNotFound],
-    ['a value kept that is not there', [keep('x')], errors.keyNotFound],
-    ['a lease kept that is not there', [keep('x', { ignoreLease: true })], errors.keyNotFound],
-    ['a value kept of a key deleted before', [del('a'), keep('a')], errors.keyNotFound],
-    ['… with a range', [del('a', 'c'), keep('b')], errors.keyNotFound],
-    ['… with all behind it', [del('b', '\0'), keep('c')], errors.keyNotFound],
-    ['… in a nested txn', [{ requestTxn: { success: [del('a')] } }, keep('a')], errors.keyNotFound],
-    ['… and put between, another key', [del('a', 'c'), put('b', '1'), keep('a')], errors.keyNotFound],
-    ['a revision to come', [{ requestRange: { key: utf8Bytes('a'), revision: 5 } }], errors.futureRev],
+    ['an unknown lease', [put('x', '1', { lease: 7n })], errors.leaseNotFound],
+    ['ignoreValue for a missing key', [keep('x')], errors.keyNotFound],
+    ['ignoreLease for a missing key', [keep('x', { ignoreLease: true })], errors.keyNotFound],
+    ['ignoreValue for a key deleted earlier', [del('a'), keep('a')], errors.keyNotFound],
+    ['ignoreValue after a range delete', [del('a', 'c'), keep('b')], errors.keyNotFound],
+    ['ignoreValue after an open-ended delete', [del('b', '\0'), keep('c')], errors.keyNotFound],
+    [
+      'ignoreValue after a delete, with a nested txn',
+      [{ requestTxn: { success: [del('a')] } }, keep('a')],
+      errors.keyNotFound,
+    ],
+    [
+      'ignoreValue after a delete and a put of another key',
+      [del('a', 'c'), put('b', '1'), keep('a')],
+      errors.keyNotFound,
+    ],
+    ['a future revision', [{ requestRange: { key: utf8Bytes('a'), revision: 5 } }], errors.futureRev],
     ['a compacted revision', [{ requestRange: { key: utf8Bytes('a'), revision: 2 } }], errors.compacted],
-  ])('%s', (_, ops, status) => {
+  ])('reject the txn without writing on %s', (_, ops, status) => {
     const { error, answer } = run([put('z', 'first'), ...ops], {}, 3);
     expect([error, answer.responses]).toEqual([status, []]);
     expect([store.currentRev, content()]).toEqual([4, ['a=1@5', 'b=2@0', 'c=3@5']]);
   });
 
   it.each<[string, Op[]]>([
-    ['a value kept of a key that was deleted and put again', [del('a'), put('a', 'x'), keep('a')]],
-    ['one at the end of a deleted range', [del('a', 'c'), keep('c')]],
-    ['one before a deleted range', [del('b', '\0'), keep('a')]],
-    ['one beside a deleted key', [del('a'), keep('b')]],
+    ['ignoreValue for a key that was deleted and put again', [del('a'), put('a', 'x'), keep('a')]],
+    ['ignoreValue at the exclusive end of a deleted range', [del('a', 'c'), keep('c')]],
+    ['ignoreValue for a key below a deleted range', [del('b', '\0'), keep('a')]],
+    ['ignoreValue for a key next to a deleted key', [del('a'), keep('b')]],
     [
-      'the newest revision, and the compacted one itself',
+      'reads at the current revision and at the compaction revision',
       [3, 4, 0].map((revision) => ({ requestRange: { key: utf8Bytes('a'), revision } })),
     ],
-  ])('but not %s', (_, ops) => {
+  ])('accept %s', (_, ops) => {
     expect(run(ops, {}, 3).error).toBeUndefined();
   });
 });
 
-it('a txn that only reads is answered from any view, a large answer like a small one', () => {
+it('executeReadTxn returns both small and 3 MiB responses correctly', () => {
   const write = store.write();
   write.put(utf8Bytes('large'), new Uint8Array(3 << 20), 0n);
   write.end();
@@ -231,7 +239,7 @@ it('a txn that only reads is answered from any view, a large answer like a small
   }
 });
 
-it.each([0, 1, 63, 64, 65, 130, 200, 250])('a limit of %d holds over pages', (limit) => {
+it.each([0, 1, 63, 64, 65, 130, 200, 250])('a range in a txn honours limit %d across pages', (limit) => {
   const write = store.write();
   for (let i = 0; i < 200; i++) write.put(utf8Bytes(`p${String(i).padStart(3, '0')}`), utf8Bytes('v'), 0n);
   write.end();
@@ -245,12 +253,12 @@ it.each([0, 1, 63, 64, 65, 130, 200, 250])('a limit of %d holds over pages', (li
 });
 
 it.each<[string, Op[], number]>([
-  ['a range: read, then written', [{ requestRange: { key: utf8Bytes('p'), rangeEnd: utf8Bytes('q') } }], 18],
+  ['an unlimited range', [{ requestRange: { key: utf8Bytes('p'), rangeEnd: utf8Bytes('q') } }], 18],
   ['a range with a large limit', [{ requestRange: { key: utf8Bytes('p'), rangeEnd: utf8Bytes('q'), limit: 600 } }], 17],
   ['a delete', [del('p', 'q')], 9],
-  ['a delete that gives the former rows: read, deleted, written', [del('p', 'q', { prevKv: true })], 27],
+  ['a delete with prevKv', [del('p', 'q', { prevKv: true })], 27],
   ['many small operations', Array.from({ length: 128 }, () => ({ requestRange: { key: utf8Bytes('a') } })), 4],
-])('long work may pause after 64 keys or 32 operations: %s', (_, ops, pauses) => {
+])('a long txn yields every 64 keys or 32 operations: %s', (_, ops, pauses) => {
   const before = store.write();
   for (let i = 0; i < 640; i++) before.put(utf8Bytes(`p${String(i).padStart(3, '0')}`), utf8Bytes('v'), 0n);
   before.end();
@@ -262,7 +270,7 @@ it.each<[string, Op[], number]>([
   expect(count).toBeGreaterThanOrEqual(pauses);
 });
 
-it('tells of how many reads and writes it was, compares and checks apart when it writes', () => {
+it("txn execution reports operation counts, with a write txn's compares counted separately", () => {
   const key = utf8Bytes('a');
   const compare = [{ key, target: 0, version: 1 }];
   const get = { requestRange: { key } };

@@ -25,8 +25,8 @@ const row = (key: string, value: string | Uint8Array, rest: object = {}): Uint8A
     ...rest,
   });
 
-describe('rows', () => {
-  it('give up single fields', () => {
+describe('encoded key-value rows', () => {
+  it('decode into their individual fields', () => {
     const f = decodeRowFields(row('k', 'v', { lease: -5n }));
     expect(f).toEqual({
       key: Buffer.from('k'),
@@ -38,7 +38,7 @@ describe('rows', () => {
     });
   });
 
-  it('are cut without a copy', () => {
+  it('are stripped of value and lease without copying', () => {
     const whole = row('key', 'value');
     const cut = stripValueAndLease(whole);
     expect(KeyValue.decode(cut)).toMatchObject({ key: Buffer.from('key'), value: emptyBytes, version: 1, lease: 0n });
@@ -47,7 +47,7 @@ describe('rows', () => {
     expect(stripValueAndLease(row('key', '', { lease: 0n }))).toEqual(row('key', '', { lease: 0n }));
   });
 
-  it('are cut right when their fields stand in another order', () => {
+  it('are stripped correctly when their fields are out of order', () => {
     const mixed = Buffer.concat([Buffer.of(42, 1, 118), Buffer.of(10, 1, 107), Buffer.of(48, 7), Buffer.of(32, 9)]);
     expect(KeyValue.decode(stripValueAndLease(mixed))).toMatchObject({
       key: Buffer.from('k'),
@@ -58,8 +58,8 @@ describe('rows', () => {
   });
 });
 
-describe('encodeRangeAnswer', () => {
-  it('gives what the codec gives, for rows of all sizes', () => {
+describe('RangeResponse encoding', () => {
+  it('matches the generated codec for rows of all sizes', () => {
     const random = new SeededRandom(3);
     for (let round = 0; round < 60; round++) {
       const kvs = Array.from({ length: random.u32() % 40 }, (_, i) => {
@@ -80,7 +80,7 @@ describe('encodeRangeAnswer', () => {
     }
   });
 
-  it('has no tail where there is nothing to tell', () => {
+  it('omits the more and count fields when they have default values', () => {
     expect(encodeRangeResponseTail(false, 0)).toEqual([]);
     expect(RangeResponse.decode(Buffer.concat(encodeRangeResponseTail(true, 2 ** 52)))).toMatchObject({
       more: true,
@@ -88,16 +88,16 @@ describe('encodeRangeAnswer', () => {
     });
   });
 
-  it('hands large rows on as they are', () => {
+  it('passes large rows through without copying', () => {
     const large = row('k', Buffer.alloc(100_000));
     expect(encodeRangeResponseParts({ kvs: [large], more: false, count: 1 })).toContain(large);
   });
 });
 
-describe('rangeQuery', () => {
+describe('the store query for a Range', () => {
   const query = (r: object) => toRangeQuery(RangeRequest.decode(RangeRequest.encode({ key: Buffer.from('a'), ...r })));
 
-  it('asks for one more than the limit, and for all when it sorts or filters', () => {
+  it('fetches limit + 1 rows, or all rows when sorting or filtering', () => {
     expect(query({ limit: 3 }).limit).toBe(4);
     expect(query({ limit: 1 }).limit).toBe(2);
     expect(query({ limit: -1 }).limit).toBe(0);
@@ -125,11 +125,11 @@ it.each([
   [{ maxModRevision: 1 }, false],
   [{ minCreateRevision: 1 }, false],
   [{ maxCreateRevision: 1 }, false],
-])('rows go out as they are read where nothing is sorted, left out or cut: %o', (r, wanted) => {
+])('returnsRowsAsStored is true only without sorting, filters or keysOnly: %o', (r, wanted) => {
   expect(returnsRowsAsStored(RangeRequest.decode(RangeRequest.encode({ key: Buffer.from('a'), ...r })))).toBe(wanted);
 });
 
-describe('rangeAnswer', () => {
+describe('buildRangeResponse', () => {
   it('keeps ties in key order, in both directions', () => {
     const kvs = [row('a', 'x'), row('b', 'x'), row('c', 'w')];
     const ask = (r: object): string[] =>
@@ -165,13 +165,13 @@ describe('rangeAnswer', () => {
     ['create revision', 2, 'acb'],
     ['mod revision', 3, 'bac'],
     ['value', 4, 'cba'],
-  ])('sorts by %s, up and down', (_, sortTarget, up) => {
+  ])('sorts by %s, ascending and descending', (_, sortTarget, up) => {
     expect(keys({ sortTarget, sortOrder: 1 })).toBe(up);
     expect(keys({ sortTarget })).toBe(up);
     expect(keys({ sortTarget, sortOrder: 2 })).toBe([...up].reverse().join(''));
   });
 
-  it('keeps what lies between the revisions, both included', () => {
+  it('applies the min and max revision filters inclusively', () => {
     expect(keys({ minModRevision: 21 })).toBe('ac');
     expect(keys({ maxModRevision: 21 })).toBe('ab');
     expect(keys({ minCreateRevision: 11 })).toBe('bc');
@@ -181,7 +181,7 @@ describe('rangeAnswer', () => {
     expect(answer({ minModRevision: 99 })).toEqual({ kvs: [], more: false, count: 3 });
   });
 
-  it('cuts at the limit and says whether there is more', () => {
+  it('truncates at the limit and sets more', () => {
     expect([2, 3, 4, 0, -1].map((limit) => [keys({ limit }), answer({ limit }).more])).toEqual([
       ['ab', true],
       ['abc', false],
@@ -191,7 +191,7 @@ describe('rangeAnswer', () => {
     ]);
   });
 
-  it('leaves out values, and leases unless it sorts by value', () => {
+  it('omits values with keysOnly, and leases too unless sorting by value', () => {
     const bare = (r: object) => KeyValue.decode(answer({ keysOnly: true, limit: 1, ...r }).kvs[0]!);
     expect(bare({})).toMatchObject({ key: Buffer.from('a'), value: emptyBytes, lease: 0n, version: 3 });
     expect(bare({ sortTarget: 4 })).toMatchObject({ key: Buffer.from('c'), value: emptyBytes, lease: 7n });

@@ -45,29 +45,32 @@ it.each([
     },
     'header:<ID:7> txn:<compare:1 success:<request_put:<key_size:6 value_size:0 > request_range:{key_size:6}> failure:<request_delete_range:{key_size:6} request_txn:{}>>',
   ],
-] as [MessageInit<InternalRaftRequest>, string][])('%o', (request, expected) => {
-  expect(text(request)).toBe(expected);
-});
+] as [MessageInit<InternalRaftRequest>, string][])(
+  'formatRequestForLog shows structure and sizes but no content for %o',
+  (request, expected) => {
+    expect(text(request)).toBe(expected);
+  },
+);
 
-it('a txn of many operations stays short', () => {
+it('formatRequestForLog abbreviates a txn of 128 operations', () => {
   const line = text({ txn: { success: Array.from({ length: 128 }, () => ({ requestPut: { key } })) } } as never);
   expect(line.length).toBeLessThan(1500);
   expect(line).toContain('and 112 more');
 });
 
-it('an entry without a header, as old members wrote them, has an ID of its own, and one without content is empty', () => {
+it('formatRequestForLog formats a legacy entry that has an ID but no header or body', () => {
   expect(formatRequestForLog(InternalRaftRequest.decode(InternalRaftRequest.encode({ ID: 9n })))).toBe(
     'header:{ID:9}  empty:{}',
   );
 });
 
-it('sixteen operations are all told', () => {
+it('formatRequestForLog lists all operations of a txn that has 16', () => {
   const line = text({ txn: { success: Array.from({ length: 16 }, () => ({ requestPut: { key } })) } } as never);
   expect(line.match(/request_put/g)).toHaveLength(16);
   expect(line).not.toContain('more');
 });
 
-it('keys are named for those who ask, each once and no longer than 256 bytes', () => {
+it('formatRequestKeys lists each key once, truncated to 256 bytes', () => {
   const key = utf8Bytes('a');
   const op = (more: object): RequestOp => ({ ...RequestOp.create(), ...more });
   expect(formatRequestKeys({ key, value: key })).toEqual(['a']);

@@ -7,7 +7,7 @@ it.each([
   ['compacted', errors.compacted],
   ['future-revision', errors.futureRev],
   ['damaged-row', errors.damagedRow],
-] as const)('%s', (code, status) => {
+] as const)('revisionErrorStatus maps the store error %s to its gRPC status', (code, status) => {
   expect(revisionErrorStatus({ code } as never)).toBe(status);
   expect(readErrorStatusOrThrow(Object.assign(new Error('x'), { code }))).toBe(status);
 });
@@ -17,7 +17,7 @@ it.each([
   Object.assign(new Error('no such file'), { code: 'ENOENT' }),
   Object.assign(new Error('x'), { code: 'toString' }),
   undefined,
-])('throws what is no answer: %s', (error) => {
+])('readErrorStatusOrThrow rethrows an unrelated error: %s', (error) => {
   let thrown: unknown = 'nothing';
   try {
     readErrorStatusOrThrow(error);

@@ -21,7 +21,7 @@ const stored = KeyValue.encode(full);
 /** A field of a later schema: number 9, a varint. */
 const later = Buffer.of(0x48, 5);
 
-it('all fields are read, whatever stands among them', () => {
+it('decodeRowFields reads all known fields and skips unknown ones', () => {
   expect(decodeRowFields(Buffer.concat([later, stored, later]))).toEqual(full);
   expect(decodeRowFields(new Uint8Array(0))).toEqual(missingKeyFields);
 });
@@ -34,21 +34,21 @@ const rest = KeyValue.encode(bare);
 
 it.each([
   ['in order', [rest, value, lease]],
-  ['value behind lease', [rest, lease, value]],
+  ['value after lease', [rest, lease, value]],
   ['value first', [value, rest, lease]],
   ['lease first', [lease, rest, value]],
   ['without a lease', [rest, value]],
   ['without a value', [rest, lease]],
   ['without either', [rest]],
   ['two values', [value, rest, value]],
-])('a row loses its value, and its lease where that is wanted: %s', (_, parts) => {
+])('stripRowValue and stripValueAndLease remove only those fields: %s', (_, parts) => {
   const row = Buffer.concat(parts);
   expect(KeyValue.decode(stripValueAndLease(row))).toEqual(bare);
   expect(bytesToLatin1(stripValueAndLease(row))).toBe(bytesToLatin1(rest));
   expect(KeyValue.decode(stripRowValue(row))).toEqual(parts.includes(lease) ? withoutValue : bare);
 });
 
-it('a row in order is cut without a copy, and what stands behind its value is kept', () => {
+it('stripValueAndLease does not copy a canonical row, and keeps unknown trailing fields', () => {
   expect(stripValueAndLease(stored).buffer).toBe(stored.buffer);
   expect(bytesToLatin1(stripValueAndLease(Buffer.concat([stored, later])))).toBe(
     bytesToLatin1(rest) + bytesToLatin1(later),

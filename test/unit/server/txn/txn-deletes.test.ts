@@ -7,7 +7,7 @@ import { TxnDeletedKeys } from '../../../../src/server/txn/txn-deletes.ts';
 
 const keys = ['a', 'a\0', 'b', 'c', 'c\xff', 'd', '\xff\xff'].map((key) => Buffer.from(key, 'latin1'));
 
-test('the last write of a key decides', () => {
+test('TxnDeletedKeys contains a key exactly when its last write was a delete', () => {
   const random = new SeededRandom(1);
   const below = (n: number): number => random.u32() % n;
   const any = (): Buffer => keys[below(keys.length)] as Buffer;

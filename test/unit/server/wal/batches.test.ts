@@ -26,7 +26,7 @@ function watched(m: Machine): Job[] {
   return jobs;
 }
 
-it('a few small entries of a member alone are a brief job, and nothing else is', async () => {
+it('WAL flags a disk job as brief only for small saves of a single-member cluster', async () => {
   const m = machine({ segmentBytes: 16_384 });
   const jobs = watched(m);
   const wal = WAL.create(m.options, metadata);
@@ -49,7 +49,7 @@ it('a few small entries of a member alone are a brief job, and nothing else is',
   await closed(m, wal);
 });
 
-it('the metrics hear of each batch, and of syncs where there was one', async () => {
+it('WAL reports each batch written and each sync to its metrics observer', async () => {
   const m = machine({ faults: { latencyMinMs: 5 } });
   const told: string[] = [];
   let bytes = 0;
@@ -79,7 +79,7 @@ function usedOf(m: Machine): number {
   return Math.ceil((all.findLastIndex((b) => b !== 0) + 1) / 8) * 8;
 }
 
-it('a save that has nothing to wait for is done before the log is closed', async () => {
+it('WAL completes an empty save before it closes', async () => {
   const m = machine();
   const wal = WAL.create(m.options, metadata);
   let done = false;
@@ -88,7 +88,7 @@ it('a save that has nothing to wait for is done before the log is closed', async
   expect(done).toBe(true);
 });
 
-it('a closed log gives back its thread, its files and its locks, whatever it was at', async () => {
+it('WAL.close releases its thread, files and locks, whether idle or busy', async () => {
   for (const busy of [false, true]) {
     const m = machine({ faults: { latencyMinMs: 5 } });
     const wal = WAL.create(m.options, metadata);

@@ -21,7 +21,7 @@ async function read(m: Machine, wal: WAL, from: number): Promise<string[]> {
   return found.map((e) => `${e.Index}/${e.Term}`);
 }
 
-test('what is committed, over several segments', async () => {
+test('WAL history returns only committed entries, across segments', async () => {
   const m = machine({ segmentBytes: 4096 });
   const wal = WAL.create(m.options, metadata);
   for (let i = 1; i <= 200; i += 10) await saved(m, wal, entries(i, i + 9, 1, 100), state(1, i + 4));
@@ -33,7 +33,7 @@ test('what is committed, over several segments', async () => {
   await closed(m, wal);
 });
 
-test('entries that a new leader replaced are left out', async () => {
+test('WAL history omits entries overwritten by a new leader', async () => {
   const m = machine();
   const wal = WAL.create(m.options, metadata);
   await saved(m, wal, entries(1, 6, 1), state(1, 2));
@@ -45,7 +45,7 @@ test('entries that a new leader replaced are left out', async () => {
   await closed(m, wal);
 });
 
-test('nothing continues over a received snapshot', async () => {
+test('WAL history does not read across a received snapshot', async () => {
   const m = machine();
   const wal = WAL.create(m.options, metadata);
   // The last two are of a leader that did not commit them.
@@ -59,7 +59,7 @@ test('nothing continues over a received snapshot', async () => {
   await closed(m, wal);
 });
 
-test('equals a model under leaders that change', async () => {
+test('WAL history matches a model under random leader changes', async () => {
   for (let seed = 1; seed <= 60; seed++) {
     const random = new SeededRandom(seed);
     const below = (n: number): number => random.u32() % n;

@@ -26,7 +26,7 @@ function killedAt(m: ReturnType<typeof machine>, k: number): boolean {
   return down;
 }
 
-it('what a killed process left unsynced is durable once it has been read', () => {
+it('WAL entries left unsynced by a killed process survive a power loss after reopening', () => {
   let kills = 0;
   for (let k = 1; ; k++) {
     const m = machine({ seed: k, segmentBytes: 2048, faults: { crashKeeps: 'nothing' } });

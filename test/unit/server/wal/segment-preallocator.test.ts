@@ -31,8 +31,8 @@ async function closed(m: Machine, spares: WalSegmentPreallocator): Promise<void>
   expect(done).toBe(true);
 }
 
-describe('a spare segment', () => {
-  it('grows from the half of the one before on, two bytes for each, and one slice ahead', async () => {
+describe('WalSegmentPreallocator', () => {
+  it('grows the next segment at twice the write rate once the current one is half full', async () => {
     const { m, spares } = make();
     const half = segmentBytes / 2;
     const sizes: (number | undefined)[] = [];
@@ -62,7 +62,7 @@ describe('a spare segment', () => {
     expect(m.disk.list(dir)).toEqual([]);
   });
 
-  it('is handed over locked, and the next one begins anew', async () => {
+  it('hands over a locked file and then preallocates a new one', async () => {
     const { m, spares, open } = make();
     spares.advance(segmentBytes);
     await m.clock.run();
@@ -83,7 +83,7 @@ describe('a spare segment', () => {
     expect([...open]).toEqual([first.file, second.file]);
   });
 
-  it('that zeros are on their way to is let go', async () => {
+  it('discards a file that is still being zero-filled when a segment is needed', async () => {
     const { m, spares, open } = make();
     spares.advance(segmentBytes);
     const taken = spares.take();
@@ -101,7 +101,7 @@ describe('a spare segment', () => {
     expect(m.disk.list(dir)).toEqual(['1.tmp']);
   });
 
-  it('that finds no room is tried again in the next segment only', async () => {
+  it('retries after ENOSPC only in the next segment', async () => {
     const { m, spares, open } = make();
     m.disk.faults.freeBytes = 100;
     for (let i = 0; i < 3; i++) {
@@ -118,7 +118,7 @@ describe('a spare segment', () => {
     await closed(m, spares);
   });
 
-  it('needs no thread as long as nothing was asked for', () => {
+  it('closes synchronously when it has preallocated nothing', () => {
     const { m, spares } = make();
     let done = false;
     spares.close(() => (done = true));

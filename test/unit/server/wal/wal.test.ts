@@ -35,8 +35,8 @@ function codeOf(run: () => unknown): string {
   return 'no error';
 }
 
-describe('record writer', () => {
-  test('the header of a fresh log is etcd’s, byte for byte', () => {
+describe('WalRecordWriter', () => {
+  test('writes the same header for a new WAL as etcd, byte for byte', () => {
     const m = machine();
     WAL.create(m.options, Buffer.from('08c0c0caafc1ba96892e1087d5edba8fd59dc104', 'hex'));
     // Recorded from etcd 3.7.1.
@@ -97,8 +97,8 @@ describe('record writer', () => {
   });
 });
 
-describe('saving and opening', () => {
-  test('what was saved is there again', async () => {
+describe('WAL save and open', () => {
+  test('returns the saved entries and hard state after reopening', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     await saved(m, wal, entries(1, 5), state(1, 3));
@@ -131,7 +131,7 @@ describe('saving and opening', () => {
     expect(readWal(m.disk, dir, noSnapshot).entries.map((e) => e.Index)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9]);
   });
 
-  test('an overlap replaces the tail', async () => {
+  test('replaces the tail when new entries overlap it', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     await saved(m, wal, entries(1, 6, 1), state(1, 2));
@@ -147,7 +147,7 @@ describe('saving and opening', () => {
     ]);
   });
 
-  test('large numbers: terms, indexes and votes beyond 32 bits', async () => {
+  test('preserves terms, indexes and votes beyond 32 bits', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     const big = 2 ** 40;
@@ -179,7 +179,7 @@ describe('saving and opening', () => {
     expect(codeOf(() => WAL.open(m.options, { index: 4, term: 2 }))).toBe('snapshot-mismatch');
   });
 
-  test('entries of another history behind a received snapshot do not come back', async () => {
+  test('drops entries that conflict with a received snapshot', async () => {
     // Received: what the log holds at its index is of another term, or nothing.
     for (const last of [6, 10]) {
       const m = machine();
@@ -210,7 +210,7 @@ describe('saving and opening', () => {
     expect(readWal(m.disk, dir, noSnapshot).lastIndex).toBe(10);
   });
 
-  test('a snapshot above the commit index does not count', async () => {
+  test('refuses to open at a snapshot above the commit index', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     await saved(m, wal, entries(1, 3), state(1, 3));
@@ -222,7 +222,7 @@ describe('saving and opening', () => {
     expect(WAL.open(m.options, noSnapshot).lastIndex).toBe(3);
   });
 
-  test('a snapshot of what the log itself holds proves that its entry was committed', async () => {
+  test('raises the commit index to a snapshot that matches an entry in the log', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     // The commit index was still in memory when the member was killed.
@@ -237,7 +237,7 @@ describe('saving and opening', () => {
     expect(readWal(m.disk, dir, noSnapshot).hardState.commit).toBe(5);
   });
 
-  test('a log that lacks what others rely on is never opened again, whatever the power does', async () => {
+  test('refuses to open a WAL marked as having lost entries, even after a power loss', async () => {
     const m = machine({ faults: { crashKeeps: 'nothing' } });
     const wal = WAL.create(m.options, metadata);
     m.disk.settle();
@@ -254,7 +254,7 @@ describe('saving and opening', () => {
     expect(WAL.open(m.options, noSnapshot).lastIndex).toBe(3);
   });
 
-  test('a log whose store lacks what those of others began with is never opened again, and its reason is all the advice', async () => {
+  test('refuses to open after markStoreDataMissing, with the recorded reason', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     wal.markStoreDataMissing('the others were restored; restore this one');
@@ -264,7 +264,7 @@ describe('saving and opening', () => {
     expect(reopen).toThrow(/^wal: the others were restored; restore this one \([^ ]*\/entries-lost\)$/);
   });
 
-  test('create refuses an existing log, and does over a half-made one', async () => {
+  test('create rejects an existing WAL and replaces a partially created one', async () => {
     const m = machine();
     m.disk.mkdir(`${dir}.tmp/rubbish`, 0o700);
     const wal = WAL.create(m.options, metadata);
@@ -274,7 +274,7 @@ describe('saving and opening', () => {
     await closed(m, wal);
   });
 
-  test('create takes an empty folder, and no other', () => {
+  test('create accepts an empty directory and rejects a non-empty one', () => {
     const m = machine();
     m.disk.mkdir(dir, 0o700);
     WAL.create(m.options, metadata);
@@ -284,7 +284,7 @@ describe('saving and opening', () => {
     expect(m.disk.list('/data/wals')).toEqual(['precious']);
   });
 
-  test('a failed creation is set aside', () => {
+  test('create renames the directory to wal.broken.* when it fails', () => {
     const m = machine();
     let syncs = 0;
     m.disk.syncDir = () => {
@@ -303,8 +303,8 @@ describe('saving and opening', () => {
   });
 });
 
-describe('order and group commit', () => {
-  test('what arrives during a sync is one next batch; callbacks come in order', async () => {
+describe('WAL ordering and group commit', () => {
+  test('batches saves that arrive during a sync and calls back in order', async () => {
     const m = machine({ faults: { latencyMinMs: 5 } });
     const batches: number[] = [];
     const wal = WAL.create(
@@ -321,7 +321,7 @@ describe('order and group commit', () => {
     expect(m.clock.mono()).toBe(10);
   });
 
-  test('a commit index alone is done at once when nothing is under way, and waits its turn otherwise', async () => {
+  test('completes a commit-index-only save without I/O, but after earlier saves', async () => {
     const m = machine({ faults: { latencyMinMs: 5 } });
     const wal = WAL.create(m.options, metadata);
     const order: string[] = [];
@@ -355,7 +355,7 @@ describe('order and group commit', () => {
     expect(WAL.open(m.options, noSnapshot).hardState).toEqual({ term: 5, vote: 9n, commit: 0 });
   });
 
-  test('kept-back hard states are bounded', async () => {
+  test('writes buffered hard states once too many accumulate', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     await saved(m, wal, [entry(1)], state(1, 0));
@@ -366,7 +366,7 @@ describe('order and group commit', () => {
     await closed(m, wal);
   });
 
-  test('slow syncs are warned of', async () => {
+  test('logs a warning for a slow sync', async () => {
     const m = machine({ faults: { latencyMinMs: 1500 } });
     const synced: number[] = [];
     const wal = WAL.create({ ...m.options, observer: { synced: (ms) => synced.push(ms), wrote: () => {} } }, metadata);
@@ -375,7 +375,7 @@ describe('order and group commit', () => {
     expect(synced).toEqual([1500]);
   });
 
-  test('failpoints stand around the sync', async () => {
+  test('passes the walBeforeSync and walAfterSync failpoints before calling back', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     const held: { name: string; next: () => void }[] = [];
@@ -401,7 +401,7 @@ describe('order and group commit', () => {
     }
   });
 
-  test('close waits for what is under way', async () => {
+  test('close waits for pending saves and ignores later ones', async () => {
     const m = machine({ faults: { latencyMinMs: 5 } });
     const wal = WAL.create(m.options, metadata);
     const order: string[] = [];
@@ -415,8 +415,8 @@ describe('order and group commit', () => {
   });
 });
 
-describe('segments', () => {
-  test('a batch that reaches the limit closes its segment', async () => {
+describe('WAL segments', () => {
+  test('a batch that reaches the size limit starts a new segment', async () => {
     const m = machine({ segmentBytes: 4096 });
     const wal = WAL.create(m.options, metadata);
     for (let i = 1; i <= 60; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
@@ -450,7 +450,7 @@ describe('segments', () => {
     await closed(m, wal);
   });
 
-  test('a spare grows with the log and is used by the cut', async () => {
+  test('the next segment is preallocated as the log grows and used on rotation', async () => {
     const m = machine({ segmentBytes: 8192 });
     const wal = WAL.create(m.options, metadata);
     await saved(m, wal, entries(1, 10, 1, 200), state(1, 0));
@@ -466,7 +466,7 @@ describe('segments', () => {
     expect(m.disk.list(dir).filter((n) => n.endsWith('.tmp'))).toHaveLength(0);
   });
 
-  test('no space for a spare is not fatal', async () => {
+  test('lack of space for preallocation is a warning, not a fatal error', async () => {
     const m = machine({ segmentBytes: 1 << 20 });
     const wal = WAL.create(m.options, metadata);
     m.disk.faults.freeBytes = 700_000;
@@ -478,7 +478,7 @@ describe('segments', () => {
     await closed(m, wal);
   });
 
-  test('releaseTo keeps the last segment that begins at or below the index; purge removes released ones beyond the limit', async () => {
+  test('releaseTo keeps the segment containing the index, and purge removes released ones', async () => {
     const m = machine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
     for (let i = 1; i <= 60; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
@@ -507,7 +507,7 @@ describe('segments', () => {
     expect(codeOf(() => WAL.open(m.options, noSnapshot))).toBe('segment-not-found');
   });
 
-  test('a missing segment in the middle is a gap', async () => {
+  test('open fails with a gap error when a middle segment is missing', async () => {
     const m = machine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
     for (let i = 1; i <= 40; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i - 1));
@@ -517,7 +517,7 @@ describe('segments', () => {
     expect(codeOf(() => WAL.open(m.options, noSnapshot))).toBe('gap');
   });
 
-  test('a missing last segment is an early end', async () => {
+  test('open succeeds or fails with ends-early when the last segment is missing', async () => {
     const m = machine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
     for (let i = 1; i <= 40; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc(200, i))], state(1, i));
@@ -530,8 +530,8 @@ describe('segments', () => {
   });
 });
 
-describe('a failing disk', () => {
-  test('an error of a sync stops everything, at once and for good', async () => {
+describe('WAL on a failing disk', () => {
+  test('a sync error is fatal and no later save is acknowledged', async () => {
     const m = machine();
     const wal = WAL.create(m.options, metadata);
     await saved(m, wal, [entry(1)], state(1, 0));
@@ -574,7 +574,7 @@ describe('a failing disk', () => {
     await closed(m, opened.wal);
   });
 
-  test('a file that cannot be made for the next segment is fatal', async () => {
+  test('save throws when the next segment cannot be created', async () => {
     const m = machine({ segmentBytes: 2048 });
     const wal = WAL.create(m.options, metadata);
     m.disk.open = () => {
@@ -584,7 +584,7 @@ describe('a failing disk', () => {
   });
 });
 
-describe('S-016: content that cannot stand where it stands', () => {
+describe('S-016: WAL validation on open', () => {
   /** A log made of these records, the crc chain in order. */
   function logOf(build: (w: WalRecordWriter) => void): ReturnType<typeof machine> {
     const m = machine();
@@ -608,8 +608,8 @@ describe('S-016: content that cannot stand where it stands', () => {
     ['a jump in the index', 'gap', (w) => [entry(1), entry(3)].forEach((e) => w.entry(e))],
     ['index zero', 'corrupt', (w) => w.entry(entry(0))],
     ['term zero', 'corrupt', (w) => w.entry(entry(1, 0))],
-    ['a term that no raft reaches', 'corrupt', (w) => w.entry(entry(1, Number.MAX_SAFE_INTEGER))],
-    ['a term that falls', 'corrupt', (w) => [entry(1, 2), entry(2, 1)].forEach((e) => w.entry(e))],
+    ['an impossibly high term', 'corrupt', (w) => w.entry(entry(1, Number.MAX_SAFE_INTEGER))],
+    ['a decreasing term', 'corrupt', (w) => [entry(1, 2), entry(2, 1)].forEach((e) => w.entry(e))],
     ['an unknown entry type', 'corrupt', (w) => w.entry({ ...entry(1), Type: 3 })],
     ['an empty configuration change', 'corrupt', (w) => w.entry({ ...entry(1), Type: 1, Data: new Uint8Array(0) })],
     [
@@ -633,15 +633,15 @@ describe('S-016: content that cannot stand where it stands', () => {
     ['a hard state without a field', 'corrupt', (w) => w.record(WalRecordType.state, Buffer.from('08011801', 'hex'))],
     ['a hard state as an entry', 'corrupt', (w) => w.record(WalRecordType.entry, Buffer.from('080110071801', 'hex'))],
     ['an entry as a hard state', 'corrupt', (w) => w.record(WalRecordType.state, Buffer.from('10011801', 'hex'))],
-    ['other metadata', 'metadata-conflict', (w) => w.record(WalRecordType.metadata, Buffer.from('0801', 'hex'))],
+    ['conflicting metadata', 'metadata-conflict', (w) => w.record(WalRecordType.metadata, Buffer.from('0801', 'hex'))],
     [
       'a snapshot without its configuration',
       'corrupt',
       (w) => w.record(WalRecordType.snapshot, Buffer.from('08051001', 'hex')),
     ],
-    ['a crc record that differs', 'corrupt', (w) => ((w.crc ^= 1), w.crcRecord())],
-    ['nothing wrong', 'no error', (w) => (w.entry(entry(1)), w.state(state(1, 1)))],
-  ])('%s: %s', (_name, code, build) => {
+    ['a mismatched CRC record', 'corrupt', (w) => ((w.crc ^= 1), w.crcRecord())],
+    ['valid records', 'no error', (w) => (w.entry(entry(1)), w.state(state(1, 1)))],
+  ])('a log with %s gives "%s"', (_name, code, build) => {
     expect(openCode(build)).toBe(code);
   });
 

@@ -31,7 +31,7 @@ async function write(m: Machine, wal: WAL, count: number, dataBytes: number): Pr
     await saved(m, wal, entries(i, i, 1, dataBytes), state(1, i - 1));
 }
 
-it('zeros reach a quarter of a megabyte ahead, but not past the segment', async () => {
+it('WAL zero-fills 256 KiB ahead of small writes, but not past the segment end', async () => {
   const { m, longEnds } = sparse();
   const wal = WAL.create(m.options, metadata);
   await write(m, wal, 20, 1000);
@@ -42,7 +42,7 @@ it('zeros reach a quarter of a megabyte ahead, but not past the segment', async 
   await closed(m, wal);
 });
 
-it('each entry is there after a crash, also where the log was opened again', async () => {
+it('a zero-filled WAL keeps every entry across repeated crashes', async () => {
   const { m, longEnds } = sparse();
   let wal = WAL.create(m.options, metadata);
   for (let last = 70; last <= 700; last += 70) {
@@ -60,7 +60,7 @@ it('each entry is there after a crash, also where the log was opened again', asy
 it.each([
   ['long writes', 2 ** 30, 5000],
   ['writes to a nearly full disk', 2 ** 20, 1000],
-])('%s get none', async (_name, freeBytes, dataBytes) => {
+])('WAL does not zero-fill ahead of %s', async (_name, freeBytes, dataBytes) => {
   const { m, longEnds } = sparse(freeBytes);
   await write(m, WAL.create(m.options, metadata), 70, dataBytes);
   expect(longEnds).toEqual([]);

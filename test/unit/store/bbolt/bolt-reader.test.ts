@@ -81,9 +81,9 @@ const atPage = (page: number, reason: string, ...values: number[]): Error =>
     ) as string,
   });
 
-describe('a damaged page', () => {
+describe('BoltReader page validation', () => {
   it.each<[string, Buffer[], Error, string[]]>([
-    ['has another number', [patched(leaf(3, abc), (b) => (b[0] = 4))], atPage(3, 'pageIdMismatch', 4), []],
+    ['has the wrong page ID', [patched(leaf(3, abc), (b) => (b[0] = 4))], atPage(3, 'pageIdMismatch', 4), []],
     [
       'runs beyond the file',
       [patched(leaf(3, abc), (b) => (b[12] = 1))],
@@ -91,7 +91,7 @@ describe('a damaged page', () => {
       [],
     ],
     [
-      'is of no kind that a tree has',
+      'is neither a branch nor a leaf',
       [patched(leaf(3, abc), (b) => (b[8] = 4))],
       atPage(3, 'unexpectedPageKind', 4),
       [],
@@ -116,7 +116,7 @@ describe('a damaged page', () => {
       ['a', 'c'],
     ],
     [
-      'has a key among its entries',
+      'has a key that overlaps its element headers',
       [patched(leaf(3, abc), (b) => b.writeUInt32LE(47, 16 + 4))],
       atPage(3, 'entryBeyondPage'),
       ['b', 'c'],
@@ -147,7 +147,7 @@ describe('a damaged page', () => {
       ['a', 'c', 'd'],
     ],
     [
-      'begins before the key that its parent says',
+      'starts below the separator key of its parent',
       twoLeaves(['b', 4], ['m', 5]),
       atPage(4, 'keyBelowSeparator'),
       ['m', 'n'],
@@ -160,14 +160,9 @@ describe('a damaged page', () => {
       ['a', 'b', 'c', 'm', 'n'],
     ],
     ['has a child before the first page', twoLeaves(['a', 1], ['m', 5]), atPage(1, 'pageOutOfRange', 6), ['m', 'n']],
+    ['has a child after the last page', twoLeaves(['a', 4], ['m', 6]), atPage(6, 'pageOutOfRange', 6), ['a', 'b', 'c']],
     [
-      'has a child behind the last page',
-      twoLeaves(['a', 4], ['m', 6]),
-      atPage(6, 'pageOutOfRange', 6),
-      ['a', 'b', 'c'],
-    ],
-    [
-      'has a child without a place',
+      'has a branch element beyond its end',
       [patched(twoLeaves(['a', 4], ['m', 5])[0] as Buffer, (b) => b.writeUInt32LE(5000, 16)), ...twoLeaves().slice(1)],
       atPage(3, 'entryBeyondPage'),
       ['m', 'n'],
@@ -185,14 +180,14 @@ describe('a damaged page', () => {
       atPage(4, 'keyBelowSeparator'),
       ['m'],
     ],
-  ])('%s', (_name, pages, expected, rest) => {
+  ])('reports a page that %s', (_name, pages, expected, rest) => {
     expect(() => keysOf(fileOf(pages))).toThrow(expected);
     const told: BoltFormatError[] = [];
     expect(keysOf(fileOf(pages), (error) => told.push(error))).toEqual(rest);
     expect(told).toEqual([expected]);
   });
 
-  it('is none that is merely full, or has keys that begin later than its parent says', () => {
+  it("accepts full pages, overflow pages and keys above the parent's separator", () => {
     const full = leaf(3, [{ key: 'a', value: Buffer.alloc(4096 - 16 - 32 - 2) }, { key: 'b' }]);
     expect(keysOf(fileOf([full]))).toEqual(['a', 'b']);
     expect(
@@ -207,7 +202,7 @@ describe('a damaged page', () => {
     expect(keysOf(fileOf([long]))).toEqual(['a', 'b']);
   });
 
-  it('lies in a tree of 64 levels at most', () => {
+  it('rejects a tree deeper than 64 levels', () => {
     const chain = (levels: number): Buffer[] => [
       ...Array.from({ length: levels - 1 }, (_, i) => branch(3 + i, [['a', 4 + i]])),
       leaf(2 + levels, abc),
@@ -217,10 +212,10 @@ describe('a damaged page', () => {
   });
 });
 
-describe('buckets', () => {
+describe('BoltReader buckets', () => {
   const inline = (page: Buffer): Entry => ({ key: 'auth', value: Buffer.concat([Buffer.alloc(16), page]), flags: 1 });
 
-  it('lie in a page, or in the page of the root', () => {
+  it('reads both inline buckets and buckets with their own pages', () => {
     expect(keysOf(fileOf([], leaf(2, [inline(leaf(0, abc, 100))])))).toEqual(['a', 'b', 'c']);
     const reader = new BoltReader(diskFile(fileOf([leaf(3, abc)])));
     expect([reader.buckets, reader.sizeBytes]).toEqual([['auth'], 4 * 4096]);
@@ -232,20 +227,24 @@ describe('buckets', () => {
   });
 
   it.each([
-    ['without a header', { key: 'auth', value: Buffer.alloc(15), flags: 1 }, atPage(2, 'bucketHeaderMissing')],
-    ['that is none', { key: 'auth', value: Buffer.alloc(16) }, atPage(2, 'unexpectedEntryKind', 0)],
-    ['that is too short', inline(Buffer.alloc(15)), atPage(0, 'inlineBucketTooShort')],
+    ['a bucket without a header', { key: 'auth', value: Buffer.alloc(15), flags: 1 }, atPage(2, 'bucketHeaderMissing')],
     [
-      'that has children',
+      'a root entry that is not a bucket',
+      { key: 'auth', value: Buffer.alloc(16) },
+      atPage(2, 'unexpectedEntryKind', 0),
+    ],
+    ['a truncated inline bucket', inline(Buffer.alloc(15)), atPage(0, 'inlineBucketTooShort')],
+    [
+      'an inline bucket with child pages',
       inline(patched(branch(0, [['a', 2]]), () => undefined).subarray(0, 64)),
       atPage(0, 'unexpectedPageKind', 1),
     ],
-  ])('%s', (_name, entry, what) => {
+  ])('rejects %s', (_name, entry, what) => {
     expect(() => keysOf(fileOf([], leaf(2, [entry])))).toThrow(what);
   });
 });
 
-describe('meta pages', () => {
+describe('BoltReader meta pages', () => {
   const metaOf = (pageBytes: number, txid: bigint): Buffer =>
     encodeBoltMetaPage(0, { pageBytes, root: 2, pages: 3, txid });
   function fileWith(pageBytes: number, metas: readonly Buffer[]): Buffer {
@@ -255,23 +254,26 @@ describe('meta pages', () => {
   }
   const damaged = (b: Buffer): Buffer => patched(b, () => (b[16 + 20] = 1));
 
-  it.each([1024, 4096, 65_536])('are found in pages of %d bytes, also when the first is damaged', (pageBytes) => {
-    const [old, newer] = [metaOf(pageBytes, 4n), metaOf(pageBytes, 5n)];
-    for (const metas of [
-      [old, newer],
-      [newer, old],
-      [damaged(metaOf(pageBytes, 9n)), newer],
-      [newer, damaged(metaOf(pageBytes, 9n))],
-    ])
-      expect(new BoltReader(diskFile(fileWith(pageBytes, metas))).meta).toEqual({
-        pageBytes,
-        root: 2,
-        pages: 3,
-        txid: 5n,
-      });
-  });
+  it.each([1024, 4096, 65_536])(
+    'picks the newest valid one at page size %d, even if the first is corrupt',
+    (pageBytes) => {
+      const [old, newer] = [metaOf(pageBytes, 4n), metaOf(pageBytes, 5n)];
+      for (const metas of [
+        [old, newer],
+        [newer, old],
+        [damaged(metaOf(pageBytes, 9n)), newer],
+        [newer, damaged(metaOf(pageBytes, 9n))],
+      ])
+        expect(new BoltReader(diskFile(fileWith(pageBytes, metas))).meta).toEqual({
+          pageBytes,
+          root: 2,
+          pages: 3,
+          txid: 5n,
+        });
+    },
+  );
 
-  it('say what is wrong with them', () => {
+  it('reports the reason when neither is valid', () => {
     const version = metaOf(4096, 1n);
     version[20] = 3;
     const both = (meta: Buffer): Buffer => fileWith(4096, [meta, meta]);
@@ -290,7 +292,7 @@ describe('meta pages', () => {
   });
 });
 
-describe('rows', () => {
+describe('BoltStore rows', () => {
   const kv = (key: string): Buffer => Buffer.from(encodeKeyValue(Buffer.from(key), 2, 2, 1, Buffer.from('v'), 0n));
   const gone = Buffer.from(encodeTombstone(Buffer.from('a')));
   const mark = (key: Buffer): Buffer => Buffer.concat([key, Buffer.from('t')]);
@@ -314,7 +316,7 @@ describe('rows', () => {
       [],
     ],
     [
-      'has no place in a transaction',
+      'has an out-of-range sub revision',
       { key: encodeRevisionKey(4, 2 ** 32 - 1), value: kv('a') },
       withReason('revisionOutOfSequence', `4.${2 ** 32 - 1}`, '3.1'),
       [sound],
@@ -331,7 +333,7 @@ describe('rows', () => {
       withReason('invalidKeyValue', '4.0'),
       [sound],
     ],
-  ])('one that %s is told and left out', (_name, entry, what, behind) => {
+  ])('reports a row that %s, and skips it when salvaging', (_name, entry, what, behind) => {
     const file = fileOf([leaf(3, [...good, entry, ...behind])], leaf(2, [bucket('key', 3)]));
     const read = (onDamage?: (error: BoltFormatError) => void): string[] => {
       const rows = new BoltStore(new BoltReader(diskFile(file), { onCorruption: onDamage })).rows();
@@ -350,7 +352,7 @@ describe('rows', () => {
     expect(told).toEqual([what]);
   });
 
-  it('of the first revision that a store has', () => {
+  it('rejects revision 1.0 and lower as the first row', () => {
     const rowsOf = (main: number, sub: number): unknown => {
       const file = fileOf(
         [leaf(3, [{ key: encodeRevisionKey(main, sub), value: kv('a') }])],
@@ -364,7 +366,7 @@ describe('rows', () => {
   });
 });
 
-it('pages that follow one another are read many at once, and none twice', () => {
+it('BoltReader reads consecutive pages in batches without rereading them', () => {
   const pages = 600;
   const children = Array.from({ length: 150 }, (_, i) => [String(i).padStart(4, '0'), 4 + 4 * i] as const);
   const leaves = children.map(([key, page]) => leaf(page, [{ key }], 4 * 4096));

@@ -24,8 +24,8 @@ async function read(snapshot: BoltSnapshot, each: (piece: Uint8Array) => void): 
   return Buffer.concat(pieces);
 }
 
-describe('a snapshot', () => {
-  it('uses the memory of pieces again that are given back', async () => {
+describe('BoltSnapshot', () => {
+  it('reuses the buffers of chunks that the reader returns', async () => {
     const content = rowsOf(4000, 700);
     const whole = await read(new BoltSnapshot({ view: new ArrayView(content), clock }), () => undefined);
     const snapshot = new BoltSnapshot({ view: new ArrayView(content), clock });
@@ -41,7 +41,7 @@ describe('a snapshot', () => {
     expect(buffers.size).toBeLessThan(20);
   });
 
-  it('comes in pieces of 64 KiB, and larger ones for larger rows', async () => {
+  it('emits 64 KiB chunks, and larger ones for large rows', async () => {
     const lengths: number[] = [];
     await read(new BoltSnapshot({ view: new ArrayView(rowsOf(200, 3000)), clock }), (p) => lengths.push(p.length));
     expect(lengths.slice(0, -1).every((n) => n === 65_536)).toBe(true);
@@ -50,7 +50,7 @@ describe('a snapshot', () => {
     expect(Math.max(...large)).toBe(49 * 4096);
   });
 
-  it('tells how many transactions it has seen, the newer of its two meta pages last written first', async () => {
+  it('writes the transaction ID to both meta pages, the newer one first', async () => {
     for (const transaction of [undefined, 5000]) {
       const file = await read(
         new BoltSnapshot({ view: new ArrayView(rowsOf(1, 1)), clock, transaction }),
@@ -64,7 +64,7 @@ describe('a snapshot', () => {
     }
   });
 
-  it('lets go of the store once, whenever it is closed', async () => {
+  it('releases its store view exactly once, whenever it is closed', async () => {
     for (const when of ['before', 'while it is measured', 'while it is read', 'at its end'] as const) {
       const view = new ArrayView(randomContent(new SeededRandom(3), 400));
       let released = 0;
@@ -88,10 +88,10 @@ describe('a snapshot', () => {
   });
 
   it.each([
-    ['nothing else to do', 0, 0.25],
-    ['a little', 2, 1],
-    ['much', 100, 2],
-  ])('takes half of the time that others took, within bounds: %s', async (_name, othersMs, sliceMs) => {
+    ['idle', 0, 0.25],
+    ['light load', 2, 1],
+    ['heavy load', 100, 2],
+  ])('sizes its time slice to half the time of other work, within bounds: %s', async (_name, othersMs, sliceMs) => {
     // Each look at the clock takes some work's time.
     const lookMs = 0.05;
     const slices: number[] = [];

@@ -26,8 +26,8 @@ function problemOf(file: Buffer, bytes?: number): BoltFormatError | undefined {
   }
 }
 
-describe('a damaged file', () => {
-  it('with flipped bits', async () => {
+describe('reading a corrupt bbolt file', () => {
+  it('throws only BoltFormatError when bits are flipped', async () => {
     const random = new SeededRandom(1);
     let refused = 0;
     for (const rows of [3, 40, 400]) {
@@ -47,7 +47,7 @@ describe('a damaged file', () => {
     expect(refused).toBeGreaterThan(100);
   });
 
-  it('with pages of noise, and with pages swapped', async () => {
+  it('throws only BoltFormatError when pages are random or swapped', async () => {
     const random = new SeededRandom(2);
     const file = await fileOf(randomContent(random, 500));
     const pages = file.length / boltPageBytes;
@@ -65,7 +65,7 @@ describe('a damaged file', () => {
     }
   });
 
-  it('cut anywhere is refused', async () => {
+  it('rejects a file truncated at any length', async () => {
     const file = await fileOf(randomContent(new SeededRandom(3), 200));
     for (let bytes = 0; bytes < file.length; bytes += 1 + Math.floor(bytes / 7)) {
       const problem = problemOf(file.subarray(0, bytes));
@@ -77,14 +77,14 @@ describe('a damaged file', () => {
     expect(problemOf(file, file.length - 1)?.message).toContain('truncated');
   });
 
-  it('of another kind is refused', () => {
+  it('rejects a file that is not in bbolt format', () => {
     expect(problemOf(Buffer.alloc(0))?.message).toContain('not a bbolt file');
     expect(problemOf(Buffer.from('this is not a database'))?.message).toContain('not a bbolt file');
     expect(problemOf(Buffer.alloc(100_000))?.message).toContain('not a bbolt file');
     expect(problemOf(randomBytes(new SeededRandom(1), 100_000))?.message).toContain('not a bbolt file');
   });
 
-  it('whose pages form a circle ends', () => {
+  it('rejects cyclic and out-of-range page references', () => {
     const branch = (id: number, child: number): Buffer => {
       const b = Buffer.alloc(boltPageBytes);
       b.writeUInt32LE(id, 0);
@@ -106,7 +106,7 @@ describe('a damaged file', () => {
     expect(problemOf(far)?.message).toContain('outside');
   });
 
-  it('with meta pages that promise nonsense is refused', () => {
+  it('rejects meta pages with an impossible root or page count', () => {
     for (const meta of [
       { pageBytes: boltPageBytes, root: 1, pages: 4, txid: 1n },
       { pageBytes: boltPageBytes, root: 4, pages: 4, txid: 1n },
@@ -138,8 +138,8 @@ describe('a damaged file', () => {
   });
 });
 
-describe('a row', () => {
-  it('is what etcd writes', () => {
+describe('bbolt row encoding', () => {
+  it('isEncodedKeyValue accepts only records as etcd writes them', () => {
     const kv = encodeKeyValue(Buffer.from('k'), 5, 7, 2, Buffer.from('v'), -3n);
     expect(isEncodedKeyValue(kv, false)).toBe(true);
     expect(isEncodedKeyValue(kv, true)).toBe(false);
@@ -154,7 +154,7 @@ describe('a row', () => {
     ).toBe(false);
   });
 
-  it('has a key that sorts as its revision', () => {
+  it('revision keys sort in revision order', () => {
     const revisions = [
       [2, 0],
       [2, 1],

@@ -50,8 +50,8 @@ function slowClock(lookMs: number): BoltImportOptions['clock'] & { turns: number
   };
 }
 
-describe('an import', () => {
-  it('hands over all that there is, and leaves the end to the caller', async () => {
+describe('importBolt', () => {
+  it('passes all rows and bucket entries to the builder without finishing it', async () => {
     const builder = new Builder();
     const rows = [rowOf(2, 100), rowOf(3, 5000), rowOf(9, 7)];
     const entries: Entries = { lease: [['a', Buffer.from('1')]], alarm: [['b', Buffer.from('2')]] };
@@ -65,7 +65,7 @@ describe('an import', () => {
     });
   });
 
-  it('replaces entries or leaves them out', async () => {
+  it('lets the entry callback replace or drop bucket entries', async () => {
     const builder = new Builder();
     const entries: Entries = { cluster: ['a', 'b', 'c'].map((key) => [key, Buffer.from(key)]) };
     const entry: BoltImportOptions['entry'] = (bucket, key, value) =>
@@ -78,7 +78,7 @@ describe('an import', () => {
     ['small rows', 1, 0],
     ['rows of 8 KiB, each of which counts as five', 5, 8192],
     ['entries', 1, -1],
-  ])('lets others in between slices: %s', async (_name, cost, bytes) => {
+  ])('yields to the event loop between time slices: %s', async (_name, cost, bytes) => {
     const clock = slowClock(1);
     const told: number[] = [];
     const rows = bytes < 0 ? [] : Array.from({ length: 320 }, (_, i) => rowOf(i + 2, bytes));
@@ -97,7 +97,7 @@ describe('an import', () => {
     expect(longer.turns).toBe(0);
   });
 
-  it('ends between two slices when it is cancelled', async () => {
+  it('stops after the current time slice when it is cancelled', async () => {
     const builder = new Builder();
     let looks = 0;
     const rows = Array.from({ length: 1000 }, (_, i) => rowOf(i + 2, 0));
@@ -106,7 +106,7 @@ describe('an import', () => {
     expect(builder.rows).toHaveLength(3 * 32);
   });
 
-  it('refuses a raft index or term that is none', async () => {
+  it('rejects an invalid raft index or term', async () => {
     const number = (hex: string): Buffer => Buffer.from(hex, 'hex');
     const meta = (key: string, value: Buffer): Promise<unknown> =>
       importBolt(storeOf([], { meta: [[key, value]] }), new Builder(), { clock: slowClock(0.1) });

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { boltPageBytes } from '../../../../src/store/bbolt/format.ts';
 import { BoltTreeWriter } from '../../../../src/store/bbolt/tree-writer.ts';
 
-it.each([true, false])('no leaf of small rows takes a run of pages (copied: %s)', (copying) => {
+it.each([true, false])('BoltTreeWriter uses no overflow pages for small rows (copying: %s)', (copying) => {
   const key = Buffer.alloc(17);
   const value = Buffer.alloc(400);
   for (let valueBytes = 1; valueBytes <= value.length; valueBytes++) {
@@ -24,7 +24,7 @@ it.each([true, false])('no leaf of small rows takes a run of pages (copied: %s)'
   }
 });
 
-it('small rows use up the last page of a large one', () => {
+it('BoltTreeWriter fills the last overflow page of a large row with small rows', () => {
   const runs: number[] = [];
   const writer = new BoltTreeWriter({ take: (pages) => runs.push(pages), memory: () => undefined }, { copying: false });
   // Headers and the large row take 5,048 bytes, each of the others 116: 27 of them fit into the rest.

@@ -101,7 +101,7 @@ function withoutOwn(content: Content): Content {
 }
 
 describe('a snapshot of a store in use', () => {
-  it.each([1, 2, 3, 4])('is of one moment (seed %d)', async (seed) => {
+  it.each([1, 2, 3, 4])('is a consistent point-in-time copy (seed %d)', async (seed) => {
     const random = new SeededRandom(seed);
     const clock = new RealClock();
     const disk = new MemoryDisk(clock);
@@ -153,7 +153,7 @@ describe('a snapshot of a store in use', () => {
     await backend.close();
   });
 
-  it('is refused, not made wrong, where a segment was damaged', async () => {
+  it('fails rather than returning wrong data when a segment is corrupt', async () => {
     const random = new SeededRandom(5);
     const clock = new RealClock();
     const disk = new MemoryDisk(clock);

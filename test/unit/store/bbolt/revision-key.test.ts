@@ -6,7 +6,7 @@ import {
   writeRevisionKey,
 } from '../../../../src/store/bbolt/revision-key.ts';
 
-it('writes and reads revision keys', () => {
+it("encodeRevisionKey and parseRevisionKey round-trip etcd's revision key format", () => {
   expect(encodeRevisionKey(258, 3).toString('hex')).toBe('00000000000001025f0000000000000003');
   const tombstone = Buffer.alloc(tombstoneKeyBytes);
   writeRevisionKey(tombstone, 2 ** 40 + 1, 0);

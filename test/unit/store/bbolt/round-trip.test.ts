@@ -31,8 +31,8 @@ function pagesOf(file: Buffer): { id: number; flags: number; count: number; over
   return pages;
 }
 
-describe('a bbolt file', () => {
-  it.each([0, 1, 2, 7, 60, 500, 3000])('of %d random rows reads back', async (n) => {
+describe('a written bbolt file', () => {
+  it.each([0, 1, 2, 7, 60, 500, 3000])('round-trips %d random rows and is deterministic', async (n) => {
     for (let seed = 1; seed <= (n < 500 ? 5 : 2); seed++) {
       const content = randomContent(new SeededRandom(seed * 1000 + n), n);
       const file = await fileOf(content);
@@ -42,7 +42,7 @@ describe('a bbolt file', () => {
     }
   });
 
-  it('has its pages in a row, full, and no branch with a single child', async () => {
+  it('has contiguous, well-filled pages and no branch with a single child', async () => {
     for (let rows = 2; rows < 40_000; rows = Math.ceil(rows * 1.9)) {
       const content: Content = {
         rows: Array.from({ length: rows }, (_, i) => ({
@@ -67,7 +67,7 @@ describe('a bbolt file', () => {
     }
   });
 
-  it('ends at every count of leaves with a right tree', async () => {
+  it('has a valid tree for any number of leaves', async () => {
     // Values of a page each: leaves = rows, so that every remainder of the branch pages occurs, with two levels of them.
     const value = Buffer.alloc(3000);
     const rows = Array.from({ length: 300 }, (_, i) => ({
@@ -84,7 +84,7 @@ describe('a bbolt file', () => {
     }
   });
 
-  it('leaves no bytes of other memory in its pages', async () => {
+  it('has zeros in the unused part of every page', async () => {
     const content = randomContent(new SeededRandom(5), 200);
     const file = await fileOf(content);
     for (const p of pagesOf(file)) {
@@ -102,7 +102,7 @@ describe('a bbolt file', () => {
     }
   });
 
-  it('has two sound meta pages; either one opens it', async () => {
+  it('opens when either of its two meta pages is corrupt', async () => {
     const content = randomContent(new SeededRandom(9), 50);
     const file = await fileOf(content);
     for (const broken of [0, 1]) {
@@ -113,14 +113,14 @@ describe('a bbolt file', () => {
     expect(new BoltReader(diskFile(file)).meta.txid).toBe(2n);
   });
 
-  it('hashes as FNV-1a does', () => {
+  it('uses a checksum that matches the FNV-1a test vectors', () => {
     expect(fnv1a64(Buffer.from('foobar'), 0, 6)).toBe(0x85944171f73967e8n);
     expect(fnv1a64(Buffer.from(''), 0, 0)).toBe(0xcbf29ce484222325n);
   });
 });
 
-describe('a snapshot reader', () => {
-  it('is given up at any point and lets go of the view', async () => {
+describe('BoltSnapshot', () => {
+  it('releases its store view when closed at any stage', async () => {
     const content = randomContent(new SeededRandom(3), 2000);
     for (const point of ['before', 'planning', 'planned', 'reading'] as const) {
       const view = new ArrayView(content);
@@ -139,7 +139,7 @@ describe('a snapshot reader', () => {
     }
   });
 
-  it('ends with what went wrong in the store', async () => {
+  it('rejects with the error that the store throws', async () => {
     class Failing extends ArrayView {
       override rows(): ReturnType<ArrayView['rows']> {
         const inner = super.rows();

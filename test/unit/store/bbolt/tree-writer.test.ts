@@ -57,12 +57,12 @@ const branch = (count: number, pages = 1): Run => ({ kind: 'branch', count, page
 it.each<[string, readonly (readonly [number, number])[], Run[]]>([
   // A page has a header of 16 bytes, and 16 for each entry.
   ['entries that fill a page', many(15, 16, 240), [leaf(15)]],
-  ['one more', many(16, 16, 240), [leaf(15), leaf(1), branch(2)]],
-  ['the last one byte larger', [...many(14, 16, 240), [16, 241]], [leaf(14), leaf(1), branch(2)]],
-  ['a single one that fills a page', [[16, 4048]], [leaf(1)]],
-  ['a single one that is one byte larger', [[16, 4049]], [leaf(1, 2)]],
+  ['one entry more than fits a page', many(16, 16, 240), [leaf(15), leaf(1), branch(2)]],
+  ['entries that exceed a page by one byte', [...many(14, 16, 240), [16, 241]], [leaf(14), leaf(1), branch(2)]],
+  ['a single entry that fills a page', [[16, 4048]], [leaf(1)]],
+  ['a single entry one byte larger than a page', [[16, 4049]], [leaf(1, 2)]],
   [
-    'one that fills two pages, and the next',
+    'an entry that fills two pages, followed by another',
     [
       [16, 8144],
       [16, 0],
@@ -70,7 +70,7 @@ it.each<[string, readonly (readonly [number, number])[], Run[]]>([
     [leaf(1, 2), leaf(1), branch(2)],
   ],
   [
-    'one that leaves room for the next on its second page',
+    'an entry that shares its overflow page with the next',
     [
       [16, 8112],
       [16, 0],
@@ -78,7 +78,7 @@ it.each<[string, readonly (readonly [number, number])[], Run[]]>([
     [leaf(2, 2)],
   ],
   ['nothing', [], [leaf(0)]],
-])('%s', (_, entries, runs) => expect(treeOf(entries).runs).toEqual(runs));
+])('BoltTreeWriter lays out pages for %s', (_, entries, runs) => expect(treeOf(entries).runs).toEqual(runs));
 
 it.each<[number, number, number, Run[]]>([
   // Leaves of one entry each, whose keys fill a branch page with fifteen of them.
@@ -93,13 +93,13 @@ it.each<[number, number, number, Run[]]>([
   [4, 2000, 2000, [branch(4, 2)]],
   [5, 2000, 2000, [branch(3, 2), branch(2), branch(2)]],
   [6, 2000, 2000, [branch(4, 2), branch(2), branch(2)]],
-])('%i leaves with keys of %i bytes', (n, key, value, branches) => {
+])('BoltTreeWriter builds branch pages for %i leaves with keys of %i bytes', (n, key, value, branches) => {
   const { runs } = treeOf(many(n, key, value));
   expect(runs.filter((run) => run.kind === 'leaf')).toEqual(many(n, 0, 0).map(() => leaf(1)));
   expect(runs.filter((run) => run.kind === 'branch')).toEqual(branches);
 });
 
-it('a bucket lies inside its parent up to a quarter of a page, when it may', () => {
+it('BoltTreeWriter inlines a bucket of up to a quarter page when inlining is allowed', () => {
   const sizeOf = ({ root }: ReturnType<typeof treeOf>): number | undefined =>
     'inline' in root ? root.inline.length : undefined;
   // The bucket's own header comes on top.

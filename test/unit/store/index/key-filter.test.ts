@@ -22,20 +22,20 @@ function fill(filter: KeyBloomFilter, keys: readonly Buffer[]): void {
 }
 
 // Stored filters rely on it.
-it('keys are hashed by MurmurHash3', () => {
+it('murmurHashKey matches the MurmurHash3 test vectors', () => {
   const known = { '': 0, a: 0x3c2569b2, hello: 0x248bfa47, 'hello, world': 0x149bbb7f };
   for (const [text, hash] of Object.entries(known)) expect(murmurHashKey(Buffer.from(text))).toBe(hash);
   expect(murmurHashKey(Buffer.from('..hello..'), 2, 7)).toBe(known.hello);
 });
 
-describe('a filter', () => {
+describe('KeyBloomFilter', () => {
   const keys = Array.from({ length: 24_000 }, (_, i) => keyOf(2 * i));
 
   it.each([
     [Infinity, 1],
     [8500, 3],
     [2700, 9],
-  ])('with at most %d keys in a part knows each of its keys, and few others', (partKeys, parts) => {
+  ])('has no false negatives and few false positives with %d keys per partition', (partKeys, parts) => {
     const store = makeStore();
     const filter = KeyBloomFilter.create(store, keys.length, partKeys);
     expect(store.livePages).toBe(0);
@@ -49,19 +49,19 @@ describe('a filter', () => {
     expect(store.livePages).toBe(0);
   });
 
-  it('that is small beside the cache takes more room, and errs less often', () => {
+  it('has fewer false positives when the cache leaves space for a larger filter', () => {
     const filter = KeyBloomFilter.create(makeStore(1 << 20), keys.length);
     fill(filter, keys);
     expect(count(keys.length, (i) => has(filter, keyOf(2 * i + 1)))).toBeLessThan(keys.length / 1500);
   });
 
-  it('with too many keys still knows them all', () => {
+  it('has no false negatives when filled beyond its capacity', () => {
     const filter = KeyBloomFilter.create(makeStore(), 1);
     for (const key of keys) filter.add(murmurHashKey(key));
     expect(keys.every((key) => has(filter, key))).toBe(true);
   });
 
-  it('frees the parts before a key, and still knows the keys from there on', () => {
+  it('frees the partitions before a key and still matches later keys', () => {
     const store = makeStore();
     const filter = KeyBloomFilter.create(store, keys.length, 2400);
     fill(filter, keys);
@@ -72,7 +72,7 @@ describe('a filter', () => {
     }
   });
 
-  it.each([1, 2, 3, 4])('finds the part of keys that begin alike or are long, seed %d', (seed) => {
+  it.each([1, 2, 3, 4])('finds the partition of long keys and keys with common prefixes (seed %d)', (seed) => {
     const random = new SeededRandom(seed);
     const stems = ['', 'a', 'a\0', 'ab', 'l'.repeat(398), 'l'.repeat(399), 'l'.repeat(400), 'l'.repeat(900), '\xff'];
     const tail = (): string => Array.from({ length: random.u32() % 5 }, () => '\0a\xff'[random.u32() % 3]).join('');

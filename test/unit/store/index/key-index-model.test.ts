@@ -137,14 +137,14 @@ function compare(index: KeyIndex, model: Model, random: SeededRandom, lastMain: 
   index.verify();
 }
 
-describe('versions', () => {
+describe('KeyIndex versions', () => {
   it.each([
     ['a few keys', 5, 500, undefined],
     ['many keys', 100, 500, undefined],
     ['a few keys in several trees', 5, 500, 300],
     ['many keys in several trees', 100, 500, 1000],
     ['many keys in a few trees', 100, 500, 4000],
-  ])('come and go as in a list: %s', (_name, keyCount, steps, runBytes) => {
+  ])('match a model under random appends and removals: %s', (_name, keyCount, steps, runBytes) => {
     const random = new SeededRandom(keyCount);
     const { index, store } = makeIndex(runBytes);
     const model = new Model();
@@ -203,7 +203,7 @@ describe('versions', () => {
     compare(again, model, random, main);
   });
 
-  it('that do not fit into an entry are a bug', () => {
+  it('throw on out-of-range fields, non-increasing revisions and removal of the newest', () => {
     const { index } = makeIndex();
     const key = Buffer.from('k');
     const last = 2 ** 32 - 1;
@@ -221,8 +221,8 @@ describe('versions', () => {
   });
 });
 
-describe('small buckets', () => {
-  it('hold entries in order, whole or in slices', () => {
+describe('KeyIndex metadata buckets', () => {
+  it('list their entries in key order, in full or paginated', () => {
     const random = new SeededRandom(6);
     const { index } = makeIndex();
     const model = new Map(bucketNames.map((name) => [name, new Map<string, string>()]));

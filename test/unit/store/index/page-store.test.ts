@@ -55,8 +55,8 @@ function expectPages(store: IndexPageStore, ids: readonly number[]): void {
   for (const id of ids) if (byteOf(store, id) !== (id & 255)) throw new Error(`page ${id} holds something else`);
 }
 
-describe('page store', () => {
-  it('new pages are neighbours in the file, in the order of their allocation', () => {
+describe('IndexPageStore', () => {
+  it('writes new pages contiguously in allocation order', () => {
     const store = IndexPageStore.create({ disk: makeDisk(), path, cacheBytes: 200 * indexPageBytes });
     const old = addPages(store, 100);
     checkpoint(store);
@@ -68,7 +68,7 @@ describe('page store', () => {
     expect(added.map((id) => slots[id])).toEqual(added.map((_, i) => 101 + i));
   });
 
-  it('a checkpoint shows one moment, while pages change, go and come', () => {
+  it('checkpoints a consistent state while pages are changed, freed and allocated', () => {
     const random = new SeededRandom(7);
     const disk = makeDisk();
     const cacheBytes = 80 * indexPageBytes;
@@ -120,7 +120,7 @@ describe('page store', () => {
     }
   });
 
-  it('keeps to its cache when nothing is dirty', () => {
+  it('stays within its cache size while writing and reading 5,000 pages', () => {
     const disk = makeDisk();
     const store = IndexPageStore.create({ disk, path, cacheBytes: 64 * indexPageBytes });
     for (let i = 0; i < 5000; i++) {
@@ -132,7 +132,7 @@ describe('page store', () => {
     expect(store.frames).toBeLessThanOrEqual(64);
   });
 
-  it('what a checkpoint has copied stays until it can be read from the file, and no longer', () => {
+  it('keeps checkpointed pages in memory only until they are written', () => {
     const disk = makeDisk();
     const store = IndexPageStore.create({ disk, path, cacheBytes: 64 * indexPageBytes });
     const add = (n: number): void => {
@@ -167,7 +167,7 @@ describe('page store', () => {
     store.verify();
   });
 
-  it('a checkpoint that the disk does not keep up with takes little memory for good', () => {
+  it('retains little extra memory after a checkpoint on a slow disk', () => {
     const disk = makeDisk();
     const cacheBytes = 4096 * indexPageBytes;
     const store = IndexPageStore.create({ disk, path, cacheBytes });
@@ -200,7 +200,7 @@ describe('page store', () => {
     for (let id = 1; id <= pages; id++) expect(byteOf(opened, id)).toBe((id + 2) & 255);
   });
 
-  it('memory is given up for all pages but changed ones, and not while a checkpoint runs', () => {
+  it('releases only clean pages, and none during a checkpoint', () => {
     const store = IndexPageStore.create({ disk: makeDisk(), path, cacheBytes: 1024 * indexPageBytes });
     const ids = addPages(store, 700);
     expect([store.release(), store.frames, store.dirtyPages]).toEqual([0, 700, 700]);
@@ -227,7 +227,7 @@ describe('page store', () => {
     expectPages(store, ids);
   });
 
-  it('each flipped bit of a page is noticed', () => {
+  it('detects every flipped bit in a page', () => {
     const disk = makeDisk();
     const store = IndexPageStore.create({ disk, path, cacheBytes: 64 * indexPageBytes });
     store.beginOp();
@@ -258,7 +258,7 @@ describe('page store', () => {
     expect(byteOf(opened, 1)).toBe(0x5a);
   });
 
-  it('checkpoints that are given up leave the former ones whole, and the next one has it all', () => {
+  it('keeps earlier checkpoints valid when one is aborted, and completes the next', () => {
     const random = new SeededRandom(12);
     const disk = makeDisk();
     const cacheBytes = 80 * indexPageBytes;
@@ -313,7 +313,7 @@ describe('page store', () => {
     }
   });
 
-  it('a file that is mostly free becomes short again, a little at a time', () => {
+  it('shrinks a mostly free file gradually', () => {
     const disk = makeDisk();
     const store = IndexPageStore.create({ disk, path, cacheBytes: 4096 * indexPageBytes });
     const ids = addPages(store, 3000);
@@ -350,7 +350,7 @@ describe('page store', () => {
     expect([opened.livePages, opened.fileBytes]).toEqual([kept.length, store.fileBytes]);
   });
 
-  it('numbers and memory of pages that went are used again', () => {
+  it('reuses the IDs and memory of freed pages', () => {
     const store = IndexPageStore.create({ disk: makeDisk(), path, cacheBytes: 1024 * indexPageBytes });
     const ids = addPages(store, 500);
     const { frames, pageCount } = store;
@@ -370,7 +370,7 @@ describe('page store', () => {
     expect([store.frames, store.pageCount, store.livePages]).toEqual([frames, pageCount, 500]);
   });
 
-  it('gives back what changes took beyond its limit, once they are written', () => {
+  it('frees memory above its cache limit once dirty pages are written', () => {
     const store = IndexPageStore.create({ disk: makeDisk(), path, cacheBytes: 64 * indexPageBytes });
     expect(store.dirtyPagesMax).toBe(56);
     const ids = addPages(store, 10);
@@ -387,7 +387,7 @@ describe('page store', () => {
     store.verify();
   });
 
-  it('writes pages that lie behind one another at once', () => {
+  it('coalesces adjacent pages into one write', () => {
     const store = IndexPageStore.create({ disk: makeDisk(), path, cacheBytes: 1024 * indexPageBytes });
     addPages(store, 300);
     store.beginCheckpoint();
@@ -404,7 +404,7 @@ describe('page store', () => {
     expect(store.takeCheckpointOps()).toEqual({ ops: [], bytes: 0, buffers: [] });
   });
 
-  it('goes on in memory when the disk takes no page to make room', () => {
+  it('keeps pages in memory when eviction fails with ENOSPC', () => {
     const disk = new FaultyDisk({ defer: (fn) => fn() });
     const store = IndexPageStore.create({ disk, path, cacheBytes: 64 * indexPageBytes });
     const ids = addPages(store, 200);
@@ -418,7 +418,7 @@ describe('page store', () => {
     expectPages(IndexPageStore.open({ disk, path, cacheBytes: 64 * indexPageBytes, table }), ids);
   });
 
-  it('keeps a page that is read again before as many others are read once as the cache holds', () => {
+  it('keeps a frequently read page cached during a scan', () => {
     const disk = new FaultyDisk({ defer: (fn) => fn() });
     const cacheBytes = 64 * indexPageBytes;
     const made = IndexPageStore.create({ disk, path, cacheBytes });
@@ -436,7 +436,7 @@ describe('page store', () => {
     expect(reads).toBe(1000);
   });
 
-  it('says what is wrong with a page or with the table, and loses no memory by it', () => {
+  it('reports the reason for a corrupt page or page table without leaking memory', () => {
     const disk = new FaultyDisk({ defer: (fn) => fn() });
     const cacheBytes = 64 * indexPageBytes;
     const made = IndexPageStore.create({ disk, path, cacheBytes });

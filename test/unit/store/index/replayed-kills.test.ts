@@ -41,8 +41,8 @@ function compare(index: KeyIndex, model: ReadonlyMap<string, readonly ModelVersi
     expect(index.leaseKeys(lease).map(String)).toEqual(leases.get(lease) ?? []);
 }
 
-describe('kills of a replay', () => {
-  it.each([1, 2, 3, 4, 5, 6])('seed %d', (seed) => {
+describe('KeyIndex.forget', () => {
+  it.each([1, 2, 3, 4, 5, 6])('matches a model when random versions are removed during replay (seed %d)', (seed) => {
     const random = new SeededRandom(seed);
     const index = makeIndex();
     const model = new Map<string, ModelVersion[]>();
@@ -76,7 +76,7 @@ describe('kills of a replay', () => {
   });
 });
 
-it('a version that follows forgotten ones is not taken for an older one, wherever a page begins', () => {
+it('KeyIndex orders a version appended after removed ones correctly at any page boundary', () => {
   const index = makeIndex();
   const [before, key] = [Buffer.from('a'), Buffer.from('b')];
   const mains = Array.from({ length: 400 }, (_, i) => i + 3);

@@ -7,19 +7,19 @@ const filter = {} as KeyBloomFilter;
 const runs = (...sizes: number[]): { bytes: number; filter: KeyBloomFilter; inputs: number }[] =>
   [0, ...sizes].map((bytes) => ({ bytes, filter, inputs: 0 }));
 
-describe('the next merge', () => {
+describe('planRunMerge', () => {
   it.each([
-    ['waits until there are three', [1, 1], undefined],
-    ['takes runs of similar size', [10, 11, 9, 12], { from: 1, count: 4 }],
-    ['leaves larger ones alone', [1, 1, 1, 50], { from: 1, count: 3 }],
-    ['goes on as long as all younger ones together are as large', [1, 1, 1, 4, 8, 100], { from: 1, count: 5 }],
-    ['leaves runs alone of which each is much larger than the one before', [1, 5, 20, 80, 400], undefined],
-    ['may be that of older runs', [1, 40, 50, 45, 1000], { from: 2, count: 3 }],
+    ['plans no merge for fewer than three runs', [1, 1], undefined],
+    ['merges runs of similar size', [10, 11, 9, 12], { from: 1, count: 4 }],
+    ['excludes much larger runs', [1, 1, 1, 50], { from: 1, count: 3 }],
+    ['includes an older run while the newer runs together are as large', [1, 1, 1, 4, 8, 100], { from: 1, count: 5 }],
+    ['plans no merge when each run is much larger than the previous one', [1, 5, 20, 80, 400], undefined],
+    ['can merge older runs without the newest', [1, 40, 50, 45, 1000], { from: 2, count: 3 }],
   ] as const)('%s', (_name, sizes, plan) => {
     expect(planRunMerge(runs(...sizes))).toEqual(plan);
   });
 
-  it('takes no part of another merge', () => {
+  it('excludes runs that are already being merged', () => {
     const busy = runs(1, 1, 1, 2, 1, 1, 1);
     expect(planRunMerge(busy)).toEqual({ from: 1, count: 7 });
     busy[3] = { bytes: 2, filter, inputs: 2 };
@@ -30,7 +30,7 @@ describe('the next merge', () => {
     expect(planRunMerge(busy)).toEqual({ from: 1, count: 3 });
   });
 
-  it('gives the first run its filter', () => {
+  it('rewrites a run that has no Bloom filter on its own', () => {
     expect(planRunMerge([...runs(), { bytes: 100, filter: undefined, inputs: 0 }])).toEqual({ from: 1, count: 1 });
     expect(planRunMerge([...runs(1), { bytes: 100, filter: undefined, inputs: 0 }])).toEqual({ from: 2, count: 1 });
   });

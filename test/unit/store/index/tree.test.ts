@@ -63,7 +63,7 @@ function compareAll(tree: IndexBTree, cells: readonly Cell[]): void {
   tree.verify();
 }
 
-describe('a tree', () => {
+describe('IndexBTree', () => {
   it.each([
     ['short keys', [1, 2, 3, 9, 40], [0, 12, 22, 30]],
     ['keys of two letters', [1, 2, 3, 4, 5, 6], [12, 20, 40]],
@@ -77,7 +77,7 @@ describe('a tree', () => {
       [1, inlineKeyBytesMax, inlineKeyBytesMax + 1, 4080, 4081, 9000],
       [0, inlinePayloadBytesMax + 1, 4080, 4081, 12_000],
     ],
-  ])('holds what is in it, and nothing when all went: %s', (name, keySizes, payloadSizes) => {
+  ])('matches a sorted array under random inserts and removals: %s', (name, keySizes, payloadSizes) => {
     const random = new SeededRandom(keySizes.length);
     const { tree, store } = makeTree();
     const cells: Cell[] = [];
@@ -149,7 +149,7 @@ describe('a tree', () => {
   const keyOf = (i: number): Buffer => Buffer.from(String(i).padStart(8, '0'));
   const payload = Buffer.alloc(20, 1);
 
-  it('fills its pages: all of them in order, two thirds at random, and gives them back when cells go', () => {
+  it('keeps pages well filled after sequential inserts, random inserts and removals', () => {
     const n = 6000;
     const ordered = makeTree();
     for (let i = 0; i < n; i++) ordered.tree.insert(keyOf(i), 0, 0, indexCellFlag.newest, payload);
@@ -174,7 +174,7 @@ describe('a tree', () => {
     }
   });
 
-  it('finds keys, and the gaps between them, among keys that begin alike', () => {
+  it('seeks present and absent keys among keys with common prefixes', () => {
     const random = new SeededRandom(21);
     const { tree } = makeTree();
     const part = (): string => 'abcdefgh'.charAt(random.u32() % 8).repeat(1 + (random.u32() % 12));
@@ -195,7 +195,7 @@ describe('a tree', () => {
     }
   });
 
-  it('takes cells behind all others, and no others in that way', () => {
+  it('accepts in insertLast only a cell that sorts after all others', () => {
     const { tree } = makeTree();
     const cells: Cell[] = [];
     for (let i = 0; i < 400; i++) {
@@ -218,7 +218,7 @@ describe('a tree', () => {
       expect(() => tree.insertLast(key, main, sub, 0, payload, 1)).toThrow('comes after all others');
   });
 
-  it('finds the place for a newer version again only where the last search for the newest left it', () => {
+  it("reuses a seek position for an insert only if it is at the key's newest version", () => {
     const { tree } = makeTree();
     const [a, b, c] = [Buffer.from('a'), Buffer.from('b'), Buffer.from('c')];
     tree.insert(b, 5, 1, indexCellFlag.newest, payload);
@@ -245,7 +245,7 @@ describe('a tree', () => {
     expect(tree.reuseSeekForInsert(c, 9, 0)).toBe(false);
   });
 
-  it('a path that was kept leads on from there, for several walks at once', () => {
+  it('resumes several interleaved iterations from saved paths', () => {
     const { tree } = makeTree();
     const n = 2000;
     for (let i = 0; i < n; i++) tree.insert(keyOf(i), 0, 0, indexCellFlag.newest, payload);

@@ -32,7 +32,7 @@ class WatchedDisk extends MemoryDisk {
   }
 }
 
-it('segments that a reader held are left alone when the store is abandoned', async () => {
+it('an abandoned LogBackend deletes no segments when a reader releases them', async () => {
   const clock = new FakeClock();
   const disk = new WatchedDisk(clock);
   disk.mkdir('/data/snap', 0o700);
@@ -60,7 +60,7 @@ it('segments that a reader held are left alone when the store is abandoned', asy
 });
 
 it.each(['defragBeforeCopy', 'defragBeforeRename'])(
-  'a defragmentation that is held at %s holds nothing else, and ends with its store',
+  'a defragmentation paused at %s does not block the store, and ends when it is abandoned',
   async (point) => {
     let release: (() => void) | undefined;
     setFailpoints({
@@ -99,7 +99,7 @@ function fill(backend: LogBackend, rows: number): void {
 }
 
 it.each([false, true])(
-  'whoever still reads a store that was replaced is told so, and the other one is left alone (index in memory: %s)',
+  'reads of a replaced store fail and leave the new store untouched (index in memory: %s)',
   async (inMemory) => {
     const clock = new FakeClock();
     const disk = new MemoryDisk(clock);
@@ -148,7 +148,7 @@ it.each([false, true])(
 );
 
 it(
-  'no work begins on a store that was replaced in the middle of a compaction or a defragmentation',
+  'a store replaced during compaction or defragmentation starts no further disk work',
   { timeout: 60_000 },
   async () => {
     for (let seed = 1; seed <= 40; seed++) {

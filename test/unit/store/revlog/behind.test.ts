@@ -51,7 +51,7 @@ function start(): { clock: FakeClock; backend: ReturnType<typeof open>; put: () 
   };
 }
 
-it('the store says that it is behind, and when it has caught up', async () => {
+it('LogBackend signals backpressure on a slow disk and calls onCaughtUp when it clears', async () => {
   const { clock, backend, put, releaseHold: letGo } = start();
   let puts = 0;
   let busyAt = 0;
@@ -81,7 +81,7 @@ it('the store says that it is behind, and when it has caught up', async () => {
   }
 });
 
-it('nobody waits for a store that was given up', async () => {
+it('LogBackend.abandon releases callers waiting in onCaughtUp', async () => {
   const { clock, backend, put } = start();
   try {
     for (let i = 0; !backend.isBehind && i < 100; i++) put();

@@ -25,9 +25,11 @@ it.each([
   [2041, filled],
   [4088, filled],
   [4089, 1.5 * filled],
-])('a row of %i bytes takes its share of what fits', (bytes, cost) => expect(boltRowPageBytes(bytes)).toBe(cost));
+])('boltRowPageBytes charges a row of %i bytes its share of a bbolt page', (bytes, cost) =>
+  expect(boltRowPageBytes(bytes)).toBe(cost),
+);
 
-it('elements have headers of 16 bytes', () => {
+it('bbolt size estimates include the 16-byte element header', () => {
   expect([boltBucketEntryBytes(Buffer.alloc(3), Buffer.alloc(4)), boltRowElementBytes(100)]).toEqual([23, 104]);
 });
 
@@ -41,7 +43,7 @@ it.each([
   [filled + 1, 3],
   [110 * filled, 111],
   [110 * filled + 1, 113],
-])('a bucket of %i bytes takes %i pages', (bytes, pages) => {
+])('BoltSizeEstimator counts a bucket of %i bytes as %i pages', (bytes, pages) => {
   const size = new BoltSizeEstimator(0, [], 0);
   size.changeEntry(3, bytes);
   // Meta pages, root and freelist come on top; a commit writes the last two anew.
@@ -50,8 +52,8 @@ it.each([
   expect([pagesOf(size), size.buckets]).toEqual([[6, 4], Array(9).fill(0)]);
 });
 
-describe('a commit', () => {
-  it('has the file grow by the run that it writes, unless as much is free', () => {
+describe('BoltSizeEstimator.commit', () => {
+  it('grows the file by the pages written, unless enough pages are free', () => {
     const size = new BoltSizeEstimator(0, [], 0);
     const steps: [number, number][] = [];
     // Two large rows lie together; the third row follows them on their run, and the fourth splits it off.
@@ -82,7 +84,7 @@ describe('a commit', () => {
     [18, 61_440, 33],
     [36, 65_536, 36],
     [35, 65_536, 51],
-  ])('of a file of %i pages that writes a row of %i bytes leaves %i', (before, bytes, after) => {
+  ])('takes a file of %i pages with a new row of %i bytes to %i pages', (before, bytes, after) => {
     const size = new BoltSizeEstimator(0, [], before);
     size.addRow(bytes);
     size.commit();

@@ -13,8 +13,8 @@ interface Step {
   readonly inUse?: number;
 }
 
-describe('size as bbolt', () => {
-  it('follows etcd through puts, compactions and defrags', () => {
+describe('BoltSizeEstimator', () => {
+  it("tracks etcd's dbSize through puts, compactions and defragmentations", () => {
     const b = new BoltSizeEstimator(0, [0, 30, 0, 0, 45, 0, 220, 0, 200], 0);
     const near = (step: Step): void => {
       expect(
@@ -77,7 +77,7 @@ describe('size as bbolt', () => {
     near({ name: 'defragmented at last', size: 573440, inUse: 565248 });
   });
 
-  it('a quota of 13 pages is reached and let go of', () => {
+  it('reaches a 13-page quota and drops below it only after defragmentation', () => {
     const quota = 13 * 4096;
     const b = new BoltSizeEstimator(0, [0, 30, 0, 0, 45, 0, 220, 0, 200], 0);
     let puts = 0;
@@ -96,7 +96,7 @@ describe('size as bbolt', () => {
     expect(b.sizeBytes + 256 + 3 + 4096).toBeLessThan(quota);
   });
 
-  it('many small rows', () => {
+  it("is within 5 percent of etcd's dbSize after 50,000 small puts", () => {
     const b = new BoltSizeEstimator(0, [0, 30, 0, 0, 45, 0, 220, 0, 200], 0);
     for (let i = 0; i < 50_000; i++) {
       b.addRow(put(32, 256) + 4);

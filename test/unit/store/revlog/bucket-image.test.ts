@@ -31,7 +31,7 @@ function fromSegments(disk: MemoryDisk, clock: FakeClock): string[] {
   return found;
 }
 
-it('an image over several segments is whole at every moment of their rewrite', async () => {
+it('bucket data spanning several segments stays recoverable while they are rewritten', async () => {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);

@@ -159,8 +159,8 @@ beforeAll(async () => {
   rewritten = await Store.files(true);
 });
 
-describe('a new index', { timeout: 60_000 }, () => {
-  it('has the records that follow a row with a wrong length', () => {
+describe('an index rebuild on a corrupt log', { timeout: 60_000 }, () => {
+  it('recovers the records that follow a row with a corrupt length', () => {
     const records = new Store(written).records();
     const followed = records.filter((r, i) => r.main > 0 && records[i + 1]?.main === 0);
     expect(followed.map((r) => r.main)).toEqual(expect.arrayContaining(users));
@@ -175,7 +175,7 @@ describe('a new index', { timeout: 60_000 }, () => {
       }
   });
 
-  it('reports what a lost sector has held besides its first row', () => {
+  it('reports unrecognised bytes and incomplete buckets for a lost sector', () => {
     for (const at of sectors(written)) {
       const store = new Store(written);
       store.lose(at);
@@ -188,8 +188,8 @@ describe('a new index', { timeout: 60_000 }, () => {
   });
 });
 
-describe('a sector that can be read again', { timeout: 60_000 }, () => {
-  it('has all its live rows, although another one died meanwhile', async () => {
+describe('a temporarily unreadable sector', { timeout: 60_000 }, () => {
+  it('yields all its live rows afterwards, even if one row was compacted meanwhile', async () => {
     for (const at of sectors(rewritten)) {
       const store = new Store(rewritten);
       const { main } = store.records().findLast((r) => r.at < at + sector && r.main > 0 && r.main % 2 === 0) as Place;
@@ -203,7 +203,7 @@ describe('a sector that can be read again', { timeout: 60_000 }, () => {
     }
   });
 
-  it('is read again by the scan that met it, and reported when it fails again', async () => {
+  it('is no longer reported once readable, and is reported again if it fails again', async () => {
     for (const files of [written, rewritten]) {
       const store = new Store(files);
       const { at } = store.records().find((r) => r.main === 25) as Place;
@@ -220,8 +220,8 @@ describe('a sector that can be read again', { timeout: 60_000 }, () => {
   });
 });
 
-describe('a snapshot', { timeout: 60_000 }, () => {
-  it('is the same with any wrong bit in the head of a dead row', async () => {
+describe('a snapshot of a corrupt store', { timeout: 60_000 }, () => {
+  it('is unaffected by a flipped bit in the header of a compacted row', async () => {
     const healthy = new Store(written);
     const expected = await healthy.snapshot(healthy.open());
     const { at } = healthy.records().find((r) => r.main === killed[0]) as Place;
@@ -232,7 +232,7 @@ describe('a snapshot', { timeout: 60_000 }, () => {
     }
   });
 
-  it('does not measure a commit with a wrong type as a row', async () => {
+  it('fails rather than counting a commit record with a corrupt type as a row', async () => {
     const store = new Store(written);
     store.flip((store.records().findLast((r) => r.type === revlogRecordType.commit) as Place).at + 8, 2);
     const snapshot = new BoltSnapshot({ view: store.open().view(), clock: store.clock });
@@ -240,7 +240,7 @@ describe('a snapshot', { timeout: 60_000 }, () => {
   });
 });
 
-describe('a read error that goes away', () => {
+describe('a transient read error', () => {
   /** Row 28 of a rewritten segment dies while its place cannot be read. */
   function killUnreadable(): { readonly store: Store; readonly backend: LogBackend } {
     const store = new Store(rewritten);
@@ -263,7 +263,7 @@ describe('a read error that goes away', () => {
   }
   const left = [...live.filter((main) => main !== 28), 81];
 
-  it('leaves a row dead that was compacted meanwhile, also after a restart, a rewrite and a new index', async () => {
+  it('does not resurrect a row compacted meanwhile, even after restart, defrag and reindexing', async () => {
     const { store, backend } = killUnreadable();
     const expected = await store.snapshot(backend);
     expect(scan(backend).rows).toEqual(left);
@@ -277,11 +277,11 @@ describe('a read error that goes away', () => {
     expect([scan(rebuilt).rows, rebuilt.corruptAtOpen]).toEqual([left, []]);
   });
 
-  it('leaves that row dead in a stored sample', () => {
+  it('does not resurrect a compacted row in the stored format sample', () => {
     expect(scan(new Store(filesOf('index-3-unplaced-dead')).open()).rows).toEqual(left);
   });
 
-  it('does not hide that row from an earlier view', () => {
+  it('does not hide a compacted row from a scan opened before the compaction', () => {
     const store = new Store(rewritten);
     const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
     const backend = store.open();
@@ -292,13 +292,13 @@ describe('a read error that goes away', () => {
     expect([earlier.next()?.main, earlier.next()?.main]).toEqual([27, 28]);
   });
 
-  it('does not keep a defragmentation from the segment', async () => {
+  it('does not prevent defragmentation of the segment', async () => {
     const { store, backend } = killUnreadable();
     await settle(store.clock, backend.defragment());
     expect([backend.stats.deadBytes, scan(backend).rows]).toEqual([0, left]);
   });
 
-  it('is not repeated from memory', () => {
+  it('is not cached', () => {
     const store = new Store(rewritten);
     const recover = store.lose((store.records().find((r) => r.main === 25) as Place).at);
     const backend = store.open();
@@ -309,7 +309,7 @@ describe('a read error that goes away', () => {
     expect(read).not.toThrow();
   });
 
-  it('is reported by a new index if an earlier release has kept the row', async () => {
+  it('is reported on index rebuild if it made an earlier release keep a compacted row', async () => {
     const forgets = vi.spyOn(UnmarkedDeadRows.prototype, 'add').mockReturnValue(false);
     const { store, backend } = killUnreadable();
     forgets.mockRestore();

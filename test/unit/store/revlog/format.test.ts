@@ -81,16 +81,16 @@ const commit: CommitRecord = {
   imageSegment: 4,
 };
 
-describe('any record', () => {
+describe('a revision log record', () => {
   const record = encodeBucketChange(1, Buffer.from('key'), Buffer.from('value'));
 
-  it('has its length, type and checksum in front', () => {
+  it('starts with its checksum, length and type', () => {
     expect(record.readUInt32LE(4)).toBe(record.length);
     expect([...record.subarray(8, 12)]).toEqual([5, 0, 0, 0]);
     expect(record.readUInt32LE(0)).toBe(crc32c(0, record, 4, record.length));
   });
 
-  it('counts when all of it is there, and no bit of it is wrong', () => {
+  it('is intact only if it is complete and no bit is flipped', () => {
     const within = Buffer.concat([Buffer.alloc(5, 1), record, Buffer.alloc(9, 1)]);
     const end = 5 + record.length;
     expect(isRecordIntact(within, 5, within.length)).toBe(true);
@@ -103,7 +103,7 @@ describe('any record', () => {
     }
   });
 
-  it('is of a type that there is, and as long as its header at least', () => {
+  it('is intact only with a known type and at least the length of its header', () => {
     for (const [type, is] of [
       [0, false],
       [1, true],
@@ -125,14 +125,14 @@ describe('any record', () => {
   });
 });
 
-describe('rows', () => {
+describe('row records', () => {
   it.each([
     [false, 0, 32, 3],
     [false, 3, 32, 0],
     [true, 2, 32, 0],
     [true, 3, 33, 0],
     [false, 300, 329, 0],
-  ])('tombstone: %s, %d bytes: a record of %d, %d of them padding', (tombstone, bytes, size, padding) => {
+  ])('round-trip (tombstone: %s, %d bytes of data, %d in total, %d of padding)', (tombstone, bytes, size, padding) => {
     const kv = Buffer.alloc(bytes, 'v');
     expect(rowRecordBytes(tombstone, bytes)).toBe(size);
     const b = Buffer.alloc(size + 10, 0xee);
@@ -149,11 +149,11 @@ describe('rows', () => {
     ]);
   });
 
-  it('are puts and tombstones alone', () => {
+  it('include only the put and tombstone record types', () => {
     expect([0, 1, 2, 3, 4, 9].filter(isRowRecordType)).toEqual([1, 2]);
   });
 
-  it('tell the index what it has to know, whatever else they hold', () => {
+  it('expose key, lease, create revision and version through readKeyValueFields', () => {
     const random = new SeededRandom(4);
     for (let i = 0; i < 400; i++) {
       const number = (): number =>
@@ -174,10 +174,10 @@ describe('rows', () => {
   });
 });
 
-describe('commits', () => {
+describe('commit records', () => {
   const fixed = 'text8 f64 u32 u32 u32 u32 f64 f64 f64 f64 f64 f64 f64 f64 f64 f64 f64 f64 f64 f64 f64 u32 u32';
 
-  it('hold what the store was at', () => {
+  it('round-trip with the documented field layout', () => {
     const { at, before } = commit;
     const numbers = [
       commit.number,
@@ -211,7 +211,7 @@ describe('commits', () => {
     expect(decodeCommitRecord(encodeCommitRecord(commit), 0)).toEqual(commit);
   });
 
-  it('hold the configuration, also an empty one', () => {
+  it('round-trip the ConfState, even without voters', () => {
     for (const voters of [[], [7n, 2n ** 64n - 1n]]) {
       const confState = { voters, learners: [3n], votersOutgoing: [], learnersNext: [], autoLeave: true };
       const record = Buffer.concat([Buffer.alloc(3), encodeCommitRecord({ ...commit, confState }), Buffer.alloc(5, 1)]);
@@ -219,7 +219,7 @@ describe('commits', () => {
     }
   });
 
-  it('are told from what only looks like one', () => {
+  it('are rejected when the type, magic or length is wrong', () => {
     const record = encodeCommitRecord(commit);
     expect(
       decodeCommitRecord(
@@ -242,8 +242,8 @@ describe('commits', () => {
   });
 });
 
-describe('the first and the last record of a segment', () => {
-  it('hold what the file is', () => {
+describe('segment header and trailer', () => {
+  it('round-trip with the documented field layout', () => {
     const first = encodeSegmentHeader(header);
     expect(fieldsOf(first, 'text8 u32 u32 u32 u32 u32 u32 f64 u32 u32')).toEqual([
       'TSREVLOG',
@@ -274,7 +274,7 @@ describe('the first and the last record of a segment', () => {
     expect(decodeSegmentTrailer(last)).toEqual(trailer);
   });
 
-  it('are nothing else', () => {
+  it('are rejected when malformed', () => {
     const [first, last] = [encodeSegmentHeader(header), encodeSegmentTrailer(trailer)];
     for (const [record, decode] of [
       [first, decodeSegmentHeader],
@@ -290,7 +290,7 @@ describe('the first and the last record of a segment', () => {
     expect(decodeSegmentHeader(withField(first, (b) => b.writeUInt32LE(2, 20)))).toBeUndefined();
   });
 
-  it('a later version is told, a damaged one of today is not taken for one', () => {
+  it('distinguish a newer format version from a corrupt version field', () => {
     const first = encodeSegmentHeader(header);
     const later = withField(first, (b) => b.writeUInt32LE(3, 20));
     expect(newerFormatVersion(later)).toBe(3);
@@ -305,8 +305,8 @@ describe('the first and the last record of a segment', () => {
   });
 });
 
-describe('records of small buckets and of what died', () => {
-  it('a change: bucket, kind, key and value', () => {
+describe('bucket and row removal records', () => {
+  it('a bucket change round-trips its bucket, key and optional value', () => {
     for (const value of [undefined, Buffer.alloc(0), Buffer.from('value')]) {
       const record = encodeBucketChange(6, Buffer.from('key'), value);
       const rest = Buffer.concat([Buffer.from('key'), value ?? Buffer.alloc(0)]).toString('hex');
@@ -317,11 +317,11 @@ describe('records of small buckets and of what died', () => {
   });
 
   it.each<[string, BucketImageRecord, unknown[]]>([
-    ['the only one', { first: true, last: true, from: Buffer.alloc(0), to: undefined, entries: [] }, [3, 0]],
-    ['the first', { first: true, last: false, from: Buffer.alloc(0), to: Buffer.from('m'), entries: [] }, [1, 0]],
-    ['one between', { first: false, last: false, from: Buffer.from('mm'), to: Buffer.alloc(0), entries: [] }, [0, 2]],
-    ['the last', { first: false, last: true, from: Buffer.from('x'), to: undefined, entries: [] }, [2, 1]],
-  ])('an image: %s', (_name, image, start) => {
+    ['the only part', { first: true, last: true, from: Buffer.alloc(0), to: undefined, entries: [] }, [3, 0]],
+    ['the first part', { first: true, last: false, from: Buffer.alloc(0), to: Buffer.from('m'), entries: [] }, [1, 0]],
+    ['a middle part', { first: false, last: false, from: Buffer.from('mm'), to: Buffer.alloc(0), entries: [] }, [0, 2]],
+    ['the last part', { first: false, last: true, from: Buffer.from('x'), to: undefined, entries: [] }, [2, 1]],
+  ])('a bucket image record round-trips as %s', (_name, image, start) => {
     const entries: [Buffer, Buffer][] = [
       [Buffer.from('a'), Buffer.alloc(0)],
       [Buffer.from('bcd'), Buffer.alloc(300, 1)],
@@ -334,7 +334,7 @@ describe('records of small buckets and of what died', () => {
     }
   });
 
-  it('kills: revisions beyond 32 bits', () => {
+  it('a removal record round-trips revisions beyond 32 bits', () => {
     const kills = Buffer.alloc(40);
     writeKillEntry(kills, 0, 2 ** 47 + 3, 4);
     writeKillEntry(kills, 10, 5, 2 ** 32 - 1);
@@ -349,8 +349,8 @@ describe('records of small buckets and of what died', () => {
   });
 });
 
-describe('places', () => {
-  it('are in the order of the log', () => {
+describe('log positions and segment names', () => {
+  it('compareLogPositions orders by segment, then by offset', () => {
     const places = [
       { segment: 1, offset: 9 },
       { segment: 2, offset: 3 },
@@ -360,7 +360,7 @@ describe('places', () => {
       for (const [k, b] of places.entries()) expect(Math.sign(compareLogPositions(a, b))).toBe(Math.sign(i - k));
   });
 
-  it('segments are named by what they hold', () => {
+  it('a segment name encodes the first and last segment number and the generation', () => {
     expect(formatSegmentName(1, 0xabcdef012, 3)).toBe('000000001-abcdef012-0003.seg');
     expect(parseSegmentName('000000001-abcdef012-0003.seg')).toEqual({ first: 1, last: 0xabcdef012, generation: 3 });
     expect(parseSegmentName(formatSegmentName(1, 2, 0x12345))).toEqual({ first: 1, last: 2, generation: 0x12345 });

@@ -9,7 +9,7 @@ import { Model, type Op, compare, drive, kvBytes, open, settle, turns } from './
 
 afterEach(() => vi.restoreAllMocks());
 
-it('also of those that it has written or rewritten itself', async () => {
+it('LogBackend limits cached row directories, including those of newly written segments', async () => {
   const finished = vi.spyOn(LogSegmentFile.prototype, 'finished');
   const files = (): LogSegmentFile[] => finished.mock.contexts as LogSegmentFile[];
   const clock = new FakeClock();

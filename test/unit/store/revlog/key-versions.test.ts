@@ -76,7 +76,7 @@ class Writer {
   }
 }
 
-it('is read as a stored index has it', () => {
+it('key versions and create revisions are read from the stored layout 4 index sample', () => {
   const clock = new FakeClock();
   const disk = newDisk(clock);
   disk.mkdir(dir, 0o700);
@@ -101,9 +101,9 @@ it('is read as a stored index has it', () => {
   backend.abandon();
 });
 
-describe('how often a key was written', () => {
+describe("a key's version number in the index", () => {
   it.each([1, 2, 3, 4, 5, 6])(
-    'is in the index after writes, compactions, restarts and the loss of the index, seed %d',
+    'stays correct across writes, compactions, restarts and index rebuilds (seed %d)',
     async (seed) => {
       const clock = new FakeClock();
       const disk = newDisk(clock);
@@ -141,7 +141,7 @@ describe('how often a key was written', () => {
     },
   );
 
-  it.each([true, false])('is taken over by a store that is built from rows, in slices: %s', async (inSlices) => {
+  it.each([true, false])('is preserved by buildBackend (incremental: %s)', async (inSlices) => {
     const clock = new FakeClock();
     const disk = newDisk(clock);
     const random = new SeededRandom(7);

@@ -60,7 +60,7 @@ async function run(ops: readonly Op[], killAt: number): Promise<boolean> {
   return false;
 }
 
-it('what a start reads is durable when it says so', { timeout: 120_000 }, async () => {
+it('state recovered after a kill at any disk operation survives a later power loss', { timeout: 120_000 }, async () => {
   const ops = script(60);
   let killAt = 1;
   while (!(await run(ops, killAt))) killAt++;

@@ -11,7 +11,7 @@ import { MadeLog, type Row } from './made-log.ts';
 /** Bytes of a file whose dead rows are marked in one page: a bit for each 32. */
 const stretchBytes = 32 * bitsPerBitmapPage;
 
-describe('dead rows of a large file', () => {
+describe('dead rows in a large segment', () => {
   /** Some rows in each of four stretches; the first of each lies right at its beginning. */
   function made(): { log: MadeLog; file: LogSegmentFile; stretches: Row[][] } {
     const log = new MadeLog();
@@ -35,7 +35,7 @@ describe('dead rows of a large file', () => {
   const deadOf = (log: MadeLog, isDead: (file: LogSegmentFile, offset: number) => boolean): Row[] =>
     log.rows.filter((row) => isDead(log.store.tail, row.offset));
 
-  it('are marked in the page of their stretch alone', () => {
+  it('allocate a bitmap page only for their own region of the file', () => {
     const { log, file, stretches } = made();
     const [, second = [], third = [], fourth = []] = stretches;
     const mark = (row: Row | undefined): boolean => log.store.markDead(file, row?.offset ?? 0, row?.size ?? 0);
@@ -52,7 +52,7 @@ describe('dead rows of a large file', () => {
     expect([file.bitmaps, deadOf(log, (f, offset) => log.store.isDead(f, offset))]).toEqual([[], []]);
   });
 
-  it('are known to each reader as they were when it began', () => {
+  it('appear to each reader as of the time it started', () => {
     const { log, file, stretches } = made();
     const marked: Row[] = [];
     const views: { readonly view: ReturnType<typeof log.store.snapshot>; readonly dead: Row[] }[] = [];
@@ -76,7 +76,7 @@ describe('dead rows of a large file', () => {
   });
 });
 
-it('a store of large segments stays what it is while they are rewritten, and after each kind of start', async () => {
+it('a store with large segments keeps its content across rewrites and restarts', async () => {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);

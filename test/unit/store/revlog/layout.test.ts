@@ -7,7 +7,7 @@ import { kvBytes, open, settle } from './harness.ts';
 
 const dir = '/data/snap/db';
 
-it('an index of another layout is built again from the log', async () => {
+it('an index with an unknown layout version is rebuilt from the log', async () => {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);

@@ -53,8 +53,8 @@ const conf = (...ids: bigint[]): ConfState => ({
   autoLeave: false,
 });
 
-describe('small buckets', () => {
-  it('larger than many segments are written to the log once and come back from it', async () => {
+describe('LogBackend metadata buckets', () => {
+  it('are written once and recovered when they span many segments', async () => {
     const { clock, disk, backend } = start({ segmentBytes: 4096 });
     const entry = (i: number): [Buffer, Buffer] => [key(`lease ${String(i).padStart(4, '0')}`), Buffer.alloc(900, i)];
     const entries = Array.from({ length: 250 }, (_, i) => entry(i));
@@ -84,8 +84,8 @@ describe('small buckets', () => {
   });
 });
 
-describe('commits', () => {
-  it('keep to entry boundaries: a commit asked for in the middle of an entry has all of it', async () => {
+describe('LogBackend commits', () => {
+  it('include the whole raft entry when requested in the middle of it', async () => {
     const { clock, disk, backend } = start();
     put(backend, 'a', 2);
     backend.setConsistentIndex(1, 1);
@@ -103,7 +103,7 @@ describe('commits', () => {
     again.abandon();
   });
 
-  it('come after the interval, or after enough changes, and say how far they reach', async () => {
+  it('run after the interval or enough changes, and advance durableIndex', async () => {
     const { clock, backend } = start();
     put(backend, 'a', 2);
     backend.setConsistentIndex(7, 3);
@@ -123,7 +123,7 @@ describe('commits', () => {
     await settle(clock, backend.close());
   });
 
-  it('answer at once when nothing changed', async () => {
+  it('complete without delay when nothing changed', async () => {
     const { clock, backend } = start();
     await settle(clock, new Promise<void>((r) => backend.commit(r)));
     let done = false;
@@ -133,7 +133,7 @@ describe('commits', () => {
     await settle(clock, backend.close());
   });
 
-  it('carry raft position and configuration, also through meta keys', async () => {
+  it('persist the raft index, term and ConfState, and expose them as meta keys', async () => {
     const { clock, disk, backend } = start();
     backend.setConfState(conf(0xfedcba9876543210n, 5n));
     backend.setConsistentIndex(9, 4);
@@ -152,8 +152,8 @@ describe('commits', () => {
   });
 });
 
-describe('errors', () => {
-  it('a failed sync stops the backend and is told once', async () => {
+describe('LogBackend error handling', () => {
+  it('stops committing after a failed sync and reports it once', async () => {
     const clock = new FakeClock();
     const disk = new SimDisk({ clock, random: new SeededRandom(1) });
     disk.mkdir('/data/snap', 0o700);
@@ -182,7 +182,7 @@ describe('errors', () => {
   it.each([
     ['without WebAssembly', undefined],
     [
-      'without memory for it',
+      'when WebAssembly memory cannot be allocated',
       {
         Module: Object,
         Instance: class {
@@ -192,7 +192,7 @@ describe('errors', () => {
         },
       },
     ],
-  ])('ranges are gathered %s', async (_, assembly) => {
+  ])('reads ranges %s', async (_, assembly) => {
     vi.stubGlobal('WebAssembly', assembly);
     try {
       const clock = new FakeClock();
@@ -214,7 +214,7 @@ describe('errors', () => {
     }
   });
 
-  it('a row that was damaged on disk is never returned', async () => {
+  it('throws instead of returning a row that is corrupt on disk', async () => {
     const clock = new FakeClock();
     const disk = new SimDisk({ clock, random: new SeededRandom(1) });
     disk.mkdir('/data/snap', 0o700);
@@ -237,7 +237,7 @@ describe('errors', () => {
     backend.abandon();
   });
 
-  it('something else at the path is refused', () => {
+  it('refuses to open when its path is a regular file', () => {
     const clock = new FakeClock();
     const disk = new MemoryDisk(clock);
     disk.mkdir('/data/snap', 0o700);
@@ -246,7 +246,7 @@ describe('errors', () => {
   });
 });
 
-describe('readers', () => {
+describe('LogBackend reads', () => {
   it('rows read from memory, from the file and from a rewritten file are the same', async () => {
     const { clock, backend } = start({ segmentBytes: 4096 });
     const random = new SeededRandom(3);
@@ -280,7 +280,7 @@ describe('readers', () => {
     await settle(clock, backend.close());
   });
 
-  it('background rewrites give space back without being asked', async () => {
+  it('background rewrites reclaim space without a defragmentation', async () => {
     const { clock, backend } = start({ segmentBytes: 8192 });
     for (let i = 2; i < 2000; i++) {
       const old = backend.latest(key('hot'));
@@ -295,7 +295,7 @@ describe('readers', () => {
     await settle(clock, backend.close());
   });
 
-  it('a reader holds what it reads, until it has read nothing for long', async () => {
+  it('a reader pins its segments until it expires from inactivity', async () => {
     const { clock, backend } = start({ segmentBytes: 4096 });
     for (let i = 2; i < 200; i++) {
       put(backend, `k${i % 10}`, i, 'x'.repeat(100));
@@ -328,7 +328,7 @@ describe('readers', () => {
     await settle(clock, backend.close());
   });
 
-  it('a bad index page met while serving is rebuilt, and said so', async () => {
+  it('a corrupt index page found at run time triggers a logged rebuild', async () => {
     const clock = new FakeClock();
     const disk = new SimDisk({ clock, random: new SeededRandom(1) });
     disk.mkdir('/data/snap', 0o700);
@@ -365,8 +365,8 @@ describe('readers', () => {
   });
 });
 
-describe('sizes', () => {
-  it('are those of an empty etcd at first, grow, and come down with a defrag', async () => {
+describe('LogBackend.sizeBytes', () => {
+  it('starts at the size of an empty etcd, grows with writes and shrinks on defragmentation', async () => {
     const { clock, backend } = start();
     await settle(clock, new Promise<void>((r) => backend.commit(r)));
     expect(backend.sizeBytes).toBe(24576);
@@ -384,8 +384,8 @@ describe('sizes', () => {
   });
 });
 
-describe('a build', () => {
-  it('makes the same store from rows and entries', async () => {
+describe('buildBackend', () => {
+  it('reproduces a store from its rows and bucket entries', async () => {
     const { clock, disk, backend } = start();
     const random = new SeededRandom(21);
     const model = new Model();
@@ -422,8 +422,8 @@ describe('a build', () => {
   });
 });
 
-describe('kills', () => {
-  it('are idempotent and take a tombstone with what it hides', async () => {
+describe('LogBackend.kill', () => {
+  it('is idempotent and removes a tombstone together with the versions before it', async () => {
     const { clock, disk, backend } = start();
     put(backend, 'a', 2);
     put(backend, 'a', 3);

@@ -76,8 +76,8 @@ beforeEach(async () => {
   disk.jobs.length = 0;
 });
 
-describe('a commit', () => {
-  it('comes at once when 4 MiB wait for it, and after the interval otherwise', async () => {
+describe('a revision log commit', () => {
+  it('starts at once when 4 MiB are pending, and otherwise after the interval', async () => {
     const start = clock.now;
     entry(3 * megabyte);
     await now();
@@ -94,7 +94,7 @@ describe('a commit', () => {
     backend.abandon();
   });
 
-  it('finds large records written, as long as the disk keeps up', async () => {
+  it('needs only a sync when large records were written ahead of it', async () => {
     disk.held = [];
     entry(megabyte / 2);
     expect(disk.jobs).toEqual([]);
@@ -114,7 +114,7 @@ describe('a commit', () => {
     backend.abandon();
   });
 
-  it('of a disk that is behind is made up of what waits, which is held once', async () => {
+  it('completes on a slow disk, with at most four writes queued ahead of it', async () => {
     disk.held = [];
     backend.openEntry();
     for (let i = 0; i < 9; i++) {
@@ -132,10 +132,10 @@ describe('a commit', () => {
   });
 });
 
-describe('a segment', () => {
+describe('a revision log segment', () => {
   const segments = (): string[] => disk.list(dir).filter((name) => name.endsWith('.seg'));
 
-  it('is left at the first commit that finds it full, and the next begins behind it', async () => {
+  it('is rotated at the first commit after it is full', async () => {
     backend.abandon();
     disk.removeTree(dir);
     main = 1;

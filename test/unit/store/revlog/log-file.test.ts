@@ -37,56 +37,53 @@ function writeRows(file: LogSegmentFile, sizes: readonly number[]): { main: numb
   });
 }
 
-describe('the directory of rows', () => {
+describe('RowDirectory', () => {
   type Entry = readonly [main: number, sub: number, offset: number];
   const random = new SeededRandom(9);
   const steps: Record<string, () => number> = {
     'one transaction': () => 0,
     'transactions of many rows': () => (random.u32() % 5 === 0 ? 1 : 0),
-    'revisions side by side': () => 1,
+    'consecutive revisions': () => 1,
     'large gaps': () => (random.u32() % 20 === 0 ? 1_000_000 : random.u32() % 3),
   };
 
-  it.each(Object.entries(steps))(
-    'finds the last entry at or before a revision, and the first behind an offset: %s',
-    (_name, step) => {
-      for (const count of [0, 1, 2, 3, 63, 64, 65, 300]) {
-        const directory = new RowDirectory();
-        const entries: Entry[] = [];
-        let [main, sub, offset] = [2 ** 33, 0, 96];
-        for (let i = 0; i < count; i++) {
-          const more = step();
-          main += more;
-          sub = more === 0 ? sub + 1 + (random.u32() % 3) : random.u32() % 2;
-          offset += 4096 + (random.u32() % 100);
-          entries.push([main, sub, offset]);
-          directory.add(main, sub, offset);
-        }
-        expect(directory.count).toBe(count);
-        const decoded = RowDirectory.decode(Buffer.concat([Buffer.alloc(3), directory.encode(count)]), 3);
-        for (const d of [directory, decoded]) {
-          for (const [m, s, o] of [...entries, [1, 0, 0] as const, [2 ** 40, 0, 2 ** 31] as const]) {
-            for (const [dm, ds] of [
-              [0, 0],
-              [0, 1],
-              [0, -1],
-              [-1, 5],
-              [1, 0],
-            ] as const) {
-              const expected = entries.findLastIndex((e) => e[0] < m + dm || (e[0] === m + dm && e[1] <= s + ds));
-              if (d.find(m + dm, s + ds) !== expected)
-                throw new Error(`${m + dm}.${s + ds} of ${JSON.stringify(entries)}`);
-            }
-            for (const at of [o - 1, o, o + 1])
-              expect(d.offsetAfter(at, 2 ** 30)).toBe(entries.find((e) => e[2] > at)?.[2] ?? 2 ** 30);
-          }
-          for (const [i, [m, s, o]] of entries.entries())
-            expect([d.main(i), d.sub(i), d.offset(i, 7)]).toEqual([m, s, o]);
-          expect(d.offset(count, 7)).toBe(7);
-        }
+  it.each(Object.entries(steps))('looks up entries by revision and by offset: %s', (_name, step) => {
+    for (const count of [0, 1, 2, 3, 63, 64, 65, 300]) {
+      const directory = new RowDirectory();
+      const entries: Entry[] = [];
+      let [main, sub, offset] = [2 ** 33, 0, 96];
+      for (let i = 0; i < count; i++) {
+        const more = step();
+        main += more;
+        sub = more === 0 ? sub + 1 + (random.u32() % 3) : random.u32() % 2;
+        offset += 4096 + (random.u32() % 100);
+        entries.push([main, sub, offset]);
+        directory.add(main, sub, offset);
       }
-    },
-  );
+      expect(directory.count).toBe(count);
+      const decoded = RowDirectory.decode(Buffer.concat([Buffer.alloc(3), directory.encode(count)]), 3);
+      for (const d of [directory, decoded]) {
+        for (const [m, s, o] of [...entries, [1, 0, 0] as const, [2 ** 40, 0, 2 ** 31] as const]) {
+          for (const [dm, ds] of [
+            [0, 0],
+            [0, 1],
+            [0, -1],
+            [-1, 5],
+            [1, 0],
+          ] as const) {
+            const expected = entries.findLastIndex((e) => e[0] < m + dm || (e[0] === m + dm && e[1] <= s + ds));
+            if (d.find(m + dm, s + ds) !== expected)
+              throw new Error(`${m + dm}.${s + ds} of ${JSON.stringify(entries)}`);
+          }
+          for (const at of [o - 1, o, o + 1])
+            expect(d.offsetAfter(at, 2 ** 30)).toBe(entries.find((e) => e[2] > at)?.[2] ?? 2 ** 30);
+        }
+        for (const [i, [m, s, o]] of entries.entries())
+          expect([d.main(i), d.sub(i), d.offset(i, 7)]).toEqual([m, s, o]);
+        expect(d.offset(count, 7)).toBe(7);
+      }
+    }
+  });
 
   it('has an entry for about each 4 KiB', () => {
     const directory = new RowDirectory();
@@ -102,7 +99,7 @@ describe('the directory of rows', () => {
   });
 });
 
-describe('a finished segment', () => {
+describe('a sealed LogSegmentFile', () => {
   function finished(
     disk: FaultyDisk,
     generation = 0,
@@ -115,7 +112,7 @@ describe('a finished segment', () => {
   const open = (disk: FaultyDisk, path: string): LogSegmentFile =>
     new LogSegmentFile(path, new SegmentReaderPool(disk).reader(path), header);
 
-  it('says what rows it has, where they lie, and which are dead', () => {
+  it('loads its row counts, row offsets and dead rows from the footer', () => {
     const disk = makeDisk();
     const { path, rows, made } = finished(disk);
     const file = open(disk, path);
@@ -142,7 +139,7 @@ describe('a finished segment', () => {
     expect(made.hasDirectory).toBe(true);
   });
 
-  it('has its rows walked when the footer is damaged, and no trailer when that is', () => {
+  it('rescans its rows when the footer is corrupt, and rejects a truncated trailer', () => {
     const disk = makeDisk();
     const { path, made } = finished(disk);
     const whole = open(disk, path);
@@ -159,7 +156,7 @@ describe('a finished segment', () => {
     expect(open(disk, path).loadTrailer()).toBe(false);
   });
 
-  it('is only read once nothing is written to it', () => {
+  it('is read-only', () => {
     const disk = makeDisk();
     const { made } = finished(disk);
     made.finished(new SegmentReaderPool(disk));
@@ -168,13 +165,13 @@ describe('a finished segment', () => {
     expect(made.file.size()).toBeGreaterThan(made.end);
   });
 
-  it('a rewritten one has its rows elsewhere than the index says', () => {
+  it('counts as original only if it has never been rewritten', () => {
     expect([0, 1].map((generation) => finished(makeDisk(), generation).made.original)).toEqual([true, false]);
   });
 });
 
-describe('a bad sector', () => {
-  it('reads as zeros, up to the end of the file, and its neighbours as they are', () => {
+describe('LogSegmentFile.read', () => {
+  it('returns zeros for a bad sector and the real data around it', () => {
     const disk = makeDisk();
     const file = LogSegmentFile.create(disk, '', header);
     const bytes = 4 * 4096 + 1000;
@@ -204,7 +201,7 @@ describe('a bad sector', () => {
     }
   });
 
-  it('is what EIO says, and no other error', () => {
+  it('treats only EIO as a bad sector and rethrows other errors', () => {
     const disk = makeDisk();
     const file = LogSegmentFile.create(disk, '', header);
     file.file.write(Buffer.alloc(9000), 0);
@@ -216,7 +213,7 @@ describe('a bad sector', () => {
   });
 });
 
-describe('a walk over records', () => {
+describe('walkSegmentRecords', () => {
   const sizes = [0, 100_000, 160_000, 3, 300_000, 262_144, 5, 5, 600_000, 9];
 
   function make(): { file: LogSegmentFile; rows: ReturnType<typeof writeRows> } {
@@ -232,7 +229,7 @@ describe('a walk over records', () => {
     return seen;
   };
 
-  it('meets each of them, whole, from any on', () => {
+  it('visits every record from any starting record', () => {
     const { file, rows } = make();
     const offsets = rows.map((r) => r.offset);
     for (const [i, from] of offsets.entries()) expect(offsetsOf(file, from, file.end)).toEqual(offsets.slice(i));
@@ -240,7 +237,7 @@ describe('a walk over records', () => {
     expect(offsetsOf(file, file.end, file.end)).toEqual([]);
   });
 
-  it('ends at what is damaged or cut, or goes on where it is told', () => {
+  it('throws on a corrupt or truncated record, or resumes where the callback directs', () => {
     const { file, rows } = make();
     const bad = rows[4]!.offset;
     file.file.write(Buffer.of(1), bad + 100);

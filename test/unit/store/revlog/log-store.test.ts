@@ -11,13 +11,13 @@ import { VersionList, versionBatchMax } from '../../../../src/store/version-list
 import { headerOf, MadeLog, makeLog, type Row } from './made-log.ts';
 import { mentioning, withReason } from '../../../support/error-reason.ts';
 
-describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (keepBytes) => {
+describe.each([0, 600_000, Infinity])('SegmentStore with %d bytes cached', (keepBytes) => {
   let made: MadeLog;
   beforeAll(() => {
     made = makeLog(keepBytes);
   });
 
-  it('are read in any order', () => {
+  it('reads rows in any order', () => {
     const random = new SeededRandom(5);
     const { rows } = made;
     const mixed = rows.map((_, i) => rows[(i * 7 + (random.u32() % 5)) % rows.length] as Row);
@@ -28,7 +28,7 @@ describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (kee
     for (const [r, kv] of kept) if (Buffer.compare(kv, r.kv) !== 0) throw new Error(`row ${r.main}.${r.sub}`);
   });
 
-  it('are gathered in any order, as far as they were asked for', () => {
+  it('collects batches of rows in any order, up to the byte limit', () => {
     const { rows, store } = made;
     for (const [step, bytesMax] of [
       [1, 1 << 20],
@@ -55,7 +55,7 @@ describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (kee
     }
   });
 
-  it('are found by their revision, and no others', () => {
+  it('finds a row by revision, and nothing for an absent revision', () => {
     const { store, rows } = made;
     const byRevision = new Map(rows.map((r) => [`${r.main}.${r.sub}`, r]));
     for (let main = 0; main < (rows.at(-1) as Row).main + 3; main++)
@@ -74,7 +74,7 @@ describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (kee
       }
   });
 
-  it('are found without the directories of their files, and when what is read of one is wrong', () => {
+  it('finds rows when a row directory is evicted or corrupt on disk', () => {
     const { store, rows, disk } = made;
     const [first] = store.files;
     if (first === undefined) throw new Error('there is a file');
@@ -97,7 +97,7 @@ describe.each([0, 600_000, Infinity])('rows, with %d bytes kept in memory', (kee
     }
   });
 
-  it('lie in stretches that are read from memory and files', () => {
+  it('reads byte ranges that span memory and files', () => {
     const { store, rows } = made;
     for (const file of store.files) {
       const whole = Buffer.concat([
@@ -125,8 +125,8 @@ function recordOf(r: Row): Buffer {
   return b;
 }
 
-describe('memory', () => {
-  it('is given up from the oldest on, but for what is not written, and the last piece', () => {
+describe('SegmentStore.pruneChunks', () => {
+  it('evicts the oldest chunks first, and keeps unwritten chunks and the last one', () => {
     const made = new MadeLog();
     for (let i = 0; i < 40; i++) made.add(2 + i, 0, 60_000);
     const all = made.store.chunks.length;
@@ -151,36 +151,33 @@ describe('memory', () => {
   });
 });
 
-describe('a damaged row', () => {
-  it.each(['alone', 'behind another', 'gathered'])(
-    'is told when it is read %s, and its neighbours are sound',
-    (how) => {
-      const made = makeLog(0);
-      const [before, bad, after] = made.rows.slice(20, 23) as [Row, Row, Row];
-      made.disk.open(made.store.files[0]!.path, { write: true }).write(Buffer.of(1, 2, 3), bad.offset + 20);
-      const what = {
-        path: made.store.files[0]!.path,
-        offset: bad.offset,
-        reason: 'rowChecksumMismatch',
-        what: mentioning(`${bad.main}.${bad.sub}`),
-      };
-      const read = (r: Row): void => {
-        if (how !== 'gathered') return void made.read(r);
-        const list = new VersionList();
-        list.add(r.main, r.sub, r.offset, r.size, r.segment);
-        made.store.gatherRows(list, 0, new RangeRowCollector(), 1 << 20);
-      };
-      if (how !== 'alone') read(before);
-      expect(() => read(bad)).toThrow(expect.objectContaining(what));
-      read(after);
-      // Asked for by another revision than it has.
-      expect(() => made.read({ ...after, main: after.main + 1 })).toThrow(withReason('rowChecksumMismatch'));
-    },
-  );
+describe('SegmentStore with a corrupt row', () => {
+  it.each(['alone', 'behind another', 'gathered'])('throws only for that row when it is read (%s)', (how) => {
+    const made = makeLog(0);
+    const [before, bad, after] = made.rows.slice(20, 23) as [Row, Row, Row];
+    made.disk.open(made.store.files[0]!.path, { write: true }).write(Buffer.of(1, 2, 3), bad.offset + 20);
+    const what = {
+      path: made.store.files[0]!.path,
+      offset: bad.offset,
+      reason: 'rowChecksumMismatch',
+      what: mentioning(`${bad.main}.${bad.sub}`),
+    };
+    const read = (r: Row): void => {
+      if (how !== 'gathered') return void made.read(r);
+      const list = new VersionList();
+      list.add(r.main, r.sub, r.offset, r.size, r.segment);
+      made.store.gatherRows(list, 0, new RangeRowCollector(), 1 << 20);
+    };
+    if (how !== 'alone') read(before);
+    expect(() => read(bad)).toThrow(expect.objectContaining(what));
+    read(after);
+    // Asked for by another revision than it has.
+    expect(() => made.read({ ...after, main: after.main + 1 })).toThrow(withReason('rowChecksumMismatch'));
+  });
 });
 
-describe('dead rows', () => {
-  it('are marked once, and readers see those of their moment', () => {
+describe('SegmentStore snapshots', () => {
+  it('see only the rows marked dead before they were taken', () => {
     const random = new SeededRandom(8);
     const made = makeLog(0);
     const { store, rows } = made;
@@ -208,7 +205,7 @@ describe('dead rows', () => {
     expect(store.files.map((f) => f.pins)).toEqual([0, 0, 0, 0]);
   });
 
-  it('a file that was replaced goes with its last reader', () => {
+  it('keep a replaced segment until the last one is released', () => {
     const made = makeLog(0);
     const { store, gone } = made;
     const old = store.files.slice(0, 2) as [LogSegmentFile, LogSegmentFile];
@@ -241,7 +238,7 @@ describe('dead rows', () => {
   });
 });
 
-it('the file of a revision is the one whose rows lie around it', () => {
+it('SegmentStore.fileOfRevision returns the segment whose range contains the revision', () => {
   const disk = new MemoryDisk({ defer: (fn) => fn() });
   const store = new SegmentStore(
     IndexPageStore.create({ disk, path: '/index.pages', cacheBytes: 1 << 20 }),

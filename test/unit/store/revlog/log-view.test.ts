@@ -84,8 +84,8 @@ function sliced(view: LogBackendView, bucket: BucketName): string[] {
   return out;
 }
 
-describe('a view', () => {
-  it('shows entries as they were, whole and in slices', () => {
+describe('LogBackendView', () => {
+  it('returns bucket entries as of its creation, in full or paginated', () => {
     const random = new SeededRandom(2);
     const backend = new Buckets();
     const taken: { view: LogBackendView; expected: Record<string, string[]> }[] = [];
@@ -107,7 +107,7 @@ describe('a view', () => {
       }
   });
 
-  it('has what a commit says among the meta entries, as it was', () => {
+  it('includes the raft position as of its creation in the meta bucket', () => {
     const backend = new Buckets();
     backend.set('meta', 'storageVersion', '3.6.0');
     backend.set('meta', 'a', '1');
@@ -137,7 +137,7 @@ describe('a view', () => {
     expect(plain(viewOf(backend).view.entries('meta'))).toEqual(['a=2', 'storageVersion=3.6.0']);
   });
 
-  it('is given back once', () => {
+  it('is released only once and throws when used afterwards', () => {
     const { view, held } = viewOf(new Buckets());
     view.rows();
     expect(held.wasRead).toBe(true);
@@ -153,7 +153,7 @@ describe('a view', () => {
   });
 });
 
-it('the configuration is written as etcd writes it, and read with ids beyond what JSON holds', () => {
+it("ConfState JSON matches etcd's format and preserves 64-bit member IDs", () => {
   const text = '{"voters":[1,18446744073709551615],"learners":[3],"learners_next":[4],"auto_leave":true}';
   expect(encodeConfStateJson(confState).toString()).toBe(text);
   expect(parseConfStateJson(Buffer.from(text))).toEqual(confState);

@@ -58,7 +58,7 @@ const log: Log = {
   },
 };
 
-it.each([4, 6] as const)('a store of index layout %d is opened as it is', (layout) => {
+it.each([4, 6] as const)('a store with index layout %d opens without an index rebuild', (layout) => {
   const clock = new FakeClock();
   const disk = placeStored(clock, layout);
   expect(mark(disk)).toBe(`TSINDEX${layout}`);
@@ -72,7 +72,7 @@ it.each([4, 6] as const)('a store of index layout %d is opened as it is', (layou
   backend.abandon();
 });
 
-it('a store of index layout 5 gets a new index', () => {
+it('a store with index layout 5 has its index rebuilt on open', () => {
   const clock = new FakeClock();
   const disk = placeStored(clock, 5);
   expect(loadCheckpoint(disk, dir).reason).toBe('checkpointLayoutUnknown');
@@ -84,7 +84,7 @@ it('a store of index layout 5 gets a new index', () => {
 });
 
 describe('a store of index layout 3 with long keys', () => {
-  it('is opened as it is, and keeps its layout until a long key is written', async () => {
+  it('opens without a rebuild and keeps its layout until a long key is written', async () => {
     const clock = new FakeClock();
     const disk = placeStored(clock);
     expect(mark(disk)).toBe('TSINDEX3');
@@ -108,7 +108,7 @@ describe('a store of index layout 3 with long keys', () => {
     backend.abandon();
   });
 
-  it.each([1, 2, 3, 4])('goes on being written, compacted and opened again, seed %d', async (seed) => {
+  it.each([1, 2, 3, 4])('stays correct across further writes, compactions and restarts (seed %d)', async (seed) => {
     const random = new SeededRandom(seed);
     const clock = new FakeClock();
     const disk = placeStored(clock);

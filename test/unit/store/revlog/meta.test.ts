@@ -17,13 +17,13 @@ it.each<[string, ConfState]>([
     '{"voters":[1],"learners":[2],"voters_outgoing":[3],"learners_next":[4,5],"auto_leave":true}',
     { voters: [1n], learners: [2n], votersOutgoing: [3n], learnersNext: [4n, 5n], autoLeave: true },
   ],
-])('%s', (json, confState) => {
+])('ConfState round-trips through the JSON %s', (json, confState) => {
   expect(encodeConfStateJson(confState).toString()).toBe(json);
   expect(parseConfStateJson(Buffer.from(json))).toEqual(confState);
   expect(parseConfStateJson(Buffer.from(json.replace(/[[\]:,]/g, ' $& ')))).toEqual(confState);
 });
 
-it('positions in the log are eight bytes, the highest first', () => {
+it('encodeMetaIndex round-trips an index as eight big-endian bytes', () => {
   expect([...encodeMetaIndex(2 ** 40 + 258)]).toEqual([0, 0, 1, 0, 0, 0, 1, 2]);
   expect([0, 7, Number.MAX_SAFE_INTEGER].map((n) => decodeMetaIndex(encodeMetaIndex(n)))).toEqual([
     0,

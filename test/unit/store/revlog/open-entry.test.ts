@@ -32,7 +32,7 @@ function started(): { clock: FakeClock; disk: MemoryDisk; backend: LogBackend } 
   return { clock, disk, backend };
 }
 
-it('is committed when it is whole, with all who waited', async () => {
+it('LogBackend defers a commit until a partially applied raft entry is complete', async () => {
   const { clock, disk, backend } = started();
   put(backend, 'b', 3, 0);
   backend.openEntry();
@@ -65,7 +65,7 @@ it('is committed when it is whole, with all who waited', async () => {
   again.abandon();
 });
 
-it('is not there after a stop in its middle', async () => {
+it('LogBackend discards a partially applied raft entry when it is closed', async () => {
   const { clock, disk, backend } = started();
   await settle(clock, new Promise<void>((resolve) => backend.commit(resolve)));
   // More than is written ahead of a commit.
@@ -78,7 +78,7 @@ it('is not there after a stop in its middle', async () => {
   again.abandon();
 });
 
-it('keys of a lease come in pages', () => {
+it('LogBackend.leaseKeys paginates by limit and start key', () => {
   const { backend } = started();
   for (const [sub, name] of ['k1', 'k3', 'k5', 'k'].entries()) {
     const key = Buffer.from(name);

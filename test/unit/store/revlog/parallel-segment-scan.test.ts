@@ -51,12 +51,12 @@ async function makeLog(): Promise<{ clock: FakeClock; disk: MemoryDisk; model: M
 }
 
 it.each([
-  ['without that thread', undefined, 0],
-  ['when it reads all that it gets', Infinity, 0],
-  ['when it ends at once', 0, 0],
-  ['when it ends after two segments', 2, 1],
-  ['when it ends before its rows are sorted', -1, 1],
-])('is whole %s', async (_name, end, readAgain) => {
+  ['without a worker thread', undefined, 0],
+  ['when the worker reads all its segments', Infinity, 0],
+  ['when the worker exits at once', 0, 0],
+  ['when the worker exits after two segments', 2, 1],
+  ['when the worker exits before sorting its rows', -1, 1],
+])('an index rebuild is complete %s', async (_name, end, readAgain) => {
   const { clock, disk, model } = await makeLog();
   const segments = disk.list(dir).filter((name) => name.endsWith('.seg')).length;
   expect(segments).toBeGreaterThan(10);
@@ -73,10 +73,10 @@ it.each([
 });
 
 it.each([
-  ['when all read what they get', [Infinity, Infinity, Infinity]],
-  ['when one ends at once, and one later', [0, Infinity, 1]],
-  ['when all end early', [2, 1, 2]],
-])('a large log is read by four threads, past the page cache, and its index is whole %s', async (_name, ends) => {
+  ['when all workers finish', [Infinity, Infinity, Infinity]],
+  ['when two workers exit early', [0, Infinity, 1]],
+  ['when all workers exit early', [2, 1, 2]],
+])('a four-thread index rebuild bypasses the page cache and is complete %s', async (_name, ends) => {
   const { clock, disk, model } = await makeLog();
   const finished = disk
     .list(dir)

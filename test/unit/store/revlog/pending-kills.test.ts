@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { forEachKilledRevision } from '../../../../src/store/revlog/format.ts';
 import { KillRecordBuffer } from '../../../../src/store/revlog/pending-kills.ts';
 
-it('what died is gathered for one record, up to its size, and forgotten with it', () => {
+it('KillRecordBuffer collects removed revisions until full, and is empty after take', () => {
   const kills = new KillRecordBuffer();
   expect(kills.take()).toBeUndefined();
   const added: number[][] = [];

@@ -10,7 +10,7 @@ import type { Op } from './harness.ts';
 const dir = '/data/snap/db';
 const victims = ['gone', 'gone/with-a-lease', 'gone/twice', 'back'].map((k) => Buffer.from(k));
 
-it('rows that outlive their tombstones do not come back, and do not keep the store from opening', async () => {
+it('an index rebuild does not resurrect deleted keys whose tombstones were compacted away', async () => {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
@@ -60,7 +60,7 @@ it('rows that outlive their tombstones do not come back, and do not keep the sto
   }
 });
 
-it('a new index is whole although the disk refused a page, and after a start that was killed', async () => {
+it('an index rebuild is complete after a failed page write and after a killed start', async () => {
   const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);

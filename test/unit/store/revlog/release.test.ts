@@ -33,7 +33,7 @@ const expectRows = (backend: LogBackend): void => {
   }
 };
 
-it('the index is written, and its pages and the newest rows leave memory', async () => {
+it('LogBackend.releaseMemory writes the index and evicts cached pages and rows', async () => {
   const store = start();
   await fill(store);
   const { clock, disk, backend } = store;

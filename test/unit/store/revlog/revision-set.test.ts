@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { RevisionSet } from '../../../../src/store/revlog/revision-set.ts';
 
-it('has exactly the revisions that were added, in any order and size', () => {
+it('RevisionSet contains exactly the revisions added, in any order and of any magnitude', () => {
   const random = new SeededRandom(7);
   const set = new RevisionSet();
   const added = new Set<string>();

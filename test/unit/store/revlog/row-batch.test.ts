@@ -3,7 +3,7 @@ import { decodeIndexEntry, IndexEntryBatch } from '../../../../src/store/revlog/
 
 const entry = { sub: 0, tombstone: false, segment: 1, offset: 64, size: 40, lease: 0n, version: 1, createRevision: 1 };
 
-it('sorts keys that begin with each other, however many they are', () => {
+it('IndexEntryBatch sorts thousands of keys that are prefixes of one another', () => {
   const count = 6500;
   const batch = new IndexEntryBatch(64 * 1024 * 1024);
   for (let i = 0; i < count; i++) batch.add({ ...entry, key: Buffer.alloc(3 * (count - i), 'a'), main: 1 + i });
@@ -13,7 +13,7 @@ it('sorts keys that begin with each other, however many they are', () => {
   expect(sorted).toEqual(Array.from({ length: count }, (_, i) => 3 * (i + 1)));
 });
 
-it('puts the newest version of such a key first', () => {
+it('IndexEntryBatch sorts the versions of each key newest first', () => {
   const batch = new IndexEntryBatch(1024 * 1024);
   for (let main = 1; main <= 3000; main++)
     batch.add({ ...entry, key: Buffer.alloc(1 + ((main * 7) % 300), 'a'), main });

@@ -19,7 +19,7 @@ function makeDisk(): { disk: FaultyDisk; open: string[]; opened: string[] } {
   return { disk, open, opened };
 }
 
-it('so many are open at a time, and those that are read stay', () => {
+it('SegmentReaderPool limits open files and keeps frequently read ones open', () => {
   const { disk, open, opened } = makeDisk();
   const readers = new SegmentReaderPool(disk, 3);
   const files = Array.from({ length: 10 }, (_, i) => readers.reader(`/${i}`));
@@ -47,7 +47,7 @@ it('so many are open at a time, and those that are read stay', () => {
   expect(() => read(5)).toThrow('read /5: EBADF');
 });
 
-it('another one is closed when the process has no descriptor left, and other errors are told', () => {
+it('SegmentReaderPool closes another file on EMFILE or ENFILE, and rethrows other errors', () => {
   const { disk, open } = makeDisk();
   const readers = new SegmentReaderPool(disk);
   const files = Array.from({ length: 6 }, (_, i) => readers.reader(`/${i}`));
@@ -64,7 +64,7 @@ it('another one is closed when the process has no descriptor left, and other err
   expect(() => readers.reader('/7').size()).toThrow(new DiskError({ code: 'EACCES', op: 'open', path: '/7' }));
 });
 
-it('nothing is written through them', () => {
+it('SegmentReaderPool readers reject writes with EBADF', () => {
   const { disk } = makeDisk();
   const file = new SegmentReaderPool(disk).reader('/3');
   const refused = [

@@ -73,8 +73,8 @@ beforeEach(async () => {
   await settle(clock, backend.close());
 });
 
-describe('a segment whose last record is damaged', () => {
-  it('has its rows counted anew', () => {
+describe('opening a store with a corrupt segment end', () => {
+  it('recounts the rows and warns when only the trailer is corrupt', () => {
     const expected = reopened();
     expect([segments().length > 2, warnings]).toEqual([true, []]);
     patch(segments()[1] as string, (b) => void (b[b.length - 5] = 0x77));
@@ -82,12 +82,12 @@ describe('a segment whose last record is damaged', () => {
     expect(warnings).toEqual(['segmentRecounted']);
   });
 
-  it('is refused when rows are missing as well', () => {
+  it('fails when the segment is truncated', () => {
     patch(segments()[1] as string, (b) => b.subarray(0, 5000));
     expect(() => open(disk, clock)).toThrow(withReason('segmentTruncated'));
   });
 
-  it('and whose successor says that it ends elsewhere, is refused', () => {
+  it('fails when the next segment records a different end offset', () => {
     const next = segments()[2] as string;
     patch(next, (b) => {
       const header = decodeSegmentHeader(b.subarray(0, headerRecordBytes)) as SegmentHeader;
@@ -98,8 +98,8 @@ describe('a segment whose last record is damaged', () => {
   });
 });
 
-describe('of files that hold the same segments', () => {
-  it('what was replaced is removed, and what was begun', async () => {
+describe('segment selection on open', () => {
+  it('removes superseded segments and unfinished rewrites', async () => {
     const backend = open(disk, clock);
     const before = contentOf(backend) as { rows: string[] };
     for (let main = 2; main < 60; main++) {
@@ -136,7 +136,7 @@ describe('of files that hold the same segments', () => {
     expect(disk.list(dir).filter((name) => name.endsWith('.tmp'))).toEqual([]);
   });
 
-  it('one between others may not be missing', () => {
+  it('fails when a middle segment is missing', () => {
     const [, second] = segments();
     disk.unlink(`${dir}/${second}`);
     expect(() => open(disk, clock)).toThrow(withReason('segmentMissing', 'segment 2'));

@@ -76,9 +76,9 @@ async function run(seed: number): Promise<void> {
 }
 
 for (let seed = 1; seed <= 6; seed++)
-  it(`of one moment, while rows come, die and are rewritten: seed ${seed}`, () => run(seed));
+  it(`LogBackend.files gives a consistent copy during writes and rewrites (seed ${seed})`, () => run(seed));
 
-it('are of no use when the store was closed', async () => {
+it('LogBackend.files and its file handles fail once the store is closed', async () => {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
@@ -98,7 +98,7 @@ it('are of no use when the store was closed', async () => {
   await expect(backend.files(() => undefined)).rejects.toThrow(StoreClosedError);
 });
 
-it('are refused at once by a closed store, also when its index lacks much', async () => {
+it('LogBackend.files rejects on a closed store even when an index checkpoint is due', async () => {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
@@ -112,7 +112,7 @@ it('are refused at once by a closed store, also when its index lacks much', asyn
   await expect(settle(clock, asked)).rejects.toThrow(StoreClosedError);
 });
 
-describe('on Windows', () => {
+describe('LogBackend.files on Windows', () => {
   /** A store with a checkpoint of its index. `list` makes another one. */
   async function setUp() {
     const clock = new FakeClock();
@@ -131,12 +131,12 @@ describe('on Windows', () => {
     return { clock, disk, backend, files, list, pin };
   }
 
-  it('the index is written while the files are sent', async () => {
+  it('allows an index checkpoint while the files are being sent', async () => {
     const { list } = await setUp();
     expect(await list()).toBeDefined();
   });
 
-  it('a store is replaced while its files are sent and its old rows are listed', async () => {
+  it('allows replacing the store while its files are being sent and its rows listed', async () => {
     const { clock, disk, backend, files, list, pin } = await setUp();
     const rows = await list();
     files.files.at(-1)?.open();

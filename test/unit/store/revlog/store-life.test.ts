@@ -56,7 +56,7 @@ async function write(backend: LogBackend, clock: FakeClock, from: number, to: nu
   }
 }
 
-it('no more segments are open than the caller allows', async () => {
+it('LogBackend keeps at most openSegmentsMax sealed segments open', async () => {
   const clock = new FakeClock();
   const disk = makeDisk(clock);
   const backend = open(disk, clock, { openSegmentsMax: 2 });
@@ -82,20 +82,20 @@ it('no more segments are open than the caller allows', async () => {
   again.abandon();
 });
 
-describe('nothing is left open', () => {
+describe('LogBackend cleanup', () => {
   it.each<[string, (backend: LogBackend, clock: FakeClock, disk: WatchedDisk) => Promise<unknown>]>([
-    ['after an orderly end', (b, clock) => settle(clock, b.close())],
+    ['after close', (b, clock) => settle(clock, b.close())],
     [
-      'after a second one',
+      'after closing twice',
       (b, clock) =>
         settle(
           clock,
           b.close().then(() => b.close()),
         ),
     ],
-    ['when it is given up', (b) => Promise.resolve(b.abandon())],
+    ['after abandon', (b) => Promise.resolve(b.abandon())],
     [
-      'when it is given up with readers and a defragmentation under way',
+      'after abandon with open readers and a running defragmentation',
       async (b, clock) => {
         b.view().rows().next();
         b.scan(0, Infinity).next();
@@ -115,7 +115,7 @@ describe('nothing is left open', () => {
         await settle(clock, b.close());
       },
     ],
-  ])('%s', async (_name, end) => {
+  ])('releases all files, threads and timers %s', async (_name, end) => {
     const clock = new FakeClock();
     const disk = makeDisk(clock);
     const backend = open(disk, clock);
@@ -129,7 +129,7 @@ describe('nothing is left open', () => {
   });
 
   it.each(['a segment is missing', 'a segment is cut short', 'the log is gone'])(
-    'when it cannot be opened: %s',
+    'leaves no file open when opening fails because %s',
     async (what) => {
       const clock = new FakeClock();
       const disk = makeDisk(clock);
@@ -159,7 +159,7 @@ describe('nothing is left open', () => {
   );
 });
 
-it('says what its files take, and what is open', async () => {
+it('LogBackend reports its disk usage and the number of open reads', async () => {
   const clock = new FakeClock();
   const disk = makeDisk(clock);
   const backend = open(disk, clock, { segmentBytes: 1 << 20 });

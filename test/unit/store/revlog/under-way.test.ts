@@ -29,7 +29,7 @@ class SlowDisk extends MemoryDisk {
   }
 }
 
-it('rows on their way to the disk are read, however many came behind them', async () => {
+it('LogBackend reads rows that still wait for a slow disk, even beyond its cache size', async () => {
   const clock = new FakeClock();
   const disk = new SlowDisk(clock);
   disk.mkdir('/data/snap', 0o700);

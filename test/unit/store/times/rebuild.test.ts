@@ -24,7 +24,7 @@ const truth = (revision: number): { time: number; user: string } => ({
   user: `user ${Math.floor(revision / 7) % 4}`,
 });
 
-it.each([1, 2, 3, 4])('unknown times are filled from another member: seed %i', (seed) => {
+it.each([1, 2, 3, 4])("fillUnknownTimes fills gaps from another member's table (seed %i)", (seed) => {
   const next = random(seed);
   const pick = (below: number): number => Math.floor(next() * below);
   const table = new RevisionTimesTable();
@@ -57,7 +57,7 @@ it.each([1, 2, 3, 4])('unknown times are filled from another member: seed %i', (
   }
 });
 
-it('unknown times are filled from a member that has forgotten those of the first revisions', () => {
+it('fillUnknownTimes accepts a source table whose oldest revisions were trimmed', () => {
   const table = new RevisionTimesTable();
   table.add(50, 0, undefined);
   const other = new RevisionTimesTable();
@@ -67,7 +67,7 @@ it('unknown times are filled from a member that has forgotten those of the first
   expect([29, 30, 45, 46].map((revision) => result.find(revision)?.time)).toEqual([0, 1000, 1000, 0]);
 });
 
-it('filling in times alters no other time', () => {
+it('fillUnknownTimes leaves known times unchanged', () => {
   const [table, other] = [new RevisionTimesTable(), new RevisionTimesTable()];
   for (const [i, time] of [1000, 0, 0, 1002, 1009].entries()) table.add(i + 1, time, '');
   for (const [i, time] of [999, 999, 1004].entries()) other.add(i + 1, time, '');
@@ -75,7 +75,7 @@ it('filling in times alters no other time', () => {
   expect([1, 2, 3, 4, 5].map((revision) => result.find(revision)?.time)).toEqual([1000, 999, 1004, 1002, 1009]);
 });
 
-it.each([5, 6, 7])('what a compaction removed is forgotten, what is left stays known: seed %i', (seed) => {
+it.each([5, 6, 7])('trimCompactedTimes drops the times of compacted revisions and keeps the rest (seed %i)', (seed) => {
   const next = random(seed);
   const pick = (below: number): number => Math.floor(next() * below);
   const table = new RevisionTimesTable();

@@ -11,7 +11,7 @@ it.each([
   ['refuses the period around an outlier', [0, 50, 10, 20], 5, { from: 1, to: 2 }],
   ['refuses a period that the clock passed twice', [0, 20, 40, 60, 10, 30, 50, 70], 35, { from: 1, to: 7 }],
   ['does not prefer delayed proposals to the write that overtook them', [0, 10, 1, 3, 11], 2, { from: 1, to: 4 }],
-])('selection %s', (_title, seconds, at, candidates) => {
+])('selectRevisionAtTime %s', (_title, seconds, at, candidates) => {
   const stamps = seconds.map((second, i) => ({ first: i + 1, timeMs: toMs(second) }));
   expect(selectRevisionAtTime(stamps, { atMs: toMs(at), nowMs: toMs(100), last: stamps.length })).toEqual(candidates);
 });

@@ -51,7 +51,7 @@ class Place {
 const told = (table: RevisionTimesTable): string[] =>
   Array.from({ length: table.last + 1 }, (_, revision) => JSON.stringify(table.find(revision)));
 
-it.each([1, 2, 3])('a start reads what was written, however often the file was opened and written: seed %i', (seed) => {
+it.each([1, 2, 3])('RevisionTimesFile round-trips its table across repeated saves and reopens (seed %i)', (seed) => {
   const next = random(seed);
   const pick = (below: number): number => Math.floor(next() * below);
   const place = new Place();
@@ -72,7 +72,7 @@ it.each([1, 2, 3])('a start reads what was written, however often the file was o
   expect(place.warnings).toEqual([]);
 });
 
-it('of a damaged file the times before the damage are known, and none is wrong', () => {
+it('RevisionTimesFile returns only the times that precede a corruption', () => {
   const place = new Place();
   const file = place.open();
   const table = new RevisionTimesTable();
@@ -97,7 +97,7 @@ it('of a damaged file the times before the damage are known, and none is wrong',
   expect(new Set(place.warnings)).toEqual(new Set(['revisionTimesCorrupt']));
 });
 
-it('reads the file that a member left in format 1', () => {
+it('RevisionTimesFile reads the stored format 1 sample', () => {
   const place = new Place();
   place.bytes = readFileSync(join(import.meta.dirname, '../../../data/stores/revision-times-1'));
   const table = place.open().read();
@@ -117,7 +117,7 @@ it('reads the file that a member left in format 1', () => {
   expect(place.warnings).toEqual([]);
 });
 
-it('a file that cannot be read, or makes no sense, costs the times and not the start', () => {
+it('RevisionTimesFile warns instead of throwing when the file is unreadable or malformed', () => {
   const place = new Place();
   const table = new RevisionTimesTable();
   table.add(5, 100, 'a');
@@ -136,7 +136,7 @@ it('a file that cannot be read, or makes no sense, costs the times and not the s
   expect(place.warnings).toEqual(['revisionTimesUnreadable', 'revisionTimesUnreadable']);
 });
 
-it('a full disk costs the times of that period only', () => {
+it('RevisionTimesFile keeps saved times on a full disk and retries after a minute', () => {
   const place = new Place();
   const file = place.open();
   const table = new RevisionTimesTable();
@@ -159,7 +159,7 @@ it('a full disk costs the times of that period only', () => {
   expect(told(place.open().read())).toEqual(told(table));
 });
 
-it('a file of a later version stays as it is', () => {
+it('RevisionTimesFile does not overwrite a file in a newer format', () => {
   const place = new Place();
   const table = new RevisionTimesTable();
   table.add(5, 100, 'a');
@@ -175,7 +175,7 @@ it('a file of a later version stays as it is', () => {
   expect(place.bytes).toEqual(later);
 });
 
-it('a large table is written in several steps, and the former file counts until the last', () => {
+it('RevisionTimesFile keeps the old file until a large table is completely written', () => {
   const place = new Place();
   const small = new RevisionTimesTable();
   small.add(5, 100, 'a');

@@ -29,7 +29,7 @@ function filled(seed: number): { readonly table: RevisionTimesTable; readonly mo
 const cut = (user: string | undefined): string | undefined =>
   user !== undefined && user.length > 80 ? `${user.slice(0, 80)}…` : user;
 
-it.each([1, 2, 3])('knows what it was told of each revision: seed %i', (seed) => {
+it.each([1, 2, 3])('RevisionTimesTable returns the time and user added for each revision (seed %i)', (seed) => {
   const { table, model } = filled(seed);
   expect(table.blocks.length).toBeGreaterThan(2);
   for (let revision = 1; revision < model.length; revision++) {
@@ -47,7 +47,7 @@ it.each([1, 2, 3])('knows what it was told of each revision: seed %i', (seed) =>
   expect(start.find(half + 1)).toMatchObject({ time: 5, user: 'next' });
 });
 
-it.each([4, 5])('lists every stamp that has the requested time: seed %i', (seed) => {
+it.each([4, 5])('RevisionTimesTable.stampsAround includes every entry with the requested time (seed %i)', (seed) => {
   const { table, model } = filled(seed);
   const times = model.map((known) => known?.time ?? 0);
   expect(table.oldest).toBe(Math.min(...times.filter((time) => time > 0)));
@@ -58,7 +58,7 @@ it.each([4, 5])('lists every stamp that has the requested time: seed %i', (seed)
   }
 });
 
-it('takes two bytes for a revision that has a second of its own', () => {
+it('RevisionTimesTable uses about two bytes per distinct second', () => {
   const table = new RevisionTimesTable();
   for (let i = 1; i <= 100_000; i++) table.add(i, 1_700_000_000 + i, 'root');
   expect(table.bytes).toBeLessThan(202_000);

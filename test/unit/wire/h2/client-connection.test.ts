@@ -96,7 +96,7 @@ const short = (frames: readonly Frame[]): string[] =>
       `${type}/${flags} ${id} ${payload.length > 8 ? payload.length : payload.toString('hex')}`,
   );
 
-it('begins with what the server may send', async () => {
+it('Http2ClientConnection opens with SETTINGS and WINDOW_UPDATE, and acknowledges SETTINGS', async () => {
   expect(short(await sent())).toEqual(['4/0 0 12', `8/0 0 ${u32(connectionWindowBytes - 65_535).toString('hex')}`]);
   expect(told).toEqual([]);
   receive(setting([Http2Setting.maxFrameSize, 20_000]));
@@ -105,7 +105,7 @@ it('begins with what the server may send', async () => {
   expect([told, short(await sent())]).toEqual([['ready'], ['4/1 0 ']]);
 });
 
-describe('a request', () => {
+describe('Http2ClientConnection request', () => {
   const decoded = (frames: readonly Frame[]): string[] => {
     const out: HpackEntry[] = [];
     const bytes = Buffer.concat(frames.map((f) => f.payload));
@@ -113,7 +113,7 @@ describe('a request', () => {
     return out.map(({ name, value }) => `${name}=${value.length > 20 ? value.length : value}`);
   };
 
-  it('takes the next odd number, and ends with its last bytes', async () => {
+  it('uses the next odd stream ID and sets END_STREAM on its last DATA frame', async () => {
     await ready();
     const [a, b] = [ask({ ':method': 'POST', x: 'é' }), ask()];
     a.stream.write(Buffer.from('one'));
@@ -135,7 +135,7 @@ describe('a request', () => {
   });
 
   it.each([frameBytesMax - 100, frameBytesMax, 3 * frameBytesMax])(
-    'with a header of %i bytes goes on in other frames',
+    'uses CONTINUATION frames as needed for a header of %i bytes',
     async (n) => {
       await ready();
       ask({ ':method': 'POST', x: 'y'.repeat(n) });
@@ -153,7 +153,7 @@ describe('a request', () => {
     },
   );
 
-  it('cannot hold what HTTP does not allow', async () => {
+  it('throws on invalid characters in a header value', async () => {
     await ready();
     for (const value of ['a\nb', '\0', '\x7f', '€'])
       expect(() => ask({ x: value })).toThrow('invalid character in header x');
@@ -161,7 +161,7 @@ describe('a request', () => {
     expect(await sent()).toHaveLength(1);
   });
 
-  it('waits while the server takes no more of them', async () => {
+  it("is queued while the server's concurrent stream limit is reached", async () => {
     await ready([Http2Setting.maxConcurrentStreams, 1]);
     const [a, b, c] = [ask(), ask(), ask()];
     b.stream.write(Buffer.from('b'));
@@ -186,7 +186,7 @@ describe('a request', () => {
     ]);
   });
 
-  it('sends no more than the server has room for', async () => {
+  it("respects the stream's flow-control window", async () => {
     await ready([Http2Setting.initialWindowSize, 10]);
     const { stream } = ask();
     stream.write(Buffer.alloc(25));
@@ -207,7 +207,7 @@ describe('a request', () => {
     expect(stream.sentAll).toBe(true);
   });
 
-  it('shares the window of the connection, in frames of the usual size', async () => {
+  it("respects the connection's flow-control window and the maximum frame size", async () => {
     await ready([Http2Setting.initialWindowSize, 1_000_000]);
     const { stream } = ask();
     stream.write(Buffer.alloc(65_540));
@@ -220,7 +220,7 @@ describe('a request', () => {
     expect(await bodies()).toEqual([2]);
   });
 
-  it('waits for a socket that takes nothing', async () => {
+  it('waits for a blocked socket to drain', async () => {
     await ready([Http2Setting.initialWindowSize, 1_000_000]);
     const { stream } = ask();
     await sent();
@@ -231,7 +231,7 @@ describe('a request', () => {
     expect(short(await sent())).toEqual(['0/0 1 78']);
   });
 
-  it('that is broken off tells the server and nobody else', async () => {
+  it('sends one RST_STREAM when reset and ignores later frames', async () => {
     await ready();
     const { stream, ...answer } = ask();
     await sent();
@@ -245,10 +245,10 @@ describe('a request', () => {
   });
 });
 
-describe('an answer', () => {
+describe('Http2ClientConnection response', () => {
   beforeEach(() => ready());
 
-  it('comes in pieces of any size, with trailers', async () => {
+  it('is parsed with its trailers when it arrives byte by byte', async () => {
     const answer = ask();
     answer.stream.end();
     await sent();
@@ -282,7 +282,7 @@ describe('an answer', () => {
     expect(await sent()).toEqual([]);
   });
 
-  it('that ends with its body ends the call, also when the request is not all sent', async () => {
+  it('ends the call on END_STREAM and resets an unfinished request', async () => {
     const answer = ask();
     await sent();
     receive(ok(1), data(1, 'x', Http2Flag.endStream), data(1, 'late'), ok(1));
@@ -290,7 +290,7 @@ describe('an answer', () => {
     expect(short(await sent())).toEqual(['3/0 1 00000008']);
   });
 
-  it('may be a reset', () => {
+  it('ends only the affected call on RST_STREAM', () => {
     const [a, b] = [ask(), ask()];
     receive(
       frame(Http2FrameType.rstStream, 0, 1, u32(Http2ErrorCode.refusedStream)),
@@ -299,7 +299,7 @@ describe('an answer', () => {
     expect([a.end, b.end]).toEqual(['7', undefined]);
   });
 
-  it('is given room for as it is read, padding and all', async () => {
+  it('replenishes the stream window as it is read, including padding', async () => {
     const { stream } = ask();
     await sent();
     receive(data(1, 'x'.repeat(499)));
@@ -315,7 +315,7 @@ describe('an answer', () => {
     expect(await sent()).toEqual([]);
   });
 
-  it('counts for the connection even when nobody reads it', async () => {
+  it('replenishes the connection window for data on an unknown stream', async () => {
     const piece = data(99, 'x'.repeat(10_000));
     receive(piece, piece, piece, piece);
     expect(await sent()).toEqual([]);
@@ -326,8 +326,8 @@ describe('an answer', () => {
   });
 });
 
-describe('a ping', () => {
-  it('is answered, and ours are told of their answers in turn', async () => {
+describe('Http2ClientConnection PING', () => {
+  it('acknowledges server pings and calls back for its own pings in order', async () => {
     await ready();
     const answers: number[] = [];
     connection.ping(() => answers.push(1));
@@ -345,11 +345,11 @@ describe('a ping', () => {
   });
 });
 
-describe('the end', () => {
+describe('Http2ClientConnection shutdown', () => {
   const goaway = (last: number, code: Http2ErrorCode, text = ''): Buffer =>
     frame(Http2FrameType.goaway, 0, 0, Buffer.concat([u32(last, code), Buffer.from(text)]));
 
-  it('comes when the last answer is here', async () => {
+  it('waits for the last pending response', async () => {
     await ready();
     const answer = ask();
     connection.close();
@@ -362,13 +362,13 @@ describe('the end', () => {
     expect(told).toHaveLength(1);
   });
 
-  it('comes at once when nothing is under way', async () => {
+  it('sends GOAWAY and closes at once when idle', async () => {
     await ready();
     connection.close();
     expect([told, short(await sent())]).toEqual([['closed in order'], ['7/0 0 0000000000000000']]);
   });
 
-  it('may be asked for by the server: calls that it has not looked at are told so', async () => {
+  it('fails unprocessed calls with REFUSED_STREAM on a graceful GOAWAY', async () => {
     await ready([Http2Setting.maxConcurrentStreams, 2]);
     const [a, b, c] = [ask(), ask(), ask()];
     receive(goaway(1, Http2ErrorCode.noError, 'bye'));
@@ -378,7 +378,7 @@ describe('the end', () => {
     expect([a.end, told[1]]).toEqual(['0', 'closed in order']);
   });
 
-  it('may be for a fault of ours', async () => {
+  it('fails pending calls and destroys the socket on a GOAWAY with an error code', async () => {
     await ready();
     const a = ask();
     receive(goaway(1, Http2ErrorCode.enhanceYourCalm, 'too_many_pings'));
@@ -389,7 +389,7 @@ describe('the end', () => {
     ]);
   });
 
-  it.each(['end', 'close', 'error'])('may come without a word: %s', async (event) => {
+  it.each(['end', 'close', 'error'])('fails active and queued calls when the socket emits %s', async (event) => {
     await ready([Http2Setting.maxConcurrentStreams, 1]);
     const [a, b] = [ask(), ask()];
     socket.emit(event, new Error('ECONNRESET'));
@@ -404,8 +404,8 @@ describe('the end', () => {
   });
 });
 
-describe('a server that breaks the rules is left', () => {
-  it('when it speaks no HTTP/2', async () => {
+describe('Http2ClientConnection protocol errors', () => {
+  it('closes the connection when the server responds with HTTP/1.1', async () => {
     await sent();
     socket.emit('data', Buffer.from('HTTP/1.1 400 Bad Request\r\n'));
     expect(told).toEqual([expect.stringMatching(/^closed protocol error: (no HTTP\/2 server|frame too large)$/)]);
@@ -414,39 +414,47 @@ describe('a server that breaks the rules is left', () => {
 
   it.each<[string, Buffer, Http2ErrorCode]>([
     [
-      'a frame above the size',
+      'an oversized frame',
       frame(Http2FrameType.data, 0, 1, Buffer.alloc(frameBytesMax + 1)),
       Http2ErrorCode.frameSizeError,
     ],
-    ['headers that are broken off', Buffer.concat([ok(1, 0), data(1, 'x')]), Http2ErrorCode.protocolError],
+    ['an interrupted header block', Buffer.concat([ok(1, 0), data(1, 'x')]), Http2ErrorCode.protocolError],
     [
-      'headers that go on elsewhere',
+      'a CONTINUATION on another stream',
       Buffer.concat([ok(1, 0), frame(Http2FrameType.continuation, 4, 3)]),
       Http2ErrorCode.protocolError,
     ],
-    ['a continuation of nothing', frame(Http2FrameType.continuation, 4, 1), Http2ErrorCode.protocolError],
-    ['a push', frame(Http2FrameType.pushPromise, 4, 1, u32(2)), Http2ErrorCode.protocolError],
-    ['a short ping', frame(Http2FrameType.ping, 0, 0, Buffer.alloc(7)), Http2ErrorCode.frameSizeError],
-    ['a short reset', frame(Http2FrameType.rstStream, 0, 1, Buffer.alloc(3)), Http2ErrorCode.frameSizeError],
-    ['a short goaway', frame(Http2FrameType.goaway, 0, 0, Buffer.alloc(7)), Http2ErrorCode.frameSizeError],
-    ['settings that are cut', frame(Http2FrameType.settings, 0, 0, Buffer.alloc(7)), Http2ErrorCode.frameSizeError],
+    ['a CONTINUATION without HEADERS', frame(Http2FrameType.continuation, 4, 1), Http2ErrorCode.protocolError],
+    ['a PUSH_PROMISE', frame(Http2FrameType.pushPromise, 4, 1, u32(2)), Http2ErrorCode.protocolError],
+    ['a truncated PING', frame(Http2FrameType.ping, 0, 0, Buffer.alloc(7)), Http2ErrorCode.frameSizeError],
+    ['a truncated RST_STREAM', frame(Http2FrameType.rstStream, 0, 1, Buffer.alloc(3)), Http2ErrorCode.frameSizeError],
+    ['a truncated GOAWAY', frame(Http2FrameType.goaway, 0, 0, Buffer.alloc(7)), Http2ErrorCode.frameSizeError],
     [
-      'a window beyond all bounds',
+      'a truncated SETTINGS frame',
+      frame(Http2FrameType.settings, 0, 0, Buffer.alloc(7)),
+      Http2ErrorCode.frameSizeError,
+    ],
+    [
+      'a flow-control window overflow',
       frame(Http2FrameType.windowUpdate, 0, 0, u32(2 ** 31 - 1)),
       Http2ErrorCode.flowControlError,
     ],
-    ['a first window beyond them', setting([Http2Setting.initialWindowSize, 2 ** 31]), Http2ErrorCode.flowControlError],
     [
-      'padding without end',
+      'an oversized initial window',
+      setting([Http2Setting.initialWindowSize, 2 ** 31]),
+      Http2ErrorCode.flowControlError,
+    ],
+    [
+      'padding longer than its frame',
       frame(Http2FrameType.data, Http2Flag.padded, 1, Buffer.of(1)),
       Http2ErrorCode.protocolError,
     ],
     [
-      'headers that nobody can read',
+      'an undecodable header block',
       frame(Http2FrameType.headers, Http2Flag.endHeaders, 1, Buffer.of(0xff)),
       Http2ErrorCode.compressionError,
     ],
-  ])('for %s', async (_, bytes, code) => {
+  ])('sends GOAWAY and closes on %s', async (_, bytes, code) => {
     await ready();
     const answer = ask();
     await sent();
@@ -459,7 +467,7 @@ describe('a server that breaks the rules is left', () => {
     expect(short(await sent())).toEqual([`7/0 0 ${u32(0, code).toString('hex')}`]);
   });
 
-  it('and not for what is allowed at most', async () => {
+  it('accepts values exactly at the limits and unknown frame types', async () => {
     await ready();
     ask();
     receive(

@@ -19,7 +19,7 @@ function decode(d: HpackDecoder, bytes: Buffer): string[] {
 }
 
 describe('Huffman code', () => {
-  it('has the codes of the RFC', () => {
+  it('matches the code table of RFC 7541', () => {
     const of = (c: string): string =>
       (hpackHuffmanCode.codes[c.charCodeAt(0)] as number)
         .toString(2)
@@ -53,14 +53,14 @@ describe('Huffman code', () => {
     ['padding that is not ones', '18'],
     ['EOS', 'ffffffff'],
     ['EOS with padding', 'fffffffffc'],
-    ['a code that is cut', 'fffe'],
+    ['a truncated code', 'fffe'],
   ])('refuses %s', (_what, bytes) => {
     expect(huffmanDecode(hex(bytes), 0, bytes.length / 2)).toBeUndefined();
   });
 });
 
-describe('decoder', () => {
-  it('reads the requests of C.3 and C.4', () => {
+describe('HpackDecoder', () => {
+  it('decodes the request examples of RFC 7541 C.3 and C.4', () => {
     for (const blocks of [
       [
         '828684410f7777772e6578616d706c652e636f6d',
@@ -93,7 +93,7 @@ describe('decoder', () => {
     }
   });
 
-  it('reads the responses of C.5 and C.6, with evictions', () => {
+  it('decodes the response examples of RFC 7541 C.5 and C.6, with evictions', () => {
     for (const blocks of [
       [
         '4803333032580770726976617465611d4d6f6e2c203231204f637420323031332032303a31333a323120474d546e1768747470733a2f2f7777772e6578616d706c652e636f6d',
@@ -134,9 +134,9 @@ describe('decoder', () => {
   it.each([
     ['index 0', '80'],
     ['an index beyond the tables', 'be'],
-    ['an integer without end', 'ffffffffff'],
-    ['an integer that is cut', 'ff'],
-    ['a string that is cut', '400a63'],
+    ['an unterminated integer', 'ffffffffff'],
+    ['a truncated integer', 'ff'],
+    ['a truncated string', '400a63'],
     ['a table size above the limit', '3fe21f'],
     ['a table size after a field', '8220'],
     ['a bad Huffman string', '4081ff00'],
@@ -144,7 +144,7 @@ describe('decoder', () => {
     expect(() => decode(decoder(), hex(bytes))).toThrowError(expect.objectContaining({ code: 9 }) as Error);
   });
 
-  it('empties its table for a field larger than it', () => {
+  it('empties the dynamic table when a field exceeds the table size', () => {
     const d = decoder(64);
     decode(d, hex('4001610162'));
     expect(decode(d, hex('be'))).toEqual(['a: b']);
@@ -152,7 +152,7 @@ describe('decoder', () => {
     expect(() => decode(d, hex('be'))).toThrow();
   });
 
-  it('counts versions of its table', () => {
+  it('increments its version only when the dynamic table changes', () => {
     const d = decoder();
     decode(d, hex('82'));
     expect(d.version).toBe(0);
@@ -163,7 +163,7 @@ describe('decoder', () => {
     expect(d.version).toBe(2);
   });
 
-  it('follows a long life of its table', () => {
+  it('resolves dynamic table indexes correctly over 2,000 insertions', () => {
     const d = decoder();
     for (let i = 0; i < 2_000; i++) {
       const name = Buffer.from(`name-${i}`);
@@ -172,7 +172,7 @@ describe('decoder', () => {
     }
   });
 
-  it('marks what a request may not have', () => {
+  it('flags header fields that are not allowed in a request', () => {
     const kinds = (name: string, value: string): number => {
       const out: HpackEntry[] = [];
       const bytes = Buffer.concat([
@@ -201,14 +201,14 @@ describe('decoder', () => {
   });
 });
 
-describe('encoder', () => {
+describe('HpackEncoder', () => {
   const blockOf = (write: (w: ProtoWriter) => void): Buffer => {
     const w = new ProtoWriter();
     write(w);
     return Buffer.from(w.finish());
   };
 
-  it('is read back, and turns into indexes', () => {
+  it('round-trips gRPC headers and encodes repeated ones as table indexes', () => {
     const e = new HpackEncoder();
     const d = decoder();
     const sizes: number[] = [];
@@ -229,7 +229,7 @@ describe('encoder', () => {
     expect(sizes.slice(2)).toEqual([2, 1, 2, 1]);
   });
 
-  it('survives answers without an end in between', () => {
+  it('keeps indexes correct when several header blocks precede the first trailers', () => {
     const e = new HpackEncoder();
     const d = decoder();
     for (let i = 0; i < 3; i++)
@@ -254,7 +254,7 @@ describe('encoder', () => {
     ).toEqual([':status: 200', 'content-type: application/grpc']);
   });
 
-  it.each([0, 60, 103, 104, 2_000])('keeps to a table of %i bytes', (size) => {
+  it.each([0, 60, 103, 104, 2_000])('stays decodable after the table is resized to %i bytes and back', (size) => {
     const e = new HpackEncoder();
     const d = decoder();
     for (let i = 0; i < 4; i++) {

@@ -56,7 +56,7 @@ const send = (stream: number, ...parts: Buffer[]): unknown => seen.streams[strea
 const bodies = (frames: readonly Frame[], id: number): Buffer =>
   Buffer.concat(frames.filter((f) => f.id === id).map((f) => f.payload));
 
-it('messages in sequence need one frame, and another stream or turn begins a new one', async () => {
+it('consecutive messages of one stream in one event loop turn share a DATA frame', async () => {
   for (const text of ['a', 'b', 'c']) send(0, Buffer.from(text), Buffer.from('!'));
   send(1, Buffer.from('d'));
   send(0, Buffer.from('e'));
@@ -70,7 +70,7 @@ it('messages in sequence need one frame, and another stream or turn begins a new
   expect((await sent()).map((f) => f.payload.length)).toEqual([6]);
 });
 
-it('messages of any sizes on two streams', async () => {
+it('messages of random sizes on two streams arrive intact within the frame size limit', async () => {
   const random = new SeededRandom(1);
   for (let turn = 0; turn < 30; turn++) {
     const wanted: Buffer[][] = [[], []];

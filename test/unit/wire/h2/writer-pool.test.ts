@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { defaultWireLimits } from '../../../../src/wire/limits.ts';
 import { OutputBufferPool } from '../../../../src/wire/h2/writer-pool.ts';
 
-it('reuses buffers that have held all that a socket takes in one turn, up to 4 MiB of them', () => {
+it('OutputBufferPool reuses buffers grown to the socket high-water mark, up to 4 MiB in total', () => {
   const pool = new OutputBufferPool();
   const used = Array.from({ length: 20 }, () => pool.take());
   for (const w of used) {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { HttpBodySplitter } from '../../../../../src/server/peer/snapshot/body-splitter.ts';
 
-it.each([1, 2, 3, 5, 100])('cuts a body into parts, however it arrives: %i bytes at a time', (chunkBytes) => {
+it.each([1, 2, 3, 5, 100])('HttpBodySplitter splits a body that arrives in chunks of %i bytes', (chunkBytes) => {
   const parts = new HttpBodySplitter();
   const got: string[] = [];
   parts.whole(2, (a) => {
@@ -25,7 +25,7 @@ it.each([1, 2, 3, 5, 100])('cuts a body into parts, however it arrives: %i bytes
   expect(got).toEqual(['ab', '()', 'cdef', 'g']);
 });
 
-it('drops the rest when it is stopped', () => {
+it('HttpBodySplitter discards the rest of the body once stopped', () => {
   const parts = new HttpBodySplitter();
   let bytes = 0;
   parts.stream(

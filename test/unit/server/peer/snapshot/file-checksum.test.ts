@@ -22,18 +22,18 @@ function sumOf(records: readonly Buffer[], nextChunk: () => number = () => Infin
 
 const [a, b, c] = [record(0xdeadbeef, 12), record(7, 300), record(0, 41)];
 
-it.each([segment, 'index.ckpt'])('that of %s does not depend on the chunks', (name) => {
+it.each([segment, 'index.ckpt'])('createFileChecksum gives the same result for %s with any chunk sizes', (name) => {
   const random = new SeededRandom(1);
   const records = [a, b, c, b, a, a];
   const sums = Array.from({ length: 200 }, (_, i) => sumOf(records, () => random.u32() % (i + 2), name));
   expect(new Set(sums)).toEqual(new Set([sumOf(records, undefined, name)]));
 });
 
-it('it changes when records are swapped, lost, repeated or replaced', () => {
+it('createFileChecksum detects swapped, lost, repeated and replaced records', () => {
   const lists = [[a, b, c], [b, a, c], [a, c, b], [a, b], [a, b, c, c], [a, record(8, 300), c], [c], [c, c], []];
   expect(new Set(lists.map((list) => sumOf(list))).size).toBe(lists.length);
 });
 
-it('an impossible length does not stop it', () => {
+it('createFileChecksum still covers the data after an invalid record length', () => {
   expect(sumOf([record(1, 0), a])).not.toBe(sumOf([record(1, 0), b]));
 });

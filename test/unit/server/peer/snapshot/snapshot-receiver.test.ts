@@ -86,24 +86,27 @@ class Transfer {
   }
 }
 
-describe('a received database', () => {
+describe('receiveSnapshot', () => {
   const database = Buffer.from(Array.from({ length: 5000 }, (_, i) => i & 255));
 
-  it.each([1, 7, 8, 9, 512, 1 << 20])('is whole, however the bytes come: %i at a time', (pieceBytes) => {
-    const t = new Transfer().send(Buffer.concat([framed(snapshot(42)), database]), pieceBytes).settle();
-    expect([t.begun, t.outcomes, t.disk.list('snap')]).toEqual([[42], [], ['tmp-1']]);
-    t.request.onEnd?.();
-    expect(t.outcomes).toEqual([]);
-    t.settle();
-    expect(t.outcomes).toEqual([{ error: undefined, index: 42, bytes: database.length }]);
-    expect([t.saved, t.open, t.disk.list('snap')]).toEqual([1, 0, ['42.snap.db']]);
-    expect(t.content('snap/42.snap.db').equals(database)).toBe(true);
-    // The connection may break after its request is done.
-    t.request.onAbort?.();
-    expect([t.outcomes.length, t.disk.list('snap')]).toEqual([1, ['42.snap.db']]);
-  });
+  it.each([1, 7, 8, 9, 512, 1 << 20])(
+    'saves the complete database when it arrives in chunks of %i bytes',
+    (pieceBytes) => {
+      const t = new Transfer().send(Buffer.concat([framed(snapshot(42)), database]), pieceBytes).settle();
+      expect([t.begun, t.outcomes, t.disk.list('snap')]).toEqual([[42], [], ['tmp-1']]);
+      t.request.onEnd?.();
+      expect(t.outcomes).toEqual([]);
+      t.settle();
+      expect(t.outcomes).toEqual([{ error: undefined, index: 42, bytes: database.length }]);
+      expect([t.saved, t.open, t.disk.list('snap')]).toEqual([1, 0, ['42.snap.db']]);
+      expect(t.content('snap/42.snap.db').equals(database)).toBe(true);
+      // The connection may break after its request is done.
+      t.request.onAbort?.();
+      expect([t.outcomes.length, t.disk.list('snap')]).toEqual([1, ['42.snap.db']]);
+    },
+  );
 
-  it('has nothing of a file that was there before', () => {
+  it('truncates a leftover temporary file', () => {
     const t = new Transfer();
     const file = t.disk.open('snap/tmp-1', { write: true, create: true });
     file.write(Buffer.alloc(10_000, 'x'), 0);
@@ -114,7 +117,7 @@ describe('a received database', () => {
     expect(t.content('snap/42.snap.db').equals(database)).toBe(true);
   });
 
-  it('comes no faster than the disk takes it', () => {
+  it('pauses the request while more than 4 MiB wait for the disk', () => {
     const t = new Transfer().send(framed(snapshot(42)));
     expect(t.begun).toEqual([42]);
     const mebibyte = Buffer.alloc(1 << 20);
@@ -127,7 +130,7 @@ describe('a received database', () => {
   });
 
   it.each<[string, (t: Transfer) => unknown, Partial<SnapshotReceiveError> & { text?: string }]>([
-    ['breaks off', (t) => t.request.onAbort?.(), { kind: 'aborted' }],
+    ['transfer is aborted', (t) => t.request.onAbort?.(), { kind: 'aborted' }],
     [
       'does not fit on the disk',
       (t) => ((t.disk.fault = (op) => (op === 'write' ? 'ENOSPC' : undefined)), t.send(database)),
@@ -139,11 +142,11 @@ describe('a received database', () => {
       { kind: 'save' },
     ],
     [
-      'cannot have its name',
+      'cannot be renamed',
       (t) => ((t.disk.fault = (op) => (op === 'rename' ? 'EIO' : undefined)), t.request.onEnd?.()),
       { kind: 'save' },
     ],
-  ])('that %s leaves no file, and is told once', (_, strike, error) => {
+  ])('reports one error and leaves no file when the database %s', (_, strike, error) => {
     const t = new Transfer()
       .send(framed(snapshot(42)))
       .send(database)
@@ -162,7 +165,7 @@ describe('a received database', () => {
   });
 });
 
-describe('what is no snapshot', () => {
+describe('receiveSnapshot errors', () => {
   const sized = (bytes: number): Buffer => {
     const head = Buffer.alloc(8);
     head.writeBigUInt64BE(BigInt(bytes));
@@ -171,29 +174,29 @@ describe('what is no snapshot', () => {
   const limit = 64 * 1024 * 1024;
 
   it.each<[string, Buffer, SnapshotReceiveError]>([
-    ['a message longer than any', sized(limit + 1), { kind: 'decode', text: 'error limit exceeded' }],
+    ['an oversized message', sized(limit + 1), { kind: 'decode', text: 'error limit exceeded' }],
     [
-      'a message that is none',
+      'a malformed message',
       Buffer.concat([sized(2), Buffer.from([0xff, 0xff])]),
       { kind: 'decode', text: 'unexpected EOF' },
     ],
     ['a message of another type', framed({ ...snapshot(42), type: MessageType.MsgApp }), { kind: 'type' }],
     ['a message without its snapshot', framed({ ...snapshot(42), snapshot: undefined }), { kind: 'type' }],
-    ['a snapshot of nothing', framed(snapshot(0)), { kind: 'type' }],
-  ])('%s is refused before a file is made', (_, bytes, error) => {
+    ['an empty snapshot', framed(snapshot(0)), { kind: 'type' }],
+  ])('rejects %s before creating a file', (_, bytes, error) => {
     const t = new Transfer().send(bytes).settle();
     expect(t.outcomes).toEqual([{ error, index: undefined, bytes: 0 }]);
     expect([t.begun, t.disk.list('snap')]).toEqual([[], []]);
   });
 
-  it('a request that ends within the message', () => {
+  it('reports unexpected EOF when the request ends inside the raft message', () => {
     const t = new Transfer().send(sized(limit)).send(Buffer.alloc(10));
     expect(t.outcomes).toEqual([]);
     t.request.onEnd?.();
     expect(t.outcomes).toEqual([{ error: { kind: 'decode', text: 'unexpected EOF' }, index: undefined, bytes: 0 }]);
   });
 
-  it('a disk that makes no file', () => {
+  it('reports a save error when the file cannot be created', () => {
     const t = new Transfer();
     t.disk.fault = (op) => (op === 'open' ? 'EMFILE' : undefined);
     t.send(framed(snapshot(42))).settle();

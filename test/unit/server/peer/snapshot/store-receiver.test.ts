@@ -8,8 +8,8 @@ import { lengthPrefixedRaftMessage } from '../../../../../src/server/peer/snapsh
 const mebibyte = 1024 * 1024;
 const held = (r: Receiver): string[] => Object.keys(r.inbox.held.files);
 
-describe('a store', () => {
-  it.each([1, 1000, 1 << 30])('is what the leader had, however the bytes arrive: %i at a time', async (chunkBytes) => {
+describe('store transfer', () => {
+  it.each([1, 1000, 1 << 30])("reproduces the leader's store from chunks of %i bytes", async (chunkBytes) => {
     const leader = new Leader();
     const body = await leader.body();
     const r = new Receiver();
@@ -22,7 +22,7 @@ describe('a store', () => {
     r.compare(index, leader);
   });
 
-  it('goes on after a lost connection, without the files that have arrived', async () => {
+  it('resumes after a lost connection without resending received files', async () => {
     const leader = new Leader();
     const first = await leader.body();
     const r = new Receiver();
@@ -70,14 +70,14 @@ describe('a store', () => {
       r.compare(leader.model.index, leader);
     });
 
-    it('is removed if no transfer resumes', async () => {
+    it('removes the partial store if no transfer resumes', async () => {
       const { r } = await interrupted();
       r.restart();
       while (r.clock.step());
       expect(r.disk.list('snap')).toEqual([]);
     });
 
-    it('is removed at once if the disk is nearly full', async () => {
+    it('removes the partial store at once if the disk is nearly full', async () => {
       const { r } = await interrupted();
       r.freeBytes = mebibyte;
       r.restart();
@@ -85,7 +85,7 @@ describe('a store', () => {
     });
   });
 
-  it('has none of the files of another leader', async () => {
+  it('does not reuse files received from a different leader', async () => {
     const r = new Receiver();
     const other = await new Leader(2).body();
     r.begin()
@@ -99,7 +99,7 @@ describe('a store', () => {
     r.compare(leader.model.index, leader);
   });
 
-  it('may arrive very slowly', async () => {
+  it('succeeds with gaps of seven minutes between chunks', async () => {
     const leader = new Leader(1, 100);
     const body = await leader.body();
     const r = new Receiver();
@@ -114,7 +114,7 @@ describe('a store', () => {
     expect(d.outcomes).toEqual([{ refusal: undefined, index: leader.model.index }]);
   });
 
-  it('that was interrupted is forgotten after ten minutes', async () => {
+  it('is aborted and cleaned up after ten minutes without data', async () => {
     const r = new Receiver();
     const body = await new Leader().body();
     const d = r.begin().send(body.subarray(0, body.length * 0.7));
@@ -127,8 +127,8 @@ describe('a store', () => {
   });
 });
 
-describe('a delivery', () => {
-  it('takes the place of an earlier one, unless that is of a later leader', async () => {
+describe('receiveStoreFiles', () => {
+  it('supersedes a running transfer unless that one is from a later term', async () => {
     const leader = new Leader();
     const [old, body] = [await leader.body({}, 1), await leader.body({}, 2)];
     const r = new Receiver();
@@ -142,7 +142,7 @@ describe('a delivery', () => {
     r.compare(leader.model.index, leader);
   });
 
-  it('has to wait while an index is built, and a lost connection does not matter then', async () => {
+  it('rejects new transfers as busy while building the index, and survives a disconnect', async () => {
     const leader = new Leader();
     const body = await leader.body();
     const r = new Receiver();
@@ -168,7 +168,7 @@ describe('a delivery', () => {
     return d.send(json({ bytes: 1, kept: [] })).send(json({ name: formatSegmentName(1, 1, 0), bytes: 64 * mebibyte }));
   }
 
-  it('comes no faster than the disk takes it', async () => {
+  it('pauses the request while more than 24 MiB wait for the disk', async () => {
     const r = new Receiver();
     const d = beginSegment(r);
     d.send(Buffer.alloc(24 * mebibyte), mebibyte);
@@ -179,7 +179,7 @@ describe('a delivery', () => {
     expect(d.paused).toBe(false);
   });
 
-  it('is synced every few megabytes, so that no sync keeps the disk from the write-ahead log for long', async () => {
+  it('syncs every 8 MiB, so that no sync delays the WAL for long', async () => {
     const r = new Receiver();
     let [unsynced, most, written] = [0, 0, 0];
     r.disk.fault = (op, _path, from, to) => {
@@ -197,7 +197,7 @@ describe('a delivery', () => {
     expect([written, most]).toEqual([60 * mebibyte, 8 * mebibyte]);
   });
 
-  it('ends with a failed sync in the middle of a file, although the next sync succeeds', async () => {
+  it('fails on a sync error in the middle of a file, even if the next sync succeeds', async () => {
     const r = new Receiver();
     let syncs = 0;
     r.disk.fault = (op) => (op === 'sync' && ++syncs === 1 ? 'EIO' : undefined);
@@ -211,7 +211,7 @@ describe('a delivery', () => {
     ]);
   });
 
-  it('is refused before its files when the disk has no room for them', async () => {
+  it('rejects a transfer up front when there is not enough free space', async () => {
     const leader = new Leader();
     const body = await leader.body();
     const r = new Receiver();
@@ -227,7 +227,7 @@ describe('a delivery', () => {
     ['write', 'ENOSPC'],
     ['write', 'EDQUOT'],
     ['sync', 'ENOSPC'],
-  ] as const)('is put off when the disk refuses to %s with %s, since rows would need more room', async (op, code) => {
+  ] as const)('reports lack of space when %s fails with %s', async (op, code) => {
     const r = new Receiver();
     r.disk.fault = (what) => (what === op ? code : undefined);
     const d = r.begin().send(await new Leader().body());
@@ -242,11 +242,11 @@ describe('a delivery', () => {
       (b) => ((b[b.length - 5] = (b[b.length - 5] as number) ^ 1), b),
       'decode',
     ],
-    ['no end', (b) => b.subarray(0, b.length - 1), 'decode'],
+    ['a truncated body', (b) => b.subarray(0, b.length - 1), 'decode'],
     ['no message', (b) => b.fill(0xff, 0, 8), 'decode'],
-    ['a name that leads elsewhere', (b) => (b.write('../../', b.indexOf('"name":"') + 8), b), 'decode'],
-    ['files that should be here', (b) => (b.write('"kept":[1]', b.indexOf('"kept":[]')), b), 'decode'],
-  ])('with %s leaves no store', async (_, spoil, kind) => {
+    ['a file name outside the directory', (b) => (b.write('../../', b.indexOf('"name":"') + 8), b), 'decode'],
+    ['omitted files that the receiver lacks', (b) => (b.write('"kept":[1]', b.indexOf('"kept":[]')), b), 'decode'],
+  ])('installs no store from a transfer with %s', async (_, spoil, kind) => {
     const r = new Receiver();
     const d = r.begin().send(spoil(await new Leader().body()));
     d.request.onEnd?.();
@@ -256,7 +256,7 @@ describe('a delivery', () => {
   });
 
   it.each(['open', 'write', 'sync', 'rename', 'syncDir'] as const)(
-    'fails when the disk refuses a %s, and the next one succeeds',
+    'fails on a disk error in %s, and succeeds on retry',
     async (op) => {
       const leader = new Leader();
       const body = await leader.body();
@@ -275,7 +275,7 @@ describe('a delivery', () => {
   );
 });
 
-it('a store with a damaged row is not used, and leaves nothing', async () => {
+it('a transferred store with a corrupt row is rejected and its files are removed', async () => {
   const leader = new Leader();
   const files = await leader.files();
   const first = files.files.find((f) => f.name.endsWith('.seg'));
@@ -292,7 +292,7 @@ it('a store with a damaged row is not used, and leaves nothing', async () => {
   expect([r.disk.list('snap'), r.inbox.held]).toEqual([[], { format: 1, index: 6, isBusy: false, files: {} }]);
 });
 
-it('nothing goes on after the end of the member', async () => {
+it('closing StoreTransferInbox aborts the running transfer and leaves no timers', async () => {
   const r = new Receiver();
   const body = await new Leader().body();
   const d = r.begin().send(body.subarray(0, body.length / 2));
@@ -304,7 +304,7 @@ it('nothing goes on after the end of the member', async () => {
   expect([late.outcomes.length, r.clock.step()]).toEqual([1, false]);
 });
 
-describe('the index', () => {
+describe('the index in a store transfer', () => {
   /** Names of the files that were sent, and what the member says about its index. */
   async function received(leader: Leader, index?: number): Promise<string[]> {
     const r = new Receiver();
@@ -316,7 +316,7 @@ describe('the index', () => {
     return [...body.latin1Slice().matchAll(/"name":"([^"]+)"/g)].map((m) => m[1] ?? '');
   }
 
-  it('comes with the store, for members that read its layout', async () => {
+  it('is sent only to members that support its layout', async () => {
     const leader = new Leader();
     expect((await received(leader)).filter((name) => name.startsWith('index'))).toEqual([
       'index.ckpt',
@@ -325,7 +325,7 @@ describe('the index', () => {
     expect((await received(leader, 0)).filter((name) => name.startsWith('index'))).toEqual([]);
   });
 
-  it('is not kept for a member that does not read it', async () => {
+  it('is released before sending starts if the receiver does not support it', async () => {
     const leader = new Leader();
     const files = await leader.files();
     const steps: string[] = [];
@@ -338,7 +338,7 @@ describe('the index', () => {
     expect(steps.slice(0, 3)).toEqual(['releases index.ckpt', 'releases index-00000001.pages', 'sends a file']);
   });
 
-  it('is built anew when a page of it is damaged', async () => {
+  it('is rebuilt by the receiver when a page is corrupt', async () => {
     const leader = new Leader();
     const damaged = leader.disk.open('/data/snap/db/index-00000001.pages', { write: true });
     for (let at = 100; at < damaged.size(); at += 4096) damaged.write(Buffer.from('damage'), at);

@@ -83,12 +83,12 @@ const txn = (...requests: Partial<RangeRequest>[]): Call =>
     TxnRequest.decode(TxnRequest.encode({ success: requests.map((r) => ({ requestRange: { ...everything, ...r } })) })),
   );
 
-describe('a range', () => {
+describe('a large Range', () => {
   it.each([
     ['sorts', { sortTarget: Target.VALUE, sortOrder: Order.DESCEND, limit: 2 }, 2, 4],
     ['filters', { minModRevision: 3 }, 0, 1],
     ['strips', { keysOnly: true }, rows, 2],
-  ])('%s its rows over several turns', async (_, request, count, turns) => {
+  ])('%s its results over several event loop turns', async (_, request, count, turns) => {
     const call = range(request);
     await until(() => call.answer !== undefined);
     const { kvs } = RangeResponse.decode(call.answer!);
@@ -98,7 +98,7 @@ describe('a range', () => {
     expect(call.connectionLoad.largeReads).toBe(0);
   });
 
-  it('gives up when its client has gone', async () => {
+  it('stops when the client cancels', async () => {
     const call = range({ sortTarget: Target.VALUE });
     await until(() => call.readTurn > 0);
     expect(call.connectionLoad.largeReads).toBe(1);
@@ -108,8 +108,8 @@ describe('a range', () => {
   });
 });
 
-describe('a txn that reads very many rows', () => {
-  it('takes several turns, and sees one revision in all of them', async () => {
+describe('a large read-only Txn', () => {
+  it('reads one consistent revision across event loop turns', async () => {
     const call = txn({}, { countOnly: true }, { sortTarget: Target.MOD, sortOrder: Order.DESCEND });
     expect(call.answer).toBeUndefined();
     for (let i = 0; call.answer === undefined; i++) {
@@ -125,7 +125,7 @@ describe('a txn that reads very many rows', () => {
     expect([...first!.kvs, ...third!.kvs].some((kv) => bytesToLatin1(kv.value) === 'later')).toBe(false);
   });
 
-  it('begins anew when its revision is compacted on the way', async () => {
+  it('restarts when its revision is compacted, unless that revision was requested', async () => {
     const call = txn({});
     await services.put('k0000', 'later');
     const { kv } = services.member;
@@ -142,7 +142,7 @@ describe('a txn that reads very many rows', () => {
     expect(old.failed).toEqual(errors.compacted);
   });
 
-  it('gives up when its client has gone', async () => {
+  it('stops when the client cancels', async () => {
     const call = txn({});
     expect(call.connectionLoad.largeReads).toBe(1);
     call.cancelled = true;

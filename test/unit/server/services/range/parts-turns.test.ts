@@ -66,7 +66,7 @@ const turn = (): string[] => {
   return reads.splice(0);
 };
 
-it('two answers go on side by side', () => {
+it('ChunkedRangeSender interleaves two responses', () => {
   const answers = [new Answer('a', 3).begin(), new Answer('b', 2).begin()];
   expect([turn(), turn(), turn(), turn()]).toEqual([['a 2', 'b 2'], ['a 2', 'b 2'], ['a 2'], []]);
   expect(answers.map((a) => [a.sent, a.closed])).toEqual([
@@ -76,7 +76,7 @@ it('two answers go on side by side', () => {
   expect(clock.step()).toBe(false);
 });
 
-it('what is left of a turn is what the next one gets, and who had none goes on in the next turn', () => {
+it('ChunkedRangeSender shares a time budget per event loop turn and defers what does not fit', () => {
   for (const [name, readMs] of [
     ['a', 3],
     ['b', 9],
@@ -86,7 +86,7 @@ it('what is left of a turn is what the next one gets, and who had none goes on i
   expect([turn(), turn()]).toEqual([['a 2', 'b 1'], ['c 2']]);
 });
 
-it('one whose client is slow reads once for each time that it takes something', () => {
+it('ChunkedRangeSender reads one chunk per drain event for a slow client', () => {
   const slow = new Answer('slow', 3);
   slow.flows = false;
   slow.begin();

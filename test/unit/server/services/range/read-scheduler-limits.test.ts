@@ -45,7 +45,7 @@ const enter = (count: number, connection?: () => object, boundless?: boolean): R
     return read;
   });
 
-it('eight go on at a time; each that ends makes room for the oldest of those that wait', () => {
+it('ReadScheduler runs eight reads at a time and starts queued ones in order', () => {
   const reads = enter(11);
   clock.turn();
   expect(begun).toHaveLength(8);
@@ -61,7 +61,7 @@ it('eight go on at a time; each that ends makes room for the oldest of those tha
   expect([ended.length, clock.idle]).toEqual([11, true]);
 });
 
-it('reads begin for four milliseconds of a turn, the others in the next ones', () => {
+it('ReadScheduler defers reads to the next event loop turn when its time budget is spent', () => {
   clock.msPerRead = 1;
   const reads = enter(6);
   const first = begun.length;
@@ -74,7 +74,7 @@ it('reads begin for four milliseconds of a turn, the others in the next ones', (
   for (const read of reads) turns.end(read);
 });
 
-it('two of any size go on for one connection, small ones beside them', () => {
+it('ReadScheduler runs two large reads per connection and lets small ones pass', () => {
   const connectionLoad = { largeReads: 0 };
   const reads = enter(4, () => ({ connectionLoad }));
   expect([begun, connectionLoad.largeReads]).toEqual([['0', '1'], 2]);
@@ -91,7 +91,7 @@ it('two of any size go on for one connection, small ones beside them', () => {
   expect([begun.at(-1), connectionLoad.largeReads, clock.idle]).toEqual(['3', 0, true]);
 });
 
-it('a connection that takes nothing is looked at again after some milliseconds, and holds up nobody', () => {
+it('ReadScheduler rechecks a congested connection after 5 ms without blocking others', () => {
   const slow = new Reading('slow', { congested: true });
   turns.enter(slow);
   turns.enter(new Reading('quick'));
@@ -106,7 +106,7 @@ it('a connection that takes nothing is looked at again after some milliseconds, 
   expect(begun).toEqual(['quick', 'slow']);
 });
 
-it('what was cancelled while it waited ends without having begun', () => {
+it('ReadScheduler never starts a read that was cancelled while queued', () => {
   const gone = new Reading('gone', { congested: true });
   turns.enter(gone);
   Object.assign(gone.call!, { cancelled: true });
@@ -114,7 +114,7 @@ it('what was cancelled while it waited ends without having begun', () => {
   expect([begun, ended, clock.idle]).toEqual([[], ['gone'], true]);
 });
 
-it('one that fails gives its place back', () => {
+it('ReadScheduler frees the slot of a read that throws', () => {
   const connectionLoad = { largeReads: 0 };
   for (let i = 0; i < 20; i++) {
     const read = new Reading('bad', { connectionLoad });
@@ -124,7 +124,7 @@ it('one that fails gives its place back', () => {
   expect([begun.length, ended.length, connectionLoad.largeReads]).toEqual([20, 20, 0]);
 });
 
-it('a long line is gone through in order, a part of it in a turn', () => {
+it('ReadScheduler drains a queue of 2,500 reads over several event loop turns', () => {
   const open = { congested: true };
   const reads = Array.from({ length: 2500 }, (_, i) => new Reading(String(i), {}, false));
   for (const read of reads) {

@@ -31,7 +31,7 @@ function ask(services: Services, path: string, request: object, connection: Conn
   return outcome;
 }
 
-it('a range of up to five hundred keys passes larger ones', async () => {
+it('a Range with a limit of up to 500 keys overtakes queued larger ones', async () => {
   const services = new Services();
   for (let i = 0; i < 600; i++) await services.put(`a${i}`);
   const busy = { largeReads: 2, congested: false };
@@ -50,7 +50,7 @@ it('a range of up to five hundred keys passes larger ones', async () => {
   await until(() => large.answered);
 });
 
-it('a transaction waits for its ranges, in whichever branch, and not for single keys', async () => {
+it('a Txn on a congested connection waits if either branch reads more than single keys', async () => {
   const services = new Services();
   const slow = { largeReads: 0, congested: true };
   const txn = (rangeEnd: string, branch: 'success' | 'failure'): { answered: boolean } => {

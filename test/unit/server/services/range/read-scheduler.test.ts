@@ -92,7 +92,7 @@ class Call {
 
 const everything = { key: utf8Bytes('k'), rangeEnd: utf8Bytes('l') };
 
-describe('ranges of unknown size', { timeout: 60_000 }, () => {
+describe('scheduling of unbounded ranges', { timeout: 60_000 }, () => {
   const services = new Services();
   let order: Call[] = [];
   beforeAll(async () => {
@@ -109,7 +109,7 @@ describe('ranges of unknown size', { timeout: 60_000 }, () => {
     services.table.unary.get(KV.range.path)?.handler(call as unknown as UnaryCall<unknown, unknown>);
     return call;
   }
-  it('are gathered two at a time for one connection, which does not hold up another', async () => {
+  it('runs two at a time per connection without blocking other connections', async () => {
     const [greedy, modest] = [new Connection(), new Connection()];
     const many = Array.from({ length: 12 }, () => ask(greedy, everything));
     const one = ask(modest, everything);
@@ -120,7 +120,7 @@ describe('ranges of unknown size', { timeout: 60_000 }, () => {
     expect([greedy.largeReads, modest.largeReads]).toEqual([0, 0]);
   });
 
-  it('wait while their connection does not take what it has, and are answered once it does', async () => {
+  it('delays them until their connection is no longer congested', async () => {
     const lane = new Connection();
     lane.congested = true;
     const waiting = [ask(lane, everything), ask(lane, everything)];
@@ -133,7 +133,7 @@ describe('ranges of unknown size', { timeout: 60_000 }, () => {
     for (const call of waiting) expect(call.answer?.count).toBe(rows);
   });
 
-  it('wait in txns that only read as well', async () => {
+  it('also delays read-only txns on a congested connection', async () => {
     const lane = new Connection();
     lane.congested = true;
     const ranges = {
@@ -164,7 +164,7 @@ describe('ranges of unknown size', { timeout: 60_000 }, () => {
     expect(lane.largeReads).toBe(0);
   });
 
-  it('let one with a small limit pass', async () => {
+  it('lets a range with a small limit overtake them', async () => {
     const lane = new Connection();
     const many = Array.from({ length: 6 }, () => ask(lane, everything));
     const small = ask(lane, { ...everything, limit: 5 });
@@ -173,7 +173,7 @@ describe('ranges of unknown size', { timeout: 60_000 }, () => {
     expect(order.indexOf(small)).toBeLessThan(3);
   });
 
-  it('leave the line when they are cancelled', async () => {
+  it('drops cancelled ranges from the queue', async () => {
     const lane = new Connection();
     lane.congested = true;
     const gone = ask(lane, everything);

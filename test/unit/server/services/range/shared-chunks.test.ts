@@ -10,7 +10,7 @@ const chunkOf = (bytes: number): SharedRangeChunk => ({
   nextKey: new Uint8Array(1),
 });
 
-it('keeps chunks only for streams of the same list, and only while there are several', () => {
+it('RangeChunkCache caches chunks only when several streams read the same range', () => {
   const shared = new RangeChunkCache();
   const [first, other, chunk] = [shared.join('list'), shared.join('other'), chunkOf(1)];
   first.offer(0, chunk);
@@ -22,7 +22,7 @@ it('keeps chunks only for streams of the same list, and only while there are sev
   expect(shared.join('list').get(1)).toBeUndefined();
 });
 
-it('has one limit for all lists, and room again when a list has ended', () => {
+it("RangeChunkCache shares one byte limit and frees it when a range's streams end", () => {
   const shared = new RangeChunkCache();
   const [a, a2, b] = [shared.join('a'), shared.join('a'), shared.join('b')];
   shared.join('b');

@@ -38,7 +38,7 @@ class Stream implements ScheduledRangeStream {
   }
 }
 
-it('finishes the streams one after the other, the shortest first', () => {
+it('RangeStreamScheduler completes streams one at a time, shortest first', () => {
   clock.msPerRead = 1;
   for (const [name, rows] of Object.entries({ a: 5, b: 5, c: 2 })) new Stream(name, rows);
   clock.drain();
@@ -46,7 +46,7 @@ it('finishes the streams one after the other, the shortest first', () => {
   expect(clock.idle).toBe(true);
 });
 
-it('gives a hundred streams together the time of one turn', () => {
+it('RangeStreamScheduler shares one time budget per event loop turn among 100 streams', () => {
   for (let i = 0; i < 100; i++) new Stream('x', 1000);
   clock.msPerRead = 0.25;
   clock.turn();
@@ -54,7 +54,7 @@ it('gives a hundred streams together the time of one turn', () => {
   expect(steps).toHaveLength(8);
 });
 
-it('reads nothing more for a connection that is busy with a shorter stream', () => {
+it('RangeStreamScheduler delays a stream while its connection is sending a shorter one', () => {
   const first = new Stream('a', 2, { after: 'sending' });
   new Stream('b', 3, { connection: first.connection });
   new Stream('c', 4);
@@ -66,7 +66,7 @@ it('reads nothing more for a connection that is busy with a shorter stream', () 
   expect(steps).toBe('accccabbb');
 });
 
-it('goes on with the others when the client stops reading that stream', () => {
+it('RangeStreamScheduler serves other streams when the client stops reading one', () => {
   const unread = new Stream('a', 2, { after: 'sending' });
   new Stream('b', 3, { connection: unread.connection });
   clock.drain();
@@ -75,7 +75,7 @@ it('goes on with the others when the client stops reading that stream', () => {
   expect(steps).toBe('abbb');
 });
 
-it('lets a long stream send although shorter ones keep its connection busy', () => {
+it('RangeStreamScheduler serves a long stream on a busy connection after the starvation limit', () => {
   const short = new Stream('a', 2, { after: 'sending' });
   const long = new Stream('b', 1000, { connection: short.connection, after: 'sending' });
   const sinceMs = long.readySinceMs;
@@ -83,7 +83,7 @@ it('lets a long stream send although shorter ones keep its connection busy', () 
   expect(clock.mono() - sinceMs).toBe(streamStarvationMs);
 });
 
-it('leaves every second turn to the shortest stream while others starve, and serves those in order', () => {
+it('RangeStreamScheduler alternates between starved streams and the shortest stream', () => {
   const starving = (name: string, rows: number, ms: number): Stream =>
     new Stream(name, rows, { after: 'held', readySinceMs: clock.mono() - streamStarvationMs - ms });
   starving('b', 100, 2);

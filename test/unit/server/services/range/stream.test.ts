@@ -58,16 +58,16 @@ async function read(request: Partial<RangeRequest>) {
   };
 }
 
-describe('in key order', () => {
+describe('RangeStream in key order', () => {
   it.each([
     ['everything', {}, [10, 15], false],
-    ['up to a limit', { limit: 12 }, [10, 2], true],
-    ['up to a limit that is a whole chunk', { limit: 10 }, [10], true],
-    ['up to as many as there are', { limit: keys }, [10, 15], false],
-    ['all at once when the limit is below zero', { limit: -1 }, [keys], false],
-    ['the number alone', { countOnly: true }, [0], false],
-    ['the number alone, whatever the limit', { countOnly: true, limit: 3 }, [0], false],
-  ])('%s', async (_, request, sizes, more) => {
+    ['keys up to the limit', { limit: 12 }, [10, 2], true],
+    ['one chunk when the limit equals the chunk size', { limit: 10 }, [10], true],
+    ['all keys when the limit equals the key count', { limit: keys }, [10, 15], false],
+    ['all keys in one chunk when the limit is negative', { limit: -1 }, [keys], false],
+    ['only the count with countOnly', { countOnly: true }, [0], false],
+    ['the full count with countOnly and a limit', { countOnly: true, limit: 3 }, [0], false],
+  ])('returns %s', async (_, request, sizes, more) => {
     const answer = await read(request);
     expect(answer.end?.code).toBe(0);
     expect(answer.sizes).toEqual(sizes);
@@ -80,20 +80,20 @@ describe('in key order', () => {
     expect(answer.tail).toEqual([3, more, keys]);
   });
 
-  it('reads at the revision that was asked for, and tells the newest', async () => {
+  it('reads at the requested revision and reports the current one in the header', async () => {
     const old = await read({ revision: 2 });
     expect([bytesToLatin1(old.kvs[0]!.value), old.tail]).toEqual(['00', [3, false, keys]]);
     expect(bytesToLatin1((await read({})).kvs[0]!.value)).toBe('000');
     expect((await read({ revision: 4 })).end).toEqual(errors.futureRev);
   });
 
-  it('gives keys without values where that is wanted', async () => {
+  it('omits values with keysOnly', async () => {
     const answer = await read({ keysOnly: true });
     expect(answer.keys).toEqual(all);
     expect(answer.kvs.every((kv) => kv.value.length === 0 && kv.modRevision >= 2)).toBe(true);
   });
 
-  it('gives one key, or none', async () => {
+  it('handles a single key and an empty range', async () => {
     expect(await read({ key: utf8Bytes('k03'), rangeEnd: new Uint8Array(0) })).toMatchObject({
       keys: ['k03'],
       tail: [3, false, 1],
@@ -111,7 +111,7 @@ it.each([
   ['halved while they are large, down to one key', 1000, [10, 5, 2, 1, 1, 1, 1, 1, 1, 1, 1]],
   ['kept while they are about as large as a request', 10_000, [10, 10, 5]],
   ['doubled while they are small', 100_000, [10, 15]],
-])('chunks are %s, in any order of rows', async (_, maxRequestBytes, sizes) => {
+])('RangeStream chunk sizes are %s', async (_, maxRequestBytes, sizes) => {
   start(1000, limited(maxRequestBytes));
   expect((await read({})).sizes).toEqual(sizes);
   // Values go up with keys here.
@@ -122,20 +122,20 @@ it.each([
   });
 });
 
-describe('sorted by something else', () => {
+describe('RangeStream with a sort target other than the key', () => {
   it.each([
     [{}, [10, 15], false],
     [{ limit: 12 }, [10, 2], true],
     [{ limit: 3 }, [3], true],
     [{ limit: -1 }, [keys], false],
-  ])('keeps limits and counts: %o', async (request, sizes, more) => {
+  ])('honours the limit and reports the total count: %o', async (request, sizes, more) => {
     const answer = await read({ sortTarget: Target.MOD, revision: 2, ...request });
     expect(answer.sizes).toEqual(sizes);
     expect(answer.tail).toEqual([3, more, keys]);
     expect(answer.end?.code).toBe(0);
   });
 
-  it('gives each key once, in the order of the single answer', async () => {
+  it('returns each key once, sorted across chunks', async () => {
     const written = ['k03', 'k20', 'k07', 'k11'];
     for (const key of written) await services.put(key);
     const answer = await read({ sortTarget: Target.MOD });
@@ -143,7 +143,7 @@ describe('sorted by something else', () => {
     expect(answer.keys.slice(-4)).toEqual(written);
   });
 
-  it('sorts what is in one chunk', async () => {
+  it('sorts a result that fits in one chunk', async () => {
     const answer = await read({ rangeEnd: utf8Bytes('k05'), sortTarget: Target.MOD });
     expect(answer.keys).toEqual(['k01', 'k02', 'k03', 'k04', 'k00']);
     expect(answer.tail).toEqual([3, false, 5]);
@@ -155,26 +155,26 @@ describe('sorted by something else', () => {
 });
 
 it.each([
-  ['no key', { key: new Uint8Array(0) }, errors.emptyKey],
+  ['an empty key', { key: new Uint8Array(0) }, errors.emptyKey],
   ['descending order', { sortOrder: Order.DESCEND }, errors.rangeStreamSort],
   [
-    'an order by something else than the key',
+    'a sort order on a target other than the key',
     { sortOrder: Order.ASCEND, sortTarget: Target.MOD },
     errors.rangeStreamSort,
   ],
-  ['a least revision', { minModRevision: 1 }, errors.rangeStreamFilter],
-  ['a greatest revision', { maxModRevision: 1 }, errors.rangeStreamFilter],
-  ['a least create revision', { minCreateRevision: 1 }, errors.rangeStreamFilter],
-  ['a greatest create revision', { maxCreateRevision: 1 }, errors.rangeStreamFilter],
-])('refuses %s', async (_, request, status) => {
+  ['minModRevision', { minModRevision: 1 }, errors.rangeStreamFilter],
+  ['maxModRevision', { maxModRevision: 1 }, errors.rangeStreamFilter],
+  ['minCreateRevision', { minCreateRevision: 1 }, errors.rangeStreamFilter],
+  ['maxCreateRevision', { maxCreateRevision: 1 }, errors.rangeStreamFilter],
+])('RangeStream rejects %s', async (_, request, status) => {
   expect(await read(request)).toMatchObject({ end: status, sizes: [] });
 });
 
-it('takes ascending order by key, which is its own', async () => {
+it('RangeStream accepts an explicit ascending sort by key', async () => {
   expect((await read({ sortOrder: Order.ASCEND })).keys).toEqual(all);
 });
 
-it('needs a leader unless it is serializable, and reads nothing for a client that has gone', async () => {
+it('RangeStream needs a leader unless serializable, and reads nothing once cancelled', async () => {
   services.member.loseLeader();
   expect((await read({})).end).toEqual(errors.noLeader);
   expect((await read({ serializable: true })).keys).toEqual(all);
@@ -190,20 +190,23 @@ it('needs a leader unless it is serializable, and reads nothing for a client tha
   expect(services.member.listeners).toBe(0);
 });
 
-it.each([Target.KEY, Target.VALUE])('ends when roles changed on the way, sorted by %s', async (sortTarget) => {
-  const info = { username: 'ann', revision: 1 };
-  const auth = { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }) };
-  start(30_000, { auth });
-  const stream = open({ sortTarget });
-  stream.stream.pause();
-  await services.put('a');
-  auth.revision++;
-  stream.stream.resume();
-  await until(() => stream.end !== undefined);
-  expect(stream.end).toEqual(errors.authOldRevision);
-});
+it.each([Target.KEY, Target.VALUE])(
+  'RangeStream fails when the auth revision changes mid-stream (sort target %s)',
+  async (sortTarget) => {
+    const info = { username: 'ann', revision: 1 };
+    const auth = { ...noAuth, enabled: true, authInfo: () => ({ error: undefined, info }) };
+    start(30_000, { auth });
+    const stream = open({ sortTarget });
+    stream.stream.pause();
+    await services.put('a');
+    auth.revision++;
+    stream.stream.resume();
+    await until(() => stream.end !== undefined);
+    expect(stream.end).toEqual(errors.authOldRevision);
+  },
+);
 
-describe('many at once', () => {
+describe('concurrent RangeStream calls', () => {
   const brief = (kvs: readonly KeyValue[]): string[] =>
     kvs.map(({ key, value }) => `${bytesToLatin1(key)} ${bytesToLatin1(value)}`);
 
@@ -222,7 +225,7 @@ describe('many at once', () => {
     return streams.map(({ got, end }) => ({ end, kvs: brief(got.flatMap((m) => m.rangeResponse!.kvs)) }));
   }
 
-  it('read equal lists once, but for the chunk that each sends at once', async () => {
+  it('share store reads for identical requests, except for the first chunk', async () => {
     start(10_000);
     const { kvs } = await read({});
     const { backend } = services.member;
@@ -233,7 +236,7 @@ describe('many at once', () => {
     expect(reads).toBe(10 + keys);
   });
 
-  it('get what each has asked for', async () => {
+  it('return the same results as when each runs alone', async () => {
     start(10_000);
     const kinds = [
       {},
@@ -250,7 +253,7 @@ describe('many at once', () => {
     expect((await together(requests)).map((answer) => answer.kvs)).toEqual(alone);
   });
 
-  it('all end when their revision is compacted', async () => {
+  it('all fail when their revision is compacted', async () => {
     start(10_000);
     const answers = await together([{ revision: 2 }, { revision: 2 }, { revision: 2 }], () =>
       services.member.kv.compact(3, () => undefined),
@@ -259,7 +262,7 @@ describe('many at once', () => {
   });
 });
 
-describe('when a snapshot replaces the store on the way', () => {
+describe('RangeStream when a snapshot replaces the store', () => {
   /** The content of the member's store at another place: there were other rows before, which are compacted. */
   function received(): ModelBackend {
     const { backend } = services.member;
@@ -274,7 +277,7 @@ describe('when a snapshot replaces the store on the way', () => {
     return next;
   }
 
-  it.each([Target.KEY, Target.VALUE])('it goes on there, sorted by %s', async (sortTarget) => {
+  it.each([Target.KEY, Target.VALUE])('continues on the new store (sort target %s)', async (sortTarget) => {
     start(30_000);
     const stream = open({ sortTarget, revision: 2 });
     stream.stream.pause();
@@ -293,7 +296,7 @@ describe('when a snapshot replaces the store on the way', () => {
     );
   });
 
-  it('it ends when its revision is compacted there', async () => {
+  it('fails if its revision is compacted in the new store', async () => {
     start(30_000);
     const stream = open({ revision: 2 });
     stream.stream.pause();
@@ -308,7 +311,7 @@ describe('when a snapshot replaces the store on the way', () => {
   });
 });
 
-it('a damaged row ends the stream with its name, and nothing else', async () => {
+it('RangeStream fails on a corrupt row and reports it without a handler error', async () => {
   const { kv, backend } = services.member;
   const damage = new StoreCorruptError({ path: 'log', offset: 7, what: 'a row with a wrong checksum' });
   const read0 = backend.read.bind(backend);

@@ -27,7 +27,7 @@ function submit(address: string, count: number, call = {}): void {
 it.each([
   ['large values', large],
   ['large scans', { keysScanned: 16_384 }],
-])('a small write overtakes the %s of another connection', (_, call) => {
+])('WriteScheduler lets a small write overtake the %s of another connection', (_, call) => {
   submit('heavy', 50, call);
   submit('light', 1);
   for (const write of proposed) writes.finish(write);
@@ -35,13 +35,13 @@ it.each([
   expect(proposed).toHaveLength(51);
 });
 
-it('refuses the heaviest connection when the queue is full', () => {
+it('WriteScheduler rejects writes of the heaviest connection when the queue is full', () => {
   submit('heavy', 259, large);
   submit('light', 2, large);
   expect(refused).toEqual(['heavy', 'heavy']);
 });
 
-it('does not propose a write that was cancelled, or waited past the request timeout', () => {
+it('WriteScheduler does not propose a write that was cancelled or timed out in the queue', () => {
   submit('overdue', 5, large);
   clock.now += 7000;
   submit('cancelled', 1, { cancelled: true });
@@ -49,7 +49,7 @@ it('does not propose a write that was cancelled, or waited past the request time
   expect(refused).toEqual(['cancelled', 'overdue']);
 });
 
-it('proposes waiting writes after a leader change, although lost writes filled the window', () => {
+it('WriteScheduler frees the slots of lost proposals after a leader change', () => {
   submit('lost', 4, large);
   submit('waiting', 5, large);
   const lost = proposed.splice(0);
@@ -59,7 +59,7 @@ it('proposes waiting writes after a leader change, although lost writes filled t
   expect(proposed).toHaveLength(4);
 });
 
-it('proposes the deletion of a million keys while another connection keeps the window full', () => {
+it('WriteScheduler does not starve a million-key delete while another connection floods it', () => {
   submit('runaway', 100, large);
   submit('operator', 1, { keysScanned: 1_000_000 });
   for (const write of proposed) {

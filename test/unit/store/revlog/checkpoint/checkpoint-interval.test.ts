@@ -4,7 +4,7 @@ import { FaultyDisk } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 import { kvBytes, open, turns } from '../harness.ts';
 
-it('a large index is written about as much as the log, not many times as much', async () => {
+it('a large index is checkpointed less often, to limit write amplification', async () => {
   const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
@@ -40,7 +40,7 @@ it('a large index is written about as much as the log, not many times as much', 
   backend.abandon();
 });
 
-it('the index is written once the log hardly grows, so that a start after a crash has nothing to replay', async () => {
+it('the index is checkpointed once the write rate drops', async () => {
   const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);

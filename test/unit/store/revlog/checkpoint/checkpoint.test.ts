@@ -91,17 +91,17 @@ class Fixture {
   }
 }
 
-describe('a checkpoint that fails', () => {
+describe('index checkpoint failure', () => {
   const steps: readonly [string, FaultyOp, RegExp, string][] = [
     ['the pages do not fit on the disk', 'write', /\.pages$/, 'ENOSPC'],
-    ['the pages are not synced', 'sync', /\.pages$/, 'EIO'],
-    ['its file cannot be made', 'open', /\.tmp$/, 'EMFILE'],
+    ['syncing the pages fails', 'sync', /\.pages$/, 'EIO'],
+    ['its file cannot be created', 'open', /\.tmp$/, 'EMFILE'],
     ['its file does not fit on the disk', 'write', /\.tmp$/, 'ENOSPC'],
-    ['its file is not synced', 'sync', /\.tmp$/, 'EIO'],
-    ['it does not get its name', 'rename', /\.tmp$/, 'EIO'],
-    ['its name is not synced', 'syncDir', /db$/, 'EIO'],
+    ['syncing its file fails', 'sync', /\.tmp$/, 'EIO'],
+    ['renaming its file fails', 'rename', /\.tmp$/, 'EIO'],
+    ['syncing the directory fails', 'syncDir', /db$/, 'EIO'],
   ];
-  it.each(steps)('%s', async (_what, op, path, code) => {
+  it.each(steps)('leaves a valid checkpoint and allows a retry when %s', async (_what, op, path, code) => {
     const f = new Fixture();
     for (let i = 0; i < 2000; i++) f.put(`key/${i % 1500}`);
     const first = await f.checkpoint();
@@ -129,7 +129,7 @@ describe('a checkpoint that fails', () => {
     expect(f.onDisk()).toEqual({ shows: last.shows, versions: last.shows - 1 });
   });
 
-  it('now and then, at any write, with changes all the time', async () => {
+  it('keeps the index consistent under random disk errors and concurrent changes', async () => {
     const random = new SeededRandom(3);
     const f = new Fixture();
     let failures = 0;
@@ -156,7 +156,7 @@ describe('a checkpoint that fails', () => {
 describe('the index file', () => {
   const bytes = (f: Fixture): number => f.disk.stat(`${dir}/${pagesName}`)?.bytes ?? 0;
 
-  it('gives back what is free at its end, whatever lay there', async () => {
+  it('shrinks after most keys are removed', async () => {
     const f = new Fixture();
     const keys = 30_000;
     for (let i = 0; i < keys; i++) f.put(`key/${(i * 7919) % keys}`);
@@ -177,7 +177,7 @@ describe('the index file', () => {
     expect(f.onDisk()?.versions).toBe(keys + 104);
   });
 
-  it('grows and shrinks, with checkpoints that fail, and is whole at each', async () => {
+  it('stays valid while it grows and shrinks and some checkpoints fail', async () => {
     const random = new SeededRandom(9);
     const f = new Fixture();
     const live = new Set<string>();
@@ -206,12 +206,12 @@ describe('the index file', () => {
   });
 });
 
-describe('a checkpoint that cannot be read', () => {
+describe('loadCheckpoint', () => {
   it.each([
     ['stat', 'EACCES'],
     ['open', 'EMFILE'],
     ['read', 'EIO'],
-  ] as const)('%s: %s', async (op, code) => {
+  ] as const)('returns the reason instead of throwing when %s fails with %s', async (op, code) => {
     const f = new Fixture();
     f.put('a');
     await f.checkpoint();

@@ -57,8 +57,8 @@ function found(backend: LogBackend, keys: number): number {
   return n;
 }
 
-describe('an index that cannot be read any more', () => {
-  it('of a small store does no harm: it stays in memory', async () => {
+describe('an unreadable index file', () => {
+  it('does not affect a small store whose index is in memory', async () => {
     const keys = 3000;
     const { clock, disk, backend, lost } = await opened(keys, 1 << 22);
     breakIndex(disk);
@@ -68,7 +68,7 @@ describe('an index that cannot be read any more', () => {
     await settle(clock, backend.close());
   });
 
-  it('of a small store is built again when the store opens', async () => {
+  it('is rebuilt when a small store opens', async () => {
     const keys = 3000;
     const { clock, disk, backend } = await opened(keys);
     await settle(clock, backend.close());
@@ -83,7 +83,7 @@ describe('an index that cannot be read any more', () => {
     await settle(clock, again.close());
   });
 
-  it('of a large store ends the member, and the next start builds it', async () => {
+  it('is fatal for a large store, and is rebuilt at the next start', async () => {
     const keys = 25_000;
     const { clock, disk, backend, lost } = await opened(keys);
     breakIndex(disk);
@@ -97,7 +97,7 @@ describe('an index that cannot be read any more', () => {
     await settle(clock, again.close());
   });
 
-  it('that a write needs ends the commits: half an entry would be in them', async () => {
+  it('stops commits when a write hits it, so that no partial raft entry is committed', async () => {
     const keys = 25_000;
     const { clock, disk, backend, lost } = await opened(keys);
     breakIndex(disk);
@@ -132,7 +132,7 @@ describe('an index that cannot be read any more', () => {
     await settle(clock, again.close());
   });
 
-  it('leaves the proof of what was durable: a damaged log is refused at every start, not cut off at the second', async () => {
+  it('does not prevent a corrupt log from being rejected at every start', async () => {
     const { clock, disk, backend } = await opened(500);
     await settle(clock, backend.close());
     clock.clear();

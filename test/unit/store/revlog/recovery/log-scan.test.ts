@@ -30,9 +30,9 @@ function expectRows(scan: LogScan, expected: readonly Row[]): void {
   scan.close();
 }
 
-describe('a scan', () => {
+describe('LogScan', () => {
   it.each([0, Infinity])(
-    'gives the rows between two revisions that lived when it began, with %d bytes in memory',
+    'returns the rows of a revision range that were live at its start (%d bytes cached)',
     (keepBytes) => {
       const made = makeLog(keepBytes);
       const random = new SeededRandom(4);
@@ -71,7 +71,7 @@ describe('a scan', () => {
     },
   );
 
-  it('keeps rows that are not lent as they are', () => {
+  it('does not overwrite the buffers of returned rows by default', () => {
     const made = makeLog(0);
     const scan = scanOf(made);
     const kept = made.rows.map(() => scan.next()?.value as Uint8Array);
@@ -79,7 +79,7 @@ describe('a scan', () => {
     scan.close();
   });
 
-  it('ends when it is closed, or when its moment is given up', () => {
+  it('ends when it is closed, and throws when its snapshot has expired', () => {
     const made = makeLog(0);
     const closed = scanOf(made);
     closed.next();
@@ -101,7 +101,7 @@ describe('a scan', () => {
   });
 });
 
-describe('a damaged row', () => {
+describe('LogScan at a corrupt row', () => {
   /** Rows 30 and 400 with wrong bytes in their value, the length of 60 with too high a number. */
   function damaged(): { made: MadeLog; bad: Row[]; rest: Row[] } {
     const made = makeLog(0);
@@ -115,7 +115,7 @@ describe('a damaged row', () => {
     return { made, bad, rest: made.rows.filter((r) => !bad.includes(r)) };
   }
 
-  it('ends a scan each time that it comes to it', () => {
+  it('throws on every attempt to read it', () => {
     const { made, bad } = damaged();
     const scan = scanOf(made);
     for (let i = 0; i < 30; i++) scan.next();
@@ -124,7 +124,7 @@ describe('a damaged row', () => {
     scan.close();
   });
 
-  it('is told, and the scan goes on behind it', () => {
+  it('reports it to onCorrupt and continues', () => {
     const { made, bad, rest } = damaged();
     const told: StoreCorruptError[] = [];
     expectRows(scanOf(made, 0, Infinity, { onCorrupt: (e) => told.push(e) }), rest);
@@ -132,7 +132,7 @@ describe('a damaged row', () => {
     expect(told.every((e) => e instanceof StoreCorruptError && e.path.endsWith('.seg'))).toBe(true);
   });
 
-  it('that nobody asked for, or that was dead, is passed over', () => {
+  it('ignores it if it is compacted or outside the requested range', () => {
     const { made, bad, rest } = damaged();
     const [first, second, third] = bad as [Row, Row, Row];
     expectRows(
@@ -144,7 +144,7 @@ describe('a damaged row', () => {
   });
 });
 
-it('takes pauses between very many removed rows, if it is told to, and misses none of the others', async () => {
+it('LogScan can yield while skipping many removed rows, and misses no live row', async () => {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);
@@ -170,8 +170,8 @@ it('takes pauses between very many removed rows, if it is told to, and misses no
 
 it.each([
   ['in sequence', 16],
-  ['between others', 2],
-])('takes pauses between a few large removed rows %s', async (_, keptEvery) => {
+  ['between live rows', 2],
+])('LogScan yields while skipping a few large removed rows %s', async (_, keptEvery) => {
   const clock = new FakeClock();
   const disk = new MemoryDisk(clock);
   disk.mkdir('/data/snap', 0o700);

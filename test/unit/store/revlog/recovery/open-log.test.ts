@@ -80,7 +80,7 @@ async function built(clock: FakeClock): Promise<MemoryDisk> {
   return disk;
 }
 
-describe('a store of a later format', () => {
+describe('opening a store in a newer format', () => {
   /** As a later version might write it: another number in front, and nothing else that this one would have to know. */
   function later(b: Buffer, how: 'our checksum' | 'another checksum'): void {
     b.writeUInt32LE(revlogFormatVersion + 1, recordHeaderBytes + 8);
@@ -93,32 +93,35 @@ describe('a store of a later format', () => {
     }
   }
 
-  it.each(['our checksum', 'another checksum'] as const)('is refused by name and left as it was (%s)', async (how) => {
-    for (const which of ['all segments', 'the last one']) {
-      const { clock, disk } = await written(300);
-      const segments = disk.list(dir).filter((name) => name.endsWith('.seg'));
-      expect(segments.length).toBeGreaterThan(2);
-      for (const name of which === 'all segments' ? segments : segments.slice(-1)) {
-        const b = filesOf(disk).get(name) as Buffer;
-        later(b, how);
-        put(disk, name, b);
+  it.each(['our checksum', 'another checksum'] as const)(
+    'fails with NewerFormatError and changes no files (%s)',
+    async (how) => {
+      for (const which of ['all segments', 'the last one']) {
+        const { clock, disk } = await written(300);
+        const segments = disk.list(dir).filter((name) => name.endsWith('.seg'));
+        expect(segments.length).toBeGreaterThan(2);
+        for (const name of which === 'all segments' ? segments : segments.slice(-1)) {
+          const b = filesOf(disk).get(name) as Buffer;
+          later(b, how);
+          put(disk, name, b);
+        }
+        put(disk, 'a-leftover.tmp', Buffer.from('of the later version'));
+        const before = contentOf(disk);
+        let refused: unknown;
+        try {
+          open(disk, clock);
+        } catch (error) {
+          refused = error;
+        }
+        expect(refused).toBeInstanceOf(NewerFormatError);
+        expect(refused).toBeInstanceOf(BackendFormatError);
+        expect(refused).toMatchObject({ version: 2, message: mentioning('format 2') });
+        expect(contentOf(disk)).toEqual(before);
       }
-      put(disk, 'a-leftover.tmp', Buffer.from('of the later version'));
-      const before = contentOf(disk);
-      let refused: unknown;
-      try {
-        open(disk, clock);
-      } catch (error) {
-        refused = error;
-      }
-      expect(refused).toBeInstanceOf(NewerFormatError);
-      expect(refused).toBeInstanceOf(BackendFormatError);
-      expect(refused).toMatchObject({ version: 2, message: mentioning('format 2') });
-      expect(contentOf(disk)).toEqual(before);
-    }
-  });
+    },
+  );
 
-  it('is not what a damaged version number is', async () => {
+  it('is distinguished from a corrupt version number', async () => {
     const { clock, disk } = await written(300);
     const name = disk.list(dir).find((n) => n.endsWith('.seg')) as string;
     const b = filesOf(disk).get(name) as Buffer;
@@ -128,8 +131,8 @@ describe('a store of a later format', () => {
   });
 });
 
-describe('a store that was just built', () => {
-  it('is refused with any bit of its header or of a row flipped, and keeps its bytes, with and without its index', async () => {
+describe('opening a newly built store', () => {
+  it('fails on a flipped bit in the header or a row and changes no files', async () => {
     const clock = new FakeClock();
     const disk = await built(clock);
     const whole = filesOf(disk);
@@ -155,7 +158,7 @@ describe('a store that was just built', () => {
   });
 });
 
-it('a segment whose only commit was lost is set aside with its rows, twice too', async () => {
+it('open renames a last segment without a header to .broken, keeping earlier such files', async () => {
   const clock = new FakeClock();
   const disk = new SimDisk({ clock, random: new SeededRandom(1) });
   disk.mkdir('/data/snap', 0o700);
@@ -183,7 +186,7 @@ it('a segment whose only commit was lost is set aside with its rows, twice too',
   }
 });
 
-it('leftovers that the disk does not remove keep no store from opening, and go later', async () => {
+it('open succeeds when leftover files cannot be deleted, and deletes them later', async () => {
   const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);

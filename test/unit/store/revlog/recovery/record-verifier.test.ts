@@ -23,19 +23,19 @@ function check(b: Buffer, chunkBytes: number): SegmentRecordVerifier {
   return found;
 }
 
-describe.each([1, 7, 1000])('records in chunks of %i bytes', (chunkBytes) => {
-  it('are whole', () => {
+describe.each([1, 7, 1000])('SegmentRecordVerifier with chunks of %i bytes', (chunkBytes) => {
+  it('accepts intact records', () => {
     const b = records();
     expect(check(b, chunkBytes)).toMatchObject({ isWhole: true, offset: b.length });
   });
 
-  it('are not, when the last one is cut short', () => {
+  it('rejects a truncated last record', () => {
     const b = records();
     for (const missing of [1, 11, 12, 13, 50])
       expect(check(b.subarray(0, b.length - missing), chunkBytes).isWhole, `${missing} bytes`).toBe(missing === 12);
   });
 
-  it('are damaged by each flipped bit, and the place is told', () => {
+  it("detects every flipped bit and reports the record's offset", () => {
     const b = records();
     const size = (b.length - 12) / 2;
     for (let bit = 0; bit < b.length * 8; bit++) {
@@ -47,13 +47,16 @@ describe.each([1, 7, 1000])('records in chunks of %i bytes', (chunkBytes) => {
   });
 });
 
-it.each([5000, 64 * 1024, 200_000])('of large values are checked, too: in chunks of %i bytes', (chunkBytes) => {
-  const b = records(Buffer.alloc(150_000, 'abcdefg'));
-  expect(check(b, chunkBytes)).toMatchObject({ isWhole: true, offset: b.length });
-  const size = (b.length - 12) / 2;
-  for (const at of [12, 300, 4999, 5000, 70_000, size - 1, size + 100_000, 2 * size - 1]) {
-    const spoilt = Buffer.from(b);
-    spoilt[at] = (spoilt[at] as number) ^ 16;
-    expect([at, check(spoilt, chunkBytes).offset]).toEqual([at, at < size ? 0 : size]);
-  }
-});
+it.each([5000, 64 * 1024, 200_000])(
+  'SegmentRecordVerifier detects corruption in large values with chunks of %i bytes',
+  (chunkBytes) => {
+    const b = records(Buffer.alloc(150_000, 'abcdefg'));
+    expect(check(b, chunkBytes)).toMatchObject({ isWhole: true, offset: b.length });
+    const size = (b.length - 12) / 2;
+    for (const at of [12, 300, 4999, 5000, 70_000, size - 1, size + 100_000, 2 * size - 1]) {
+      const spoilt = Buffer.from(b);
+      spoilt[at] = (spoilt[at] as number) ^ 16;
+      expect([at, check(spoilt, chunkBytes).offset]).toEqual([at, at < size ? 0 : size]);
+    }
+  },
+);

@@ -45,7 +45,7 @@ it.each([
   4 * megabyte - 5,
   4 * megabyte,
   8 * megabyte - 90,
-])('a commit at %d is found', (offset) => {
+])('findFirstCommitRecord finds a commit at offset %d', (offset) => {
   const commit = commitAt(offset);
   const file = fileWith([commit]);
   expect(findFirstCommitRecord(file)).toEqual(commit);
@@ -57,7 +57,7 @@ it.each([
   expect([isDurableBeyond(file, offset - 10), isDurableBeyond(file, offset + 1)]).toEqual([false, false]);
 });
 
-it('the first one that is where it says is taken, whatever lies before it', () => {
+it('findFirstCommitRecord skips commits whose recorded position differs from the actual one', () => {
   const commit = commitAt(5000);
   const elsewhere = encodeCommitRecord(commitAt(900));
   const file = fileWith([commit, commitAt(9000)]);
@@ -73,7 +73,7 @@ it('the first one that is where it says is taken, whatever lies before it', () =
   expect(isDurableBeyond(fileWith([commitAt(500, { before: logStartPosition })]), 96)).toBe(false);
 });
 
-it('a commit at the very end of a file is whole', () => {
+it('findFirstCommitRecord finds a commit at the end of the file unless it is truncated', () => {
   const commit = commitAt(4 * megabyte - 50);
   const bytes = encodeCommitRecord(commit).length;
   expect(findFirstCommitRecord(fileWith([commit], 4 * megabyte - 50 + bytes))).toEqual(commit);

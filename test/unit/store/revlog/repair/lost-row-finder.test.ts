@@ -120,7 +120,7 @@ beforeEach(async () => {
   other = open(healthy, clock, sizes);
 });
 
-it('a sector that begins with dead rows hides no others', () => {
+it('live rows in a lost sector are found and repaired even if it starts with dead rows', () => {
   const all = records();
   const rows = (from: number): Place[] => all.filter((r) => r.end > from && r.at < from + sector);
   const sectors = Array.from({ length: 6 }, (_, i) => (i + 1) * sector);
@@ -141,7 +141,7 @@ it('a sector that begins with dead rows hides no others', () => {
   backend.abandon();
 });
 
-it('a damaged record that is no row costs nothing', () => {
+it('a corrupt commit record loses no rows, during repair or an index rebuild', () => {
   const commit = records().filter((r) => r.type === revlogRecordType.commit)[1] as Place;
   overwrite(commit.at + 40, Buffer.of(0xaa));
   const backend = open(disk, clock, { ...sizes, verify: false });
@@ -157,7 +157,7 @@ it('a damaged record that is no row costs nothing', () => {
   anew.abandon();
 });
 
-it('a row that the start could not read is repaired before the next one', () => {
+it('repairRowOffline repairs a row found corrupt at start-up, and rejects a wrong copy', () => {
   const row = records().find((r) => r.main === 90) as Place;
   overwrite(row.end - 20, Buffer.of(0xaa));
   for (const name of disk.list(dir).filter((n) => n.startsWith('index'))) disk.unlink(`${dir}/${name}`);

@@ -98,7 +98,7 @@ function repair(backend: LogBackend, error: StoreCorruptError, copy: Uint8Array)
   return result;
 }
 
-describe.each([false, true])('with segments written anew: %s', (defragmented) => {
+describe.each([false, true])('row repair (rewritten segments: %s)', (defragmented) => {
   beforeEach(async () => {
     clock = new FakeClock();
     disk = new FaultyDisk(clock);
@@ -108,7 +108,7 @@ describe.each([false, true])('with segments written anew: %s', (defragmented) =>
     other = open(healthy, clock);
   });
 
-  it('any changed byte is put right by what another member has', { timeout: 60_000 }, () => {
+  it("fixes any corrupt byte from another member's copy", { timeout: 60_000 }, () => {
     const random = new SeededRandom(1);
     const backend = open(disk, clock);
     for (let i = 0; i < 60; i++) {
@@ -139,48 +139,45 @@ describe.each([false, true])('with segments written anew: %s', (defragmented) =>
 });
 
 it.each([
-  ['a finished', 60_000],
+  ['a sealed', 60_000],
   ['the last', 1 << 20],
-])(
-  'a bad sector of %s segment is written as a whole, and its other rows stay damaged until they are repaired, too',
-  async (_, segmentBytes) => {
-    clock = new FakeClock();
-    disk = new FaultyDisk(clock);
-    const healthy = new FaultyDisk(clock);
-    await fill(disk, false, segmentBytes);
-    await fill(healthy, false, segmentBytes);
-    other = open(healthy, clock);
-    const { path, offset } = placeOf(20);
-    const before = contentOf(path);
-    const bad = offset - (offset % page);
-    let isBad = true;
-    const backend = open(disk, clock);
-    disk.fault = (op, where, from, to) => {
-      if (!isBad || where !== path || from >= bad + page || to <= bad || (op !== 'read' && op !== 'write'))
-        return undefined;
-      // The system cannot fill up the rest of a page that it cannot read.
-      if (op === 'read' || from > bad || to < bad + page) return 'EIO';
-      isBad = false;
+])('row repair rewrites a bad sector of %s segment, and its other rows still need repair', async (_, segmentBytes) => {
+  clock = new FakeClock();
+  disk = new FaultyDisk(clock);
+  const healthy = new FaultyDisk(clock);
+  await fill(disk, false, segmentBytes);
+  await fill(healthy, false, segmentBytes);
+  other = open(healthy, clock);
+  const { path, offset } = placeOf(20);
+  const before = contentOf(path);
+  const bad = offset - (offset % page);
+  let isBad = true;
+  const backend = open(disk, clock);
+  disk.fault = (op, where, from, to) => {
+    if (!isBad || where !== path || from >= bad + page || to <= bad || (op !== 'read' && op !== 'write'))
       return undefined;
-    };
-    const lost = Array.from({ length: 60 }, (_, i) => i + 2).filter((main) => readError(backend, main) !== undefined);
-    expect(lost.length).toBeGreaterThan(3);
-    expect(lost).toContain(20);
-    for (const main of lost) {
-      const error = readError(backend, main) as StoreCorruptError;
-      expect(repair(backend, error, other.rowCopy({ main, sub: 0 }) as Uint8Array)).toBe('repaired');
-    }
-    const rows = backend.scan(0, 60);
-    let count = 0;
-    while (rows.next() !== undefined) count++;
-    expect(count).toBe(58);
-    expect(before.length).toBe(contentOf(path).length);
-    backend.abandon();
-    other.abandon();
-  },
-);
+    // The system cannot fill up the rest of a page that it cannot read.
+    if (op === 'read' || from > bad || to < bad + page) return 'EIO';
+    isBad = false;
+    return undefined;
+  };
+  const lost = Array.from({ length: 60 }, (_, i) => i + 2).filter((main) => readError(backend, main) !== undefined);
+  expect(lost.length).toBeGreaterThan(3);
+  expect(lost).toContain(20);
+  for (const main of lost) {
+    const error = readError(backend, main) as StoreCorruptError;
+    expect(repair(backend, error, other.rowCopy({ main, sub: 0 }) as Uint8Array)).toBe('repaired');
+  }
+  const rows = backend.scan(0, 60);
+  let count = 0;
+  while (rows.next() !== undefined) count++;
+  expect(count).toBe(58);
+  expect(before.length).toBe(contentOf(path).length);
+  backend.abandon();
+  other.abandon();
+});
 
-it('a store that has no such file any more, or is closed, takes no copy', async () => {
+it('row repair returns "gone" when the segment no longer exists or the store is closed', async () => {
   clock = new FakeClock();
   disk = new FaultyDisk(clock);
   await fill(disk, false);
@@ -193,7 +190,7 @@ it('a store that has no such file any more, or is closed, takes no copy', async 
   expect(repair(backend, error, copy)).toBe('gone');
 });
 
-it('a disk that refuses to open the file ends nothing: the row is repaired later', async () => {
+it('row repair returns "failed" when the segment cannot be opened, and succeeds on retry', async () => {
   clock = new FakeClock();
   disk = new FaultyDisk(clock);
   await fill(disk, false);

@@ -19,9 +19,9 @@ function recordOf(
 }
 const all = { from: 0, to: Infinity };
 
-describe('a damaged row', () => {
+describe('identifyCorruptRow', () => {
   it.each(['k', 'k'.repeat(127), 'k'.repeat(128), 'k'.repeat(20_000)])(
-    'tells its revision and its key of %s',
+    'recovers the revision and the key %s',
     (key) => {
       for (const tombstone of [false, true]) {
         const b = Buffer.concat([Buffer.alloc(3), recordOf(2 ** 33, 4, key, Buffer.alloc(50), tombstone)]);
@@ -34,7 +34,7 @@ describe('a damaged row', () => {
     },
   );
 
-  it('is not believed beyond its neighbours, nor what is no row', () => {
+  it('rejects implausible revisions, malformed keys and records that are not rows', () => {
     const b = recordOf(10, 4, 'key');
     const unknown = { revision: undefined, key: undefined };
     for (const [from, to, is] of [
@@ -71,7 +71,7 @@ describe('a damaged row', () => {
   });
 });
 
-it('a whole row is found in a stretch by its revision, also behind damage', () => {
+it('findIntactRow finds a row by revision, even after corrupt bytes', () => {
   const rows = [recordOf(5, 0, 'a', Buffer.from('x')), recordOf(5, 1, 'b'), recordOf(6, 0, 'c')];
   // Its revision may be in a value too.
   const quoted = recordOf(7, 0, 'd', Buffer.concat([Buffer.alloc(20), (rows[2] as Buffer).subarray(12, 29)]));
@@ -88,7 +88,7 @@ it('a whole row is found in a stretch by its revision, also behind damage', () =
   expect(findIntactRow((rows[0] as Buffer).subarray(12), 5, 0)).toBe(-1);
 });
 
-describe('behind a damaged record', () => {
+describe('scanCorruptRange', () => {
   const rows = Array.from({ length: 6 }, (_, i) => recordOf(i + 2, 0, `key ${i}`, Buffer.alloc(40 + i)));
   const offsets = rows.map((_, i) => rows.slice(0, i).reduce((sum, r) => sum + r.length, 0));
   const whole = Buffer.concat(rows);
@@ -100,7 +100,7 @@ describe('behind a damaged record', () => {
       isOwn,
     ).next;
 
-  it('the next one follows, by its length or when that is wrong by its bytes', () => {
+  it('finds the next record by length, or by searching when the length is corrupt', () => {
     for (const [i, offset] of offsets.entries()) {
       const following = offsets[i + 1] ?? whole.length;
       for (const [at, byte] of [
@@ -117,7 +117,7 @@ describe('behind a damaged record', () => {
     }
   });
 
-  it('one that is damaged too is told of for itself, and one that is lost as a whole is not', () => {
+  it('stops at a following corrupt record, but skips fully zeroed ones', () => {
     const b = Buffer.from(whole);
     b[(offsets[1] as number) + 30] = 0xff;
     b[(offsets[2] as number) + 31] = 0xff;
@@ -128,7 +128,7 @@ describe('behind a damaged record', () => {
     expect(next(b, offsets[1] as number)).toBe(b.length);
   });
 
-  it('no record is believed that is part of a value, and no search goes beyond a row that is known', () => {
+  it('uses the row directory to skip a record embedded in a value', () => {
     const quoted = Buffer.concat([recordOf(2, 0, 'a', recordOf(9, 0, 'inner')), ...rows]);
     quoted[4] = 0xff;
     const behind = quoted.length - whole.length;
@@ -139,7 +139,7 @@ describe('behind a damaged record', () => {
   });
 });
 
-it('the search behind a damaged row does not checksum its value again and again, when that is full of small numbers', () => {
+it('scanCorruptRange does not reread a value full of plausible record headers', () => {
   const value = Buffer.alloc(100_000);
   for (let at = 0; at < value.length; at += 4) value.writeUInt32LE(at % 8 === 0 ? 1 + ((at / 8) % 4) : 10_000, at);
   const damaged = recordOf(5, 0, 'numbers', value).fill(0, 0, 512);

@@ -78,57 +78,62 @@ async function run(
   return { warnings, struck };
 }
 
-describe('the member goes on', () => {
+describe('LogBackend background work', () => {
   const cases: [string, string, string, (op: FaultyOp, path: string, isNew: () => boolean) => boolean][] = [
-    ['no room for rewrites', 'ENOSPC', 'rewritesPaused', (op, path) => op === 'write' && path.endsWith('.seg.tmp')],
     [
-      'no descriptor for rewrites',
+      'ENOSPC in a segment rewrite',
+      'ENOSPC',
+      'rewritesPaused',
+      (op, path) => op === 'write' && path.endsWith('.seg.tmp'),
+    ],
+    [
+      'EMFILE in a segment rewrite',
       'EMFILE',
       'rewritesPaused',
       (op, path) => op === 'open' && path.endsWith('.seg.tmp'),
     ],
     [
-      'rewritten files that cannot be synced',
+      'a failed sync of a rewritten segment',
       'EIO',
       'rewritesPaused',
       (op, path) => op === 'sync' && path.endsWith('.seg.tmp'),
     ],
     [
-      'rewritten files that get no name',
+      'a failed rename of a rewritten segment',
       'ENOSPC',
       'rewritesPaused',
       (op, path) => op === 'rename' && path.endsWith('.seg.tmp'),
     ],
-    ['no room for the index', 'ENOSPC', 'checkpointsPaused', (op, path) => op === 'write' && path.includes('/index')],
     [
-      'an index that cannot be synced',
-      'EIO',
+      'ENOSPC in an index write',
+      'ENOSPC',
       'checkpointsPaused',
-      (op, path) => op === 'sync' && path.includes('/index'),
+      (op, path) => op === 'write' && path.includes('/index'),
     ],
+    ['a failed index sync', 'EIO', 'checkpointsPaused', (op, path) => op === 'sync' && path.includes('/index')],
     [
-      'no descriptor for a checkpoint',
+      'EMFILE in a checkpoint',
       'EMFILE',
       'checkpointsPaused',
       (op, path) => op === 'open' && path.endsWith('index.ckpt.tmp'),
     ],
     [
-      'no new segment',
+      'a failure to create a segment',
       'ENOSPC',
       'segmentNotCreated',
       (op, path, isNew) => op === 'open' && path.endsWith('-0000.seg') && isNew(),
     ],
-    ['nothing is removed', 'EIO', 'segmentNotRemoved', (op) => op === 'unlink'],
+    ['a failure to delete files', 'EIO', 'segmentNotRemoved', (op) => op === 'unlink'],
   ];
   for (const [what, code, warning, hits] of cases)
-    it(what, async () => {
+    it(`warns and recovers after ${what}`, async () => {
       const { warnings, struck } = await run(3, code, hits);
       expect(struck).toBeGreaterThan(0);
       expect(warnings).toContain(warning);
     });
 });
 
-it('a rewritten file that has its name, and a folder that cannot be synced, is removed again before anything else dies', async () => {
+it('defragmentation removes a renamed new segment when the directory sync fails', async () => {
   const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
@@ -165,7 +170,7 @@ it('a rewritten file that has its name, and a folder that cannot be synced, is r
   again.abandon();
 });
 
-it('a disk that is nearly full gets its space back, a segment at a time, the emptiest first', async () => {
+it('rewrites reclaim space on a nearly full disk one segment at a time, emptiest first', async () => {
   const clock = new FakeClock();
   const disk = new FaultyDisk(clock);
   disk.mkdir('/data/snap', 0o700);
@@ -209,7 +214,7 @@ it('a disk that is nearly full gets its space back, a segment at a time, the emp
   await settle(clock, backend.close());
 });
 
-it('a store that nobody writes to comes to rest, whatever the image of its small buckets measures', async () => {
+it('an idle store stops its background work, whatever the size of its metadata buckets', async () => {
   for (const count of [60, 110, 120, 121]) {
     const clock = new FakeClock();
     const disk = new FaultyDisk(clock);
@@ -246,7 +251,7 @@ class SlowDisk extends FaultyDisk {
   }
 }
 
-it('a store that is closed while its index cannot be written does not wait for ever', async () => {
+it('LogBackend.close does not hang when the index cannot be written', async () => {
   const clock = new FakeClock();
   const disk = new SlowDisk(clock);
   disk.mkdir('/data/snap', 0o700);

@@ -18,7 +18,7 @@ it.each<[string, readonly (readonly [number, number])[], number[][]]>([
   ['half of a segment is dead', [[6400, 3200]], [[1]]],
   ['a byte less than half is dead', [[6400, 3199]], []],
   ['a 64th of a segment is dead, and half of a small one', [[200, 100]], [[1]]],
-  ['a byte less than that is dead', [[198, 99]], []],
+  ['a byte less than a 64th of a segment is dead', [[198, 99]], []],
   [
     'a neighbour has an eighth of a segment',
     [
@@ -28,7 +28,7 @@ it.each<[string, readonly (readonly [number, number])[], number[][]]>([
     [[1, 2]],
   ],
   [
-    'a neighbour has a byte more',
+    'a neighbour has a byte more than an eighth of a segment',
     [
       [6400, 3200],
       [801, 0],
@@ -36,7 +36,7 @@ it.each<[string, readonly (readonly [number, number])[], number[][]]>([
     [[1]],
   ],
   [
-    'what lives fills one segment',
+    'live data fills exactly one segment',
     [
       [6400, 3200],
       [6400, 3200],
@@ -44,7 +44,7 @@ it.each<[string, readonly (readonly [number, number])[], number[][]]>([
     [[1, 2]],
   ],
   [
-    'what lives is a byte too much for one segment',
+    'live data exceeds one segment by a byte',
     [
       [6400, 3200],
       [6401, 3200.5],
@@ -52,7 +52,7 @@ it.each<[string, readonly (readonly [number, number])[], number[][]]>([
     [[1], [2]],
   ],
   [
-    'a full one lies between',
+    'a fully live segment lies between candidates',
     [
       [6400, 3200],
       [6400, 0],
@@ -60,19 +60,21 @@ it.each<[string, readonly (readonly [number, number])[], number[][]]>([
     ],
     [[1], [3]],
   ],
-  ['seven are small', Array.from({ length: 7 }, () => [800, 0] as const), []],
-  ['eight are small', Array.from({ length: 8 }, () => [800, 0] as const), [[1, 2, 3, 4, 5, 6, 7, 8]]],
+  ['seven segments are small', Array.from({ length: 7 }, () => [800, 0] as const), []],
+  ['eight segments are small', Array.from({ length: 8 }, () => [800, 0] as const), [[1, 2, 3, 4, 5, 6, 7, 8]]],
   // Eight eighths are a segment; the ninth begins another group, which is too small.
-  ['nine are small', Array.from({ length: 9 }, () => [800, 0] as const), [[1, 2, 3, 4, 5, 6, 7, 8]]],
-])('%s', (_, sizes, groups) => expect(groupsOf(files(...sizes))).toEqual(groups));
+  ['nine segments are small', Array.from({ length: 9 }, () => [800, 0] as const), [[1, 2, 3, 4, 5, 6, 7, 8]]],
+])('planRewriteGroups applies its thresholds when %s', (_, sizes, groups) =>
+  expect(groupsOf(files(...sizes))).toEqual(groups),
+);
 
-it('only segments before a given one, and with any dead byte for a defragmentation', () => {
+it('planRewriteGroups stops before the given segment, and takes any dead byte at threshold 0', () => {
   const list = files([6400, 6400], [6400, 6400], [6400, 6400]);
   expect([1, 2, 3, 4].map((before) => groupsOf(list, 0.5, before))).toEqual([[], [[1]], [[1, 2]], [[1, 2, 3]]]);
   expect(groupsOf(files([6400, 1], [6400, 0]), 0)).toEqual([[1]]);
 });
 
-it('on a full disk none without dead rows, for that gives nothing back', () => {
+it('chooseNextRewrite skips segments without dead rows on a nearly full disk', () => {
   const small = files([300, 0], [400, 100], [500, 300]);
   const spare = segmentBytes / 4;
   expect(chooseNextRewrite([small], segmentBytes, 800 + spare)).toEqual({ files: small, needed: 800 + spare });
