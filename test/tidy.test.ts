@@ -235,12 +235,12 @@ function codeOf(source: string): string {
 }
 
 describe('tidy', () => {
-  it('sees the sources', () => {
+  it('the scan finds the source files and their imports', () => {
     expect(files.length).toBeGreaterThan(30);
     expect(imports.length).toBeGreaterThan(100);
   });
 
-  it('imports go one way', () => {
+  it('modules import only the modules that the architecture allows', () => {
     const wrong: string[] = [];
     for (const i of imports) {
       if (!i.to.startsWith('.')) continue;
@@ -269,7 +269,7 @@ describe('tidy', () => {
     expect(cycles.filter((cycle) => !isAmongRoles(cycle)).map((cycle) => cycle.join(' → '))).toEqual([]);
   });
 
-  it('no directory has too many files of code', () => {
+  it('no directory exceeds the limit on source files', () => {
     const counts = new Map<string, number>();
     for (const root of ['src', 'test'])
       for (const f of readdirSync(join(top, root), { recursive: true, encoding: 'utf8' })) {
@@ -279,7 +279,7 @@ describe('tidy', () => {
     expect([...counts].filter(([, count]) => count > filesPerDirectoryMax)).toEqual([]);
   });
 
-  it('commands stand on the command line, never the other way round', () => {
+  it('directories in src/commands import only their allowed siblings', () => {
     const folderOf = (file: string): string | undefined => /^commands\/([^/]+)\//.exec(file)?.[1];
     const wrong: string[] = [];
     for (const i of imports) {
@@ -298,7 +298,7 @@ describe('tidy', () => {
     expect(new Set(files.map(folderOf).filter((f) => f !== undefined))).toEqual(new Set(Object.keys(commandFolders)));
   });
 
-  it('core modules reach the outside through seams only', () => {
+  it('core modules use no I/O modules or banned globals directly', () => {
     const wrong: string[] = [];
     for (const f of files) {
       if (!core.includes(moduleOf(f))) continue;
@@ -309,7 +309,7 @@ describe('tidy', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('only src/host knows how the systems differ', () => {
+  it('only src/host contains platform-specific code', () => {
     const systemSpecific = [
       /['"`]\/(proc|sys|bin|dev)\/[^'"`\n]*/,
       /['"`]\/etc\/(hosts|resolv|ssl|pki)/,
@@ -332,7 +332,7 @@ describe('tidy', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('libraries stay in their modules', () => {
+  it('each library is imported only by the modules that own it', () => {
     const owner: Record<string, readonly Module[]> = {
       '@grpc/grpc-js': ['wire'],
       'node:http2': ['wire', 'server/http', 'client'],
@@ -346,7 +346,7 @@ describe('tidy', () => {
     expect(wrong.map((i) => `${i.from} imports ${i.to}`)).toEqual([]);
   });
 
-  it('every file is used', () => {
+  it('every source file is imported or is an entry point', () => {
     const entries = new Set([
       'main.ts',
       'commands/control.ts',
@@ -368,7 +368,7 @@ describe('tidy', () => {
     expect(files.filter((f) => !used.has(f) && !entries.has(f) && !f.endsWith('.d.ts'))).toEqual([]);
   });
 
-  it('nothing is left open', () => {
+  it('the source has no to-do markers or debugging statements', () => {
     const marks = new RegExp(['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX', 'debugger;', 'console\\.log\\('].join('|'));
     expect(files.filter((f) => !f.startsWith('commands/') && marks.test(text.get(f)!))).toEqual([]);
   });
@@ -378,7 +378,7 @@ describe('tidy', () => {
     expect([...text].flatMap(([f, t]) => (t.match(riddle) ?? []).map((line) => `${f}: ${line.trim()}`))).toEqual([]);
   });
 
-  it('every rule that is cited stands in docs/internals/rules.md', () => {
+  it('every cited rule ID is defined in docs/internals/rules.md', () => {
     const code = /\b(?:G-[A-Z]+|[DF])-\d+\b/g;
     const rules = new Set(
       readFileSync(join(top, 'docs/internals/rules.md'), 'utf8')
@@ -395,7 +395,7 @@ describe('tidy', () => {
     expect([...new Set(cited)].filter((c) => !rules.has(c))).toEqual([]);
   });
 
-  it('links in the documentation lead somewhere', () => {
+  it('documentation links point to existing files and headings', () => {
     const pages = readdirSync(top)
       .concat(readdirSync(join(top, 'docs'), { recursive: true, encoding: 'utf8' }).map((f) => join('docs', f)))
       .filter((f) => f.endsWith('.md'));

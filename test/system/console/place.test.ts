@@ -4,12 +4,12 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { browserPath, row } from './browser.ts';
 import { kinds, stage } from './stage.ts';
 
-describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
+describe.skipIf(browserPath === undefined).each(kinds)('console navigation against %s', (kind) => {
   const at = stage(kind);
   afterEach(() => at.client.delete('', { prefix: true }));
   const dialogOf = (page: Page): ReturnType<Page['locator']> => page.getByRole('dialog');
 
-  it('the keyboard acts on the same row while others write keys above it', async () => {
+  it('keeps the keyboard cursor on its row while keys are inserted above it', async () => {
     for (const key of ['b', 'c', 'd']) await at.client.put(key, '');
     const opened = await at.open();
     const { page } = opened;
@@ -38,7 +38,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('the keyboard reaches each operation on a member', async () => {
+  it("opens a member's actions with the keyboard", async () => {
     const opened = await at.open();
     const { page } = opened;
     await page.getByRole('link', { name: 'Cluster' }).click();
@@ -49,7 +49,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('a row is called by its name alone', async () => {
+  it("leaves button labels out of a tree row's accessible name", async () => {
     for (const key of ['config/a', 'config/b', 'other']) await at.client.put(key, '');
     const opened = await at.open();
     await opened.page.getByRole('treeitem', { name: 'config/ 2', exact: true }).click();
@@ -57,7 +57,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('a click that began on one row does not act on another, which came under the pointer', async () => {
+  it('ignores a click when another row moves under the pointer before the release', async () => {
     for (const key of ['a', 'b', 'c', 'd']) await at.client.put(key, '');
     const opened = await at.open();
     const { page } = opened;
@@ -70,7 +70,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('follows an address that changes right after the first render', async () => {
+  it('follows a URL hash that changes right after the first render', async () => {
     await at.client.put('early', 'value');
     const opened = await at.open();
     const { page } = opened;
@@ -84,7 +84,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('going back leaves no text that is being written', async () => {
+  it('asks before discarding unsaved edits when the browser goes back', async () => {
     for (const key of ['one', 'two']) await at.client.put(key, 'old');
     const opened = await at.open();
     const { page } = opened;
@@ -105,7 +105,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('an editor that is left while it saves does not say that nothing is saved', async () => {
+  it('warns that changes may be saved when the editor is closed during a save', async () => {
     await at.client.put('slow', 'old');
     const opened = await at.open('slow');
     const { page } = opened;
@@ -121,7 +121,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('going back leaves no deletion that nobody could undo', async () => {
+  it("still offers Undo when the browser goes back after a deletion's response is lost", async () => {
     await at.client.put('gone/key', '');
     const opened = await at.open();
     const { page } = opened;
@@ -138,7 +138,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('a lease is seen whole on a narrow screen', async () => {
+  it("fits a lease's keys and actions on a narrow screen", async () => {
     const { ID } = await at.client.grantLease(600);
     await at.client.put('services/payments/instance-0001', '', { lease: ID });
     const opened = await at.open();

@@ -53,7 +53,7 @@ beforeAll(async () => {
 });
 afterAll(() => browser?.close());
 
-describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (kind) => {
+describe.skipIf(browserPath === undefined).each(kinds)('console bulk jobs against %s', (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   /** Between the console and its cluster, and between the browser and the console. */
@@ -83,7 +83,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     await member?.remove();
   });
 
-  it('whose connection died ends before it is undone', async () => {
+  it('undo restores every key of a deletion whose connection was lost', async () => {
     await fill(client, 'x');
     const { page } = await openPage(browser, address.href);
     await row(page, 'many/').waitFor();
@@ -100,7 +100,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     await page.context().close();
   });
 
-  it('whose page is gone is seen, stopped and undone from another', async () => {
+  it('another tab can see, stop and undo a deletion whose tab is disconnected', async () => {
     await fill(client, 'y');
     const first = await openPage(browser, address.href);
     await row(first.page, 'many/').waitFor();
@@ -124,7 +124,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     await page.context().close();
   });
 
-  it('whose page was closed is undone from the next one', async () => {
+  it('a new tab can undo a deletion whose tab was closed', async () => {
     await fill(client, 'z');
     const first = await openPage(browser, address.href);
     await row(first.page, 'many/').waitFor();
@@ -145,7 +145,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     await page.context().close();
   });
 
-  it('whose page is loaded again can be finished, and undone even after another reload', async () => {
+  it('a deletion can be finished after a reload, and undone after a second reload', async () => {
     await fill(client, 'z');
     const { page } = await openPage(browser, address.href);
     await row(page, 'many/').waitFor();
@@ -168,7 +168,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     await page.context().close();
   });
 
-  it('is like a renaming, which the next page takes back when the first was closed', async () => {
+  it('a new tab can undo a rename whose tab was closed', async () => {
     await fill(client, 'z');
     const first = await openPage(browser, address.href);
     await row(first.page, 'many/').waitFor();
@@ -193,7 +193,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
     await page.context().close();
   });
 
-  it('that soon ends is not mentioned in other tabs', async () => {
+  it('a deletion that finishes quickly is not announced in other tabs', async () => {
     await client.put('brief', '');
     const [{ page }, other] = [await openPage(browser, address.href), await openPage(browser, address.href)];
     const heard: string[] = [];
@@ -219,10 +219,10 @@ describe.skipIf(browserPath === undefined).each(kinds)('a deletion before %s', (
   });
 });
 
-describe.skipIf(browserPath === undefined).each(kinds)('another %s cluster', (kind) => {
-  it.each(['its own id', 'the same id'])(
-    'with %s gets none of the changes that were meant for the first',
-    async (id) => {
+describe.skipIf(browserPath === undefined).each(kinds)(
+  'console when its endpoint switches to another %s cluster',
+  (kind) => {
+    it.each(['its own id', 'the same id'])('sends no pending changes to a new cluster with %s', async (id) => {
       const [port = 0, otherPort = 0] = await freePorts(2);
       const first = await oneMember({ kind, advertisedPeerPort: port });
       const second = await oneMember({ kind, advertisedPeerPort: id === 'the same id' ? port : otherPort });
@@ -263,6 +263,6 @@ describe.skipIf(browserPath === undefined).each(kinds)('another %s cluster', (ki
         for (const client of [here, there]) client.close();
         await Promise.all([first.remove(), second.remove()]);
       }
-    },
-  );
-});
+    });
+  },
+);

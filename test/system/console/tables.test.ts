@@ -49,7 +49,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await page.getByRole('cell', { name: 'arrived' }).waitFor();
   });
 
-  it('highlights a value, copies it whole while it is masked, and leads back by breadcrumbs', async () => {
+  it('highlights a value, copies a masked value in full, and navigates by breadcrumbs', async () => {
     await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
     await go('keys/app/db.json');
     const value = page.getByTestId('value');
@@ -215,7 +215,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await expect.poll(times, patient).toBeGreaterThanOrEqual(2);
   });
 
-  it('deletes a user with its own role, and warns of a permission that is no prefix', async () => {
+  it('deletes a user with its own role, and warns when a permission is not a prefix', async () => {
     await go('users');
     const dialog = page.getByRole('dialog');
     await press('New user');

@@ -19,7 +19,7 @@ beforeAll(async () => {
 });
 afterAll(() => browser?.close());
 
-describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
+describe.skipIf(browserPath === undefined).each(kinds)('console live updates against %s', (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   let ui: Ui;
@@ -45,7 +45,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
         .commit();
   };
 
-  it('a folder stays while it has keys, when its news come after the answer that had them', async () => {
+  it("keep a prefix's key count correct when events arrive after a read that includes them", async () => {
     await client.put('team/keep', 'x');
     const { page } = await openPage(browser, ui.url);
     for (let i = 0; i < 8; i++) {
@@ -61,7 +61,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await page.context().close();
   });
 
-  it('an open folder is right after more changes than can be told', async () => {
+  it('keep an expanded prefix correct when a burst of changes overflows the feed', async () => {
     await client.put('svc/gone', '1');
     await client.put('svc/stays', '1');
     const { page } = await openPage(browser, ui.url);
@@ -77,7 +77,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await page.context().close();
   });
 
-  it('keys that are no text come and go in their folders', async () => {
+  it('add and remove binary keys under their prefix', async () => {
     const key = (last: number): Buffer => Buffer.from([...Buffer.from('raw/'), 0xff, last]);
     for (const one of [key(1), key(2)]) await client.put(one, '');
     const { page } = await openPage(browser, ui.url);
@@ -91,7 +91,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await page.context().close();
   });
 
-  it('the tree is not as old as the page when another view was open first', async () => {
+  it('reach the key tree when the page was loaded on another view', async () => {
     await client.put('goes', '');
     const { page } = await openPage(browser, ui.url);
     await row(page, 'goes').waitFor();
@@ -107,7 +107,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await page.context().close();
   });
 
-  it('every change of what one looks at is shown, whatever else happens', async () => {
+  it('show every change to the viewed keys during a burst of unrelated writes', async () => {
     await client.put('watched', 'first');
     const { page } = await openPage(browser, ui.url);
     await page.evaluate(`location.hash = '#keys/watched'`);
@@ -135,8 +135,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
   });
 });
 
-describe.skipIf(browserPath === undefined)('a cluster that was set up anew', () => {
-  it.each(kinds)('of %s is not shown as it was before', async (kind) => {
+describe.skipIf(browserPath === undefined)('console after the cluster is recreated', () => {
+  it.each(kinds)('stops showing the keys of the old %s cluster', async (kind) => {
     const member = await oneMember({ kind });
     const client = connect({ endpoints: [member.endpoint] });
     for (let i = 0; i < 20; i++) await client.put(`old/${i}`, '');
@@ -164,8 +164,8 @@ describe.skipIf(browserPath === undefined)('a cluster that was set up anew', () 
   });
 });
 
-describe.skipIf(browserPath === undefined)('a key that is open', () => {
-  it('is not shown as it was before its cluster was restored, though no revision is used twice', async () => {
+describe.skipIf(browserPath === undefined)('console after a snapshot restore', () => {
+  it('shows the restored value of the open key, even if revisions were bumped', async () => {
     const member = await oneMember();
     const client = connect({ endpoints: [member.endpoint] });
     const place = scratch();
@@ -211,8 +211,8 @@ describe.skipIf(browserPath === undefined)('a key that is open', () => {
   });
 });
 
-describe.skipIf(browserPath === undefined)('a cluster that cannot serve', () => {
-  it.each(kinds)('of %s says so on every view, and the page goes on when it serves again', async (kind) => {
+describe.skipIf(browserPath === undefined)('console during a cluster outage', () => {
+  it.each(kinds)('shows a banner on every view until %s serves again', async (kind) => {
     const cluster = await ProcessCluster.start({ kinds: [kind, kind, kind] });
     const ui = await startUi(cluster.members.map((m) => m.endpoint).join(','));
     try {
@@ -246,7 +246,7 @@ describe.skipIf(browserPath === undefined)('a cluster that cannot serve', () => 
     }
   });
 
-  it.each(kinds)('of %s still shows its users what their roles allow', async (kind) => {
+  it.each(kinds)('still shows %s users the keys that their roles allow', async (kind) => {
     const cluster = await ProcessCluster.start({ kinds: [kind, kind, kind] });
     const client = cluster.client(cluster.member(0));
     await client.put('config/a', 'seen');
@@ -281,7 +281,7 @@ describe.skipIf(browserPath === undefined)('a cluster that cannot serve', () => 
     }
   });
 
-  it('in one place only is left for the members that serve', async () => {
+  it('fails over to other members when its endpoint is partitioned', async () => {
     const cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], network: true });
     await cluster.moveLeader(cluster.member(1));
     const ui = await startUi(cluster.member(0).endpoint);

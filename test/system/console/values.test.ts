@@ -3,10 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { browserPath } from './browser.ts';
 import { kinds, stage } from './stage.ts';
 
-describe.skipIf(browserPath === undefined).each(kinds)('a value in the console of %s', (kind) => {
+describe.skipIf(browserPath === undefined).each(kinds)('console value panel against %s', (kind) => {
   const at = stage(kind);
 
-  it('of a megabyte is there to its last line, and can be edited', async () => {
+  it('shows a 1 MB value to its last line, and saves an edit to it', async () => {
     const items = Array.from({ length: 13_500 }, (_, id) => ({
       id,
       name: `item ${id}`,
@@ -31,7 +31,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     await at.done(opened);
   });
 
-  it('keeps the digits of its numbers in every form, and its own form when it is edited', async () => {
+  it('preserves large JSON numbers in every format, and the layout after an edit', async () => {
     await at.client.put('exact', '{"id": 12345678901234567890, "huge": 1e400, "live": true}\n');
     const opened = await at.open('exact');
     const { page } = opened;
@@ -53,7 +53,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     await at.done(opened);
   });
 
-  it('that only looks like YAML is no worse for it, and keeps its tabs', async () => {
+  it('edits plain text that resembles YAML, and preserves its tabs', async () => {
     await at.client.put('prose', 'to do: this: first\n\tand then');
     const opened = await at.open('prose');
     const { page } = opened;
@@ -68,7 +68,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     await at.done(opened);
   });
 
-  it('is not lost by a key that closes the editor', async () => {
+  it('asks before discarding edits when Escape is pressed', async () => {
     await at.client.put('kept', 'before');
     const opened = await at.open('kept');
     const { page } = opened;
@@ -85,7 +85,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     await at.done(opened);
   });
 
-  it('is replaced by a file only when its user has seen what that changes', async () => {
+  it('requires confirmation before an upload overwrites a concurrent change', async () => {
     await at.client.put('filed', 'a');
     const opened = await at.open('filed');
     const { page } = opened;
@@ -103,7 +103,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     await at.done(opened);
   });
 
-  it('is not replaced by a file that the console cannot take, and that is said before it is read', async () => {
+  it('rejects the upload of a file that is too large', async () => {
     await at.client.put('small', 'a');
     const opened = await at.open('small');
     const { page } = opened;
@@ -119,7 +119,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     await at.done(opened);
   });
 
-  it('is copied as it is stored', async () => {
+  it('copies a value to the clipboard exactly as stored', async () => {
     const text = 'a=1\r\nb=2\r\n\ufeffc \\x41\u200b';
     await at.client.put('windows', text);
     const opened = await at.open('windows');
@@ -140,7 +140,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     await at.done(opened);
   });
 
-  it('has a history whose differences are where one looks', async () => {
+  it('diffs a version against its predecessor, and a restore against the current value', async () => {
     for (let i = 0; i < 60; i++) await at.client.put('old', `value ${i}`);
     const opened = await at.open('old');
     const { page } = opened;
@@ -156,7 +156,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     await at.done(opened);
   });
 
-  it('that was compacted while its history was open is said to be gone', async () => {
+  it('reports a version that was compacted while the history was open', async () => {
     for (const letter of 'abc') await at.client.put('long', letter.repeat(100_000));
     const opened = await at.open('long');
     const { page } = opened;
@@ -169,7 +169,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     await at.done(opened);
   });
 
-  it('that gets another lease is shown with the time of that one', async () => {
+  it('shows the new remaining TTL when the key moves to another lease', async () => {
     const [brief, long] = [await at.client.grantLease(600), await at.client.grantLease(6_000)];
     await at.client.put('leased', '1', { lease: brief.ID });
     const opened = await at.open();
@@ -188,7 +188,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('a value in the console o
     await at.done(opened);
   });
 
-  it('goes with its lease, and the page says so', async () => {
+  it('reports the key as deleted when its lease is revoked', async () => {
     const opened = await at.open();
     const { page } = opened;
     await page.getByRole('button', { name: 'New key' }).click();

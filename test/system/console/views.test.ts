@@ -30,8 +30,8 @@ const pixelsOf = (page: Page, colour: string): Promise<number> =>
     return found;
   })()`) as Promise<number>;
 
-describe.skipIf(browserPath === undefined)('the view of a cluster', () => {
-  it('has plots in the colours of the theme, also after it has changed', async () => {
+describe.skipIf(browserPath === undefined)('console cluster view', () => {
+  it('redraws its plots in the new colours when the theme changes', async () => {
     const member = await oneMember();
     const ui = await startUi(member.endpoint);
     try {
@@ -47,34 +47,31 @@ describe.skipIf(browserPath === undefined)('the view of a cluster', () => {
     }
   });
 
-  it.each(kinds)(
-    'tells how a new member starts as long as it has not, and has the actions in sight on a small screen: %s',
-    async (kind) => {
-      const member = await oneMember({ kind });
-      const ui = await startUi(member.endpoint);
-      try {
-        const { page } = await openPage(browser, ui.url, { width: 380, height: 740 });
-        await page.getByRole('link', { name: 'Cluster' }).click();
-        const actions = await page.getByLabel('Actions: default').boundingBox();
-        expect((actions?.x ?? 380) + (actions?.width ?? 0)).toBeLessThanOrEqual(380);
-        await page.getByRole('button', { name: 'Add a member' }).click();
-        const dialog = page.getByRole('dialog');
-        await dialog.getByLabel('Peer URL').fill('http://127.0.0.1:1');
-        await dialog.getByRole('button', { name: 'Add', exact: true }).click();
-        const flags = await dialog.locator('.told').textContent();
-        expect(flags).toContain("--initial-advertise-peer-urls 'http://127.0.0.1:1'");
-        await page.keyboard.press('Escape');
-        await expect.poll(() => page.locator('[data-kind="unstarted"] .told').textContent()).toBe(flags);
-      } finally {
-        await ui.stop();
-        await member.remove();
-      }
-    },
-  );
+  it.each(kinds)("shows an unstarted member's flags, and keeps actions visible on a small screen: %s", async (kind) => {
+    const member = await oneMember({ kind });
+    const ui = await startUi(member.endpoint);
+    try {
+      const { page } = await openPage(browser, ui.url, { width: 380, height: 740 });
+      await page.getByRole('link', { name: 'Cluster' }).click();
+      const actions = await page.getByLabel('Actions: default').boundingBox();
+      expect((actions?.x ?? 380) + (actions?.width ?? 0)).toBeLessThanOrEqual(380);
+      await page.getByRole('button', { name: 'Add a member' }).click();
+      const dialog = page.getByRole('dialog');
+      await dialog.getByLabel('Peer URL').fill('http://127.0.0.1:1');
+      await dialog.getByRole('button', { name: 'Add', exact: true }).click();
+      const flags = await dialog.locator('.told').textContent();
+      expect(flags).toContain("--initial-advertise-peer-urls 'http://127.0.0.1:1'");
+      await page.keyboard.press('Escape');
+      await expect.poll(() => page.locator('[data-kind="unstarted"] .told').textContent()).toBe(flags);
+    } finally {
+      await ui.stop();
+      await member.remove();
+    }
+  });
 });
 
-describe.skipIf(browserPath === undefined)('the tree', () => {
-  it('tells a screen reader where each entry is, though only those in sight are in the page', async () => {
+describe.skipIf(browserPath === undefined)('console key tree', () => {
+  it("gives screen readers each row's position, although only visible rows are rendered", async () => {
     const member = await oneMember();
     const client = connect({ endpoints: [member.endpoint] });
     for (let i = 0; i < 30; i++) await client.put(`folder/${String(i).padStart(2, '0')}`, '');
@@ -99,8 +96,8 @@ describe.skipIf(browserPath === undefined)('the tree', () => {
   });
 });
 
-describe.skipIf(browserPath === undefined)('the time of a lease', () => {
-  it.each(kinds)('is not counted down while nobody can renew it: %s', async (kind) => {
+describe.skipIf(browserPath === undefined)('console lease view', () => {
+  it.each(kinds)('shows the remaining TTL as unknown while %s is down', async (kind) => {
     const member = await oneMember({ kind });
     const client = connect({ endpoints: [member.endpoint] });
     const ui = await startUi(member.endpoint);
@@ -126,8 +123,8 @@ describe.skipIf(browserPath === undefined)('the time of a lease', () => {
   });
 });
 
-describe.skipIf(browserPath === undefined)('a learner as the only endpoint', () => {
-  it.each(kinds)('of %s shows its keys, and the page says what it cannot do', async (kind) => {
+describe.skipIf(browserPath === undefined)('console with a learner as its only endpoint', () => {
+  it.each(kinds)('shows the keys of %s, with a notice that the endpoint is a learner', async (kind) => {
     const cluster = await ProcessCluster.start({ kinds: [kind] });
     const client = cluster.client(cluster.member(0));
     await client.put('there', 'copied');

@@ -57,8 +57,8 @@ async function endSession(page: Page): Promise<void> {
   });
 }
 
-describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
-  it('lets in who has its secret, in new tabs too, and nobody else', async () => {
+describe.skipIf(browserPath === undefined)('tsetcd ui', () => {
+  it("admits only browsers that have the URL's token, including their new tabs", async () => {
     const ui = await startUi(member.endpoint);
     const site = ui.url.replace(/#.*/, '');
     try {
@@ -87,7 +87,7 @@ describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
     }
   });
 
-  it('of a program that was started anew goes to the tabs of the one before', async () => {
+  it('shares its new token with old tabs after a restart', async () => {
     const [port = 0] = await freePorts(1);
     const args = ['--listen', `127.0.0.1:${port}`];
     let ui = await startUi(member.endpoint, args);
@@ -109,7 +109,7 @@ describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
     }
   });
 
-  it('of a program for another cluster shows only that one in the tabs of the one before', async () => {
+  it('shows only the new cluster in old tabs after a restart for another cluster', async () => {
     const [port = 0] = await freePorts(1);
     const args = ['--listen', `127.0.0.1:${port}`];
     const other = await oneMember();
@@ -145,7 +145,7 @@ describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
     }
   });
 
-  it('of a program that was started anew can be put into the tab of the one before', async () => {
+  it('accepts its new URL in an old tab after a restart', async () => {
     const [port = 0] = await freePorts(1);
     const args = ['--listen', `127.0.0.1:${port}`];
     let ui = await startUi(member.endpoint, args);
@@ -167,7 +167,7 @@ describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
     }
   });
 
-  it('asks for a login when users are switched on meanwhile, and loses nothing that was being written', async () => {
+  it('asks for a login and keeps unsaved edits when auth is enabled during editing', async () => {
     const ui = await startUi(member.endpoint);
     try {
       const { page } = await openPage(browser, ui.url);
@@ -196,8 +196,8 @@ describe.skipIf(browserPath === undefined)('the address of tsetcd ui', () => {
   });
 });
 
-describe.skipIf(browserPath === undefined)('a user', () => {
-  it('who gives a change up at the login has not made it afterwards', async () => {
+describe.skipIf(browserPath === undefined)('console login', () => {
+  it('does not replay a save that was cancelled at the login prompt', async () => {
     const ui = await startUi(member.endpoint);
     await client.put('config/kept', 'as it was');
     try {
@@ -227,7 +227,7 @@ describe.skipIf(browserPath === undefined)('a user', () => {
     }
   });
 
-  it('makes no change that another one asked for, and can log in again behind an editor', async () => {
+  it('does not apply a pending save when a different user logs in', async () => {
     const ann = { name: 'ann', password: 'secret' };
     await client.call(rpc.Auth.userAdd, ann);
     await client.put('config/kept', 'as it was');
@@ -258,7 +258,7 @@ describe.skipIf(browserPath === undefined)('a user', () => {
     }
   });
 
-  it('whose session ends is asked to log in, though the page only shows changes', async () => {
+  it('is requested when the session expires on the Live view', async () => {
     await withUsers(async () => {
       const { page } = await openPage(browser, consoleUrl);
       await login(page);
@@ -272,7 +272,7 @@ describe.skipIf(browserPath === undefined)('a user', () => {
     });
   });
 
-  it('stays logged in until the keys are back that it wants back', async () => {
+  it('disables logout until a running undo has finished', async () => {
     await client.put('wanted', 'here');
     await withUsers(async () => {
       const { page } = await openPage(browser, consoleUrl);
@@ -296,7 +296,7 @@ describe.skipIf(browserPath === undefined)('a user', () => {
     await client.delete('wanted');
   });
 
-  it('logs in and out once for all tabs', async () => {
+  it('applies to all tabs, as does logout', async () => {
     await withUsers(async () => {
       const { page: first } = await openPage(browser, consoleUrl);
       const second = await first.context().newPage();
@@ -318,7 +318,7 @@ describe.skipIf(browserPath === undefined)('a user', () => {
     });
   });
 
-  it('switches authentication on, and other pages notice it', async () => {
+  it('is requested in other pages when one page enables authentication', async () => {
     const ui = await startUi(member.endpoint);
     try {
       const [{ page }, { page: other }] = await Promise.all([openPage(browser, ui.url), openPage(browser, ui.url)]);
@@ -356,7 +356,7 @@ describe.skipIf(browserPath === undefined)('a user', () => {
     }
   });
 
-  it('gets no other user’s rights from another tab', async () => {
+  it('does not give a tab the permissions of a user who logs in from another tab', async () => {
     const ui = await startUi(member.endpoint);
     await client.call(rpc.Auth.userAdd, { name: 'ann', password: 'secret' });
     try {
@@ -382,7 +382,7 @@ describe.skipIf(browserPath === undefined)('a user', () => {
     }
   });
 
-  it('whose role is taken away is told so, loses no text, and goes on when the role is back', async () => {
+  it('reports a revoked role, keeps unsaved edits, and recovers when it is granted again', async () => {
     const ui = await startUi(member.endpoint);
     const admin = connect({ endpoints: [member.endpoint], username: 'root', password: 'secret' });
     const range = { key: Buffer.from('config/'), rangeEnd: Buffer.from('config0') };
@@ -421,8 +421,8 @@ describe.skipIf(browserPath === undefined)('a user', () => {
   });
 });
 
-describe.skipIf(browserPath === undefined)('rights', () => {
-  it('that a user gets while the page is open show there', async () => {
+describe.skipIf(browserPath === undefined)('console permissions', () => {
+  it('take effect in an open page when they are granted', async () => {
     const ui = await startUi(member.endpoint);
     const admin = connect({ endpoints: [member.endpoint], username: 'root', password: 'secret' });
     const permit = (client: Client, prefix: string): Promise<unknown> => {
@@ -458,7 +458,7 @@ describe.skipIf(browserPath === undefined)('rights', () => {
   });
 });
 
-describe.skipIf(browserPath === undefined)('behind a proxy', () => {
+describe.skipIf(browserPath === undefined)('console behind a reverse proxy', () => {
   /** Passes everything below a path on to a console, as proxies do. */
   async function proxyTo(target: string, path = '', more: Readonly<Record<string, string>> = {}): Promise<Server> {
     const proxy = createServer((request, response) => {
@@ -518,7 +518,7 @@ describe.skipIf(browserPath === undefined)('behind a proxy', () => {
     return proxy;
   }
 
-  it('that collects answers and asks for a password, changes are shown when they happen', async () => {
+  it('shows changes live when the proxy buffers responses and requires a password', async () => {
     const [port = 0] = await freePorts(1);
     const proxy = await collectingProxy(`http://127.0.0.1:${port}`);
     const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
@@ -544,7 +544,7 @@ describe.skipIf(browserPath === undefined)('behind a proxy', () => {
     }
   });
 
-  it('a visitor is nobody until there are users, and then logs in', async () => {
+  it('denies access until the cluster has users, then accepts a login', async () => {
     const proxy = await proxyTo(consoleUrl);
     const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
     try {
@@ -562,7 +562,7 @@ describe.skipIf(browserPath === undefined)('behind a proxy', () => {
     }
   });
 
-  it('a page below a path of the proxy works, and says when the proxy does not reach the console', async () => {
+  it('works under a path prefix, and reports an HTTP 502 from the proxy', async () => {
     const ui = await startUi(member.endpoint);
     const { origin, hash, host } = new URL(ui.url);
     const proxy = await proxyTo(origin, '/tools/etcd');
@@ -594,8 +594,8 @@ describe.skipIf(browserPath === undefined)('behind a proxy', () => {
   });
 });
 
-describe.skipIf(browserPath === undefined)('an administrator', () => {
-  it('adds a user for one prefix, sees what it may do, and takes that away again', async () => {
+describe.skipIf(browserPath === undefined)('console users view', () => {
+  it('adds a user for one prefix, shows its permissions, and deletes it', async () => {
     const ui = await startUi(member.endpoint);
     try {
       const { page } = await openPage(browser, ui.url);

@@ -11,7 +11,7 @@ import { freePorts, type MemberProcess, oneMember, scratch } from '../../support
 import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
 import { listen, Way } from './way.ts';
 
-describe.skipIf(browserPath === undefined)('the feed', () => {
+describe.skipIf(browserPath === undefined)('console change feed', () => {
   let browser: Browser;
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
@@ -26,7 +26,7 @@ describe.skipIf(browserPath === undefined)('the feed', () => {
     await member?.remove();
   });
 
-  it('is opened anew when its connection has gone silent, and has missed nothing, though the history was compacted', async () => {
+  it('reconnects after a silent connection loss and catches up despite a compaction', async () => {
     const ui = await startUi(member.endpoint);
     const way = new Way();
     const server = createServer(way.to(Number(new URL(ui.url).port)));
@@ -57,7 +57,7 @@ describe.skipIf(browserPath === undefined)('the feed', () => {
     }
   });
 
-  it('tells when its endpoint leads to another cluster, and nothing that was meant for the first is changed there', async () => {
+  it('reports when the endpoint switches clusters, and sends no stale changes there', async () => {
     const other = await oneMember();
     const there = connect({ endpoints: [other.endpoint] });
     let port = member.options.clientPort;
@@ -89,7 +89,7 @@ describe.skipIf(browserPath === undefined)('the feed', () => {
     }
   });
 
-  it('leaves room for questions of many tabs behind a proxy that speaks HTTP/1.1 by TLS', async () => {
+  it('does not block the requests of many tabs behind an HTTP/1.1 TLS proxy', async () => {
     const place = scratch();
     const files = new Authority(join(place.dir, 'authority')).issue('proxy', { san: 'IP:127.0.0.1' });
     const [port = 0, uiPort = 0] = await freePorts(2);

@@ -8,7 +8,7 @@ describe.skipIf(!hasImages)('Compose', { timeout: 300_000 }, () => {
   it.each([
     ['one-member.yaml', 'etcd', 1],
     ['three-members.yaml', 'etcd2', 3],
-  ])('%s serves other containers, and keeps its data in new ones', async (file, name, count) => {
+  ])('%s serves other containers, and keeps its data when containers are recreated', async (file, name, count) => {
     const network = new Network();
     const services = await composeUp(network, file);
     expect(services.flatMap(({ spec }) => spec.build?.context ?? [])).toEqual([top]);

@@ -79,7 +79,7 @@ describe.skipIf(!hasImages)('the image etcd', { timeout: 300_000 }, () => {
 });
 
 describe.skipIf(!hasImages)('the image tsetcd', { timeout: 300_000 }, () => {
-  it('runs as a user who owns its volume, and nothing else', () => {
+  it('runs as a non-root user who owns the data volume but not the executable', () => {
     expect(inspectImage('tsetcd')).toMatchObject({
       User: '1000',
       Entrypoint: ['tsetcd'],
@@ -158,12 +158,16 @@ describe.skipIf(!hasImages)('the image tsetcd', { timeout: 300_000 }, () => {
   );
 });
 
-it.skipIf(!isLongForm)('a build for the other architecture contains its program', { timeout: 900_000 }, () => {
-  const [arch, elfMachine] = process.arch === 'x64' ? ['arm64', 183] : ['amd64', 62];
-  // With `--platform`, buildah 1.28 ignores the Dockerfile's `FROM --platform` and looks for a foreign build image.
-  buildah('build', ...buildFlags, `--build-arg=TARGETARCH=${arch}`, '--target=files', '--tag=localhost/other', top);
-  const container = buildah('from', '--pull-never', 'localhost/other');
-  const program = readFileSync(join(buildah('mount', container), 'program/bin/tsetcd'));
-  buildah('rmi', '--force', 'localhost/other');
-  expect(program.readUInt16LE(18)).toBe(elfMachine);
-});
+it.skipIf(!isLongForm)(
+  'a cross-architecture image build contains an executable for the target architecture',
+  { timeout: 900_000 },
+  () => {
+    const [arch, elfMachine] = process.arch === 'x64' ? ['arm64', 183] : ['amd64', 62];
+    // With `--platform`, buildah 1.28 ignores the Dockerfile's `FROM --platform` and looks for a foreign build image.
+    buildah('build', ...buildFlags, `--build-arg=TARGETARCH=${arch}`, '--target=files', '--tag=localhost/other', top);
+    const container = buildah('from', '--pull-never', 'localhost/other');
+    const program = readFileSync(join(buildah('mount', container), 'program/bin/tsetcd'));
+    buildah('rmi', '--force', 'localhost/other');
+    expect(program.readUInt16LE(18)).toBe(elfMachine);
+  },
+);

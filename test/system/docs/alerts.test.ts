@@ -52,7 +52,7 @@ memberForAll(
   { flags: { 'quota-prefix-bytes': 'a=1000000' } },
 );
 
-it.each(rules)('$alert', ({ alert, expr }) => {
+it.each(rules)('the alert $alert fires on its failure condition, but not for a healthy member', ({ alert, expr }) => {
   expect(evaluate(expr, table, last)).toEqual([]);
   const [series, value] = troubles[alert] ?? ['', 0];
   const inTrouble = table.changed((labels, { at, value: was }) => {
@@ -63,7 +63,7 @@ it.each(rules)('$alert', ({ alert, expr }) => {
   expect(evaluate(expr, inTrouble, last)).toHaveLength(1);
 });
 
-it('has a line for each rule', () => {
+it('the alerts guide documents every alert rule', () => {
   const page = readFileSync(join(top, 'docs/guides/alerts.md'), 'utf8');
   expect([...page.matchAll(/^\| ([A-Z]\w+) \|/gm)].map(([, name]) => name)).toEqual(rules.map((r) => r.alert));
   expect(Object.keys(troubles)).toEqual(rules.map((r) => r.alert));

@@ -17,7 +17,7 @@ const firstColumn = (title: string): string[] =>
     .slice(1)
     .flatMap(([, cell = '']) => cell.trim().split(', '));
 
-it('has every finding of doctor', () => {
+it('the error reference lists exactly the findings of doctor', () => {
   const folder = join(top, 'src/ops/doctor');
   const sources = [...readdirSync(folder).map((f) => join(folder, f)), join(top, 'src/commands/cluster/doctor.ts')]
     .map((f) => readFileSync(f, 'utf8'))
@@ -27,7 +27,7 @@ it('has every finding of doctor', () => {
   expect(firstColumn('Findings of doctor').sort()).toEqual([...findings].sort());
 });
 
-it('has every exit code', () => {
+it('the error reference lists every exit code', () => {
   // Besides those of signals.
   expect(firstColumn('Exit codes of commands').map(Number)).toEqual([...Object.values(CommandExit), 130, 143, 141]);
   expect(firstColumn('Exit codes of a member').map(Number).slice(0, -2)).toEqual(Object.values(MemberExit));

@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { traceCalls } from '../../../examples/opentelemetry.ts';
 import { startMember } from '../../../src/server/embed.ts';
 
-it('makes a span of each call', async () => {
+it("the manual's OpenTelemetry example creates a span for each call", async () => {
   const member = await startMember();
   onTestFinished(() => member.close());
   const ended: object[] = [];

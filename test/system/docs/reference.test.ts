@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { top } from '../../support/member.ts';
 
-it('nothing that the package exports lacks a sentence', () => {
+it('the API reference is current and documents every export', () => {
   let said = '';
   try {
     execFileSync(process.execPath, [join(top, 'scripts/generate/api-reference.mjs'), '--check'], { encoding: 'utf8' });

@@ -53,13 +53,13 @@ it.each([
   ['curl -s http://127.0.0.1:2379/version', undefined],
   ['tsetcd --endpoints 127.0.0.1:2379,http://localhost:2379 get a', undefined],
   ['tsetcd server --listen-client-urls http://127.0.0.1:2379', undefined],
-])('sees whether a command leads away: %s', (command, words) => {
+])("the manual's test runner detects whether a command needs an external host: %s", (command, words) => {
   expect(leadsAway(command)).toBe(words);
 });
 
 describe('the manual', () => {
   it.each(pages)(
-    '%s',
+    'has examples in %s that run and print the documented output',
     async (page) => {
       const { here = {}, elsewhere = {}, before = [] } = settings[page] ?? {};
       const local = (text: string): string =>
@@ -100,12 +100,12 @@ describe('the manual', () => {
     240_000,
   );
 
-  it('has programs that compile', () => {
+  it('has code examples that compile', () => {
     const programs = pages.map((page) => [page, programOf(blocksOf(page))?.source ?? ''] as const);
     expect(faultsOf(new Map(programs.filter(([, source]) => source !== '')))).toEqual([]);
   }, 240_000);
 
-  it('is tried elsewhere where it is not typed here', () => {
+  it('has another test for each example that this suite skips', () => {
     const tried = Object.values(settings).flatMap((s) => Object.values(s.elsewhere ?? {}));
     expect(tried.filter(([file, words]) => !readFileSync(join(top, file), 'utf8').includes(words))).toEqual([]);
   });

@@ -9,7 +9,7 @@ const seed = process.env['TSETCD_SEED'] ?? '7';
 /** A busy machine makes some twenty calls a second. */
 const timeoutMs = 150_000 + 50 * Number(calls ?? 0);
 
-describe.skipIf(reference('etcd') === undefined)('answers as etcd', () => {
+describe.skipIf(reference('etcd') === undefined)('tsetcd compared with etcd', () => {
   it.each([
     ['data', '300'],
     ['lives', '250'],
@@ -18,7 +18,7 @@ describe.skipIf(reference('etcd') === undefined)('answers as etcd', () => {
     ['session', '120'],
     ['gateway', '250'],
   ])(
-    '%s',
+    'returns the same responses to random calls of the "%s" workload',
     async (kind, steps) => {
       const { code, stdout, stderr } = await run(
         process.execPath,

@@ -95,7 +95,7 @@ for (const kinds of [
   ['tsetcd', 'etcd', 'tsetcd'],
 ] as Kind[][])
   it.skipIf(kinds.includes('etcd') && reference('etcd') === undefined)(
-    `disaster recovery, member replacement and a forced new cluster: ${kinds.join(', ')}`,
+    `etcd's restore, member replacement and force-new-cluster steps work on ${kinds.join(', ')}`,
     async () => {
       const { a, b, c, all, etcdctl, keys, start, restore, changeMembers, add } = await startCluster(kinds);
 
@@ -130,7 +130,7 @@ for (const kinds of [
     180_000,
   );
 
-it('a refused start succeeds when its cause is gone, or with --unsafe-skip-fencing', async () => {
+it('a start refused by fencing succeeds once the cause is fixed, or with --unsafe-skip-fencing', async () => {
   const { a, b, c, all, etcdctl, keys, start, serve, restore, add } = await startCluster([
     'tsetcd',
     'tsetcd',

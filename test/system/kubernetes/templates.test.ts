@@ -26,7 +26,7 @@ describe.skipIf(!hasImages)("the chart's templates", () => {
     expect(await renderChart(values, dir)).toEqual(await renderChart(values));
   });
 
-  it("have the guide's alerts, for the jobs that the ServiceMonitors name", async () => {
+  it("contain the guide's alerts, for the jobs that the ServiceMonitors name", async () => {
     const manifests = await renderChart({ backup: on, serviceMonitor: on, prometheusRule: on });
     const { groups } = manifests.find(({ kind }) => kind === 'PrometheusRule')!.spec as unknown as Rules;
     for (const { name, rules } of groups) {

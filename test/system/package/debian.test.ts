@@ -29,7 +29,7 @@ it.each<[string, Record<string, string>]>([
   ['/var/lib/etcd', { 'var/lib/etcd/member/x': '' }],
   ['/srv/e', { 'srv/e/member/x': '', 'etc/default/etcd': '# ETCD_DATA_DIR="/no"\nETCD_DATA_DIR="/srv/e"\n' }],
   ['/srv/y', { 'srv/y/member/x': '', 'etc/etcd/etcd.conf.yml': "data-dir: '/srv/y' # here\n" }],
-])('does not start or enable the service beside the data of an etcd in %s', (dir, files) => {
+])('postinst does not start or enable the service when %s holds etcd data', (dir, files) => {
   for (const formerVersion of ['', '0.1.0']) {
     const { stdout, stderr } = install(files, formerVersion);
     expect(stdout).not.toMatch(/^(enable|start|restart) /m);
@@ -40,7 +40,7 @@ it.each<[string, Record<string, string>]>([
 it.each<[string, string, Record<string, string>]>([
   ['start', '', {}],
   ['restart', '0.1.0', { 'var/lib/etcd/member/x': '', 'var/lib/tsetcd/data/member/x': '' }],
-])('does %s the service otherwise', (action, formerVersion, files) => {
+])('postinst runs enable and %s when no etcd data conflicts', (action, formerVersion, files) => {
   const { stdout, stderr } = install(files, formerVersion);
   expect(stdout.split('\n')).toEqual(expect.arrayContaining(['enable tsetcd.service', `${action} tsetcd.service`]));
   expect(stderr).toBe('');

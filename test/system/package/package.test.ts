@@ -77,7 +77,7 @@ beforeAll(() => {
 }, 60_000);
 
 describe('a fresh clone', () => {
-  it('is set up by the command that runs it, once, without network the second time', async () => {
+  it('builds itself on the first start, and does not rebuild on the second', async () => {
     const built = join(clone, 'dist/.built');
     const at: number[] = [];
     for (let i = 0; i < 2; i++) {
@@ -111,7 +111,7 @@ describe('a fresh clone', () => {
     expect(at[1]).toBe(at[0]);
   }, 300_000);
 
-  it('stops when npm is stopped', async () => {
+  it('stops the member when npm start receives SIGTERM', async () => {
     const { args, url } = await flags(join(place.dir, 'npm-start'));
     const serves = (): Promise<boolean> =>
       httpGet(`${url}/health`).then(
@@ -181,7 +181,7 @@ describe('the packed package in an empty project', () => {
     renameSync(join(project, 'src/member.vitest.ts'), join(project, 'src/member.test.ts'));
   }, 600_000);
 
-  it('has what it needs and nothing of the workshop', () => {
+  it('contains the runtime files and no development files', () => {
     const inside = readdirSync(join(project, 'node_modules/tsetcd'), { recursive: true, encoding: 'utf8' });
     for (const needed of [
       'bin/tsetcd',
@@ -240,7 +240,7 @@ describe('the packed package in an empty project', () => {
     ['Node16', 'Node16'],
     ['CommonJS', 'Bundler'],
   ])(
-    'compiles and runs in a project that requires (module %s, resolution %s)',
+    'compiles and runs in a CommonJS project (module %s, resolution %s)',
     (module, moduleResolution) => {
       const dir = join(project, 'required');
       rmSync(dir, { recursive: true, force: true });
@@ -274,14 +274,14 @@ void (async () => {
     300_000,
   );
 
-  it('runs members in the process, which then ends by itself', () => {
+  it('runs embedded members and lets the process exit afterwards', () => {
     const r = node(['out/run.js', join(project, 'data')]);
     expect(r.stderr).toBe('');
     expect(r.stdout).toBe('["hello","hello again"]\nkept\n');
     expect(r.status).toBe(0);
   });
 
-  it('serves in a vitest', () => {
+  it('runs an embedded member inside a vitest test', () => {
     const r = node(['node_modules/vitest/vitest.mjs', 'run', '--root', '.', 'src/member.test.ts']);
     expect(r.stdout + r.stderr).toMatch(/Tests +2 passed/);
     expect(r.status).toBe(0);
@@ -295,7 +295,7 @@ void (async () => {
     expect(builtIn).toMatchObject({ status: 0, stdout: expect.stringContaining('# pass 1') });
   });
 
-  it('brings the program, by its bin link', async () => {
+  it('runs the tsetcd command through its bin link', async () => {
     mkdirSync(join(project, 'node_modules/.bin'));
     symlinkSync('../tsetcd/bin/tsetcd', join(project, 'node_modules/.bin/tsetcd'));
     const program = join(project, 'node_modules/.bin/tsetcd');

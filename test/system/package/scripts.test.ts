@@ -3,14 +3,17 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { run, top } from '../../support/member.ts';
 
-it.each(['test/mutants', 'package/package', 'test/sim', 'test/etcd-tests'])('%s --help', async (name) => {
-  const script = join(top, 'scripts', `${name}.mjs`);
-  const help = await run(process.execPath, [script, '--help']);
-  expect(help).toMatchObject({ code: 0, stderr: '' });
-  expect(help.stdout).toMatch(/npm run \w+|node scripts\//);
-  if (name === 'test/sim') return;
-  const wrong = await run(process.execPath, [script, '--bogus']);
-  expect(wrong).toMatchObject({ code: 2, stdout: '' });
-  expect(wrong.stderr).toMatch(/^Unknown option '--bogus'/);
-  expect(wrong.stderr).toContain(help.stdout);
-});
+it.each(['test/mutants', 'package/package', 'test/sim', 'test/etcd-tests'])(
+  'the %s script prints its usage for --help and rejects unknown flags',
+  async (name) => {
+    const script = join(top, 'scripts', `${name}.mjs`);
+    const help = await run(process.execPath, [script, '--help']);
+    expect(help).toMatchObject({ code: 0, stderr: '' });
+    expect(help.stdout).toMatch(/npm run \w+|node scripts\//);
+    if (name === 'test/sim') return;
+    const wrong = await run(process.execPath, [script, '--bogus']);
+    expect(wrong).toMatchObject({ code: 2, stdout: '' });
+    expect(wrong.stderr).toMatch(/^Unknown option '--bogus'/);
+    expect(wrong.stderr).toContain(help.stdout);
+  },
+);

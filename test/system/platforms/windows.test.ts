@@ -6,7 +6,7 @@ import { hasWine, runUnderWine, windowsPath } from '../../../scripts/lib/wine.mj
 const isRequired = process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && process.arch === 'x64';
 
 it.runIf(isRequired || hasWine())(
-  'a member lives its whole life on Windows, and the commands start other programs',
+  'member restart, maintenance, backup and child processes work on Windows (Wine)',
   () => {
     const { status, output } = runUnderWine([windowsPath(join(import.meta.dirname, 'member-life.mjs'))]);
     expect(output.trim().split('\n')).toEqual([

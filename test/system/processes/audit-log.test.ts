@@ -51,7 +51,7 @@ const entry = (wanted: Entry): Promise<Entry> =>
     ),
   );
 
-it('has user, address, call, keys, revision and outcome', { timeout: 60_000 }, async () => {
+it('--audit-log records the user, address, call, keys, revision and outcome', { timeout: 60_000 }, async () => {
   const { header } = await root.put('app/a', 'secret value');
   const put = await entry({ call: 'KV/Put', outcome: 'OK' });
   expect(put).toMatchObject({ user: 'root', keys: [{ key: 'app/a' }], 'at-revision': header?.revision });
@@ -72,7 +72,7 @@ it('has user, address, call, keys, revision and outcome', { timeout: 60_000 }, a
   await entry({ call: 'Auth/UserAdd', name: 'alice' });
 });
 
-it('tells from where somebody changed a key in the console', async () => {
+it('--audit-log records the client address of a change made in the console', async () => {
   const ask = async (method: string, question: object, token = ''): Promise<{ readonly token?: string }> => {
     const headers = { 'content-type': 'application/json', authorization: `Bearer ${token}` };
     return (await (
@@ -84,7 +84,7 @@ it('tells from where somebody changed a key in the console', async () => {
   await entry({ user: 'root', address: '127.0.0.1', call: 'KV/Txn', written: [{ key: 'app/console' }] });
 });
 
-it('leaves out other keys and all values and passwords', async () => {
+it('--audit-log omits values, passwords and keys outside the audited prefix', async () => {
   await root.put('other', 'secret value');
   await root.get('', { prefix: true });
   await entry({ user: 'root', call: 'KV/Range' });
@@ -94,7 +94,7 @@ it('leaves out other keys and all values and passwords', async () => {
   expect(text).not.toContain('geheim');
 });
 
-it('is replaced when it is full', { timeout: 60_000 }, async () => {
+it('--audit-log rotates the file when it reaches its size limit', { timeout: 60_000 }, async () => {
   const long = `app/${'k'.repeat(900)}`;
   await until('a second file', async () => {
     await Promise.all(Array.from({ length: 200 }, () => root.get(long)));

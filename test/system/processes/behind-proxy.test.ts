@@ -37,8 +37,8 @@ const kinds = ['our own proxy', 'nginx', 'haproxy'] as const;
 const missing = (kind: (typeof kinds)[number]): boolean => kind !== 'our own proxy' && !required && !isInstalled(kind);
 
 // Skipped by name where the program is not there.
-describe.skip.each(kinds.filter(missing))('behind %s: not installed', behind);
-describe.each(kinds.filter((kind) => !missing(kind)))('behind %s', behind);
+describe.skip.each(kinds.filter(missing))('a member behind %s (not installed)', behind);
+describe.each(kinds.filter((kind) => !missing(kind)))('a member behind %s', behind);
 
 function behind(kind: (typeof kinds)[number]): void {
   const own = kind === 'our own proxy';
@@ -54,31 +54,34 @@ function behind(kind: (typeof kinds)[number]): void {
   });
   afterAll(() => proxy.close());
 
-  it.each(channels)('the library over %s reads long ranges, watches and renews leases', async (_kind, connect) => {
-    const client = new Client({ endpoints: [proxy.endpoint], connect });
-    for (let i = 0; i < 5; i++) expect((await client.get('x/', { prefix: true })).kvs.length).toBe(keys);
-    const seen: string[] = [];
-    const watcher = client.watch('w/', { prefix: true });
-    watcher.onBatch = (batch) => seen.push(...batch.events.map((e) => String(e.kv?.value)));
-    await new Promise<void>((resolve) => (watcher.onCreated = () => resolve()));
-    const { ID } = await client.grantLease(60);
-    const kept = client.keepLease(ID, 60);
-    let renewed = 0;
-    kept.onRenewed = () => renewed++;
-    const wanted = Array.from({ length: 100 }, (_, i) => String(i));
-    for (const value of wanted.slice(0, 50)) await client.put('w/a', value);
-    // Both streams go on over others.
-    endIdle?.();
-    for (const value of wanted.slice(50)) await client.put('w/a', value);
-    await until('every event, once', () => seen.length >= wanted.length);
-    expect(seen).toEqual(wanted);
-    expect(watcher.ended).toBe(false);
-    await until('a renewal', () => renewed > 0);
-    expect((await client.keepLeaseOnce(ID)).TTL).toBe(60);
-    client.close();
-  });
+  it.each(channels)(
+    'the client over %s reads large ranges, watches and renews leases through a proxy',
+    async (_kind, connect) => {
+      const client = new Client({ endpoints: [proxy.endpoint], connect });
+      for (let i = 0; i < 5; i++) expect((await client.get('x/', { prefix: true })).kvs.length).toBe(keys);
+      const seen: string[] = [];
+      const watcher = client.watch('w/', { prefix: true });
+      watcher.onBatch = (batch) => seen.push(...batch.events.map((e) => String(e.kv?.value)));
+      await new Promise<void>((resolve) => (watcher.onCreated = () => resolve()));
+      const { ID } = await client.grantLease(60);
+      const kept = client.keepLease(ID, 60);
+      let renewed = 0;
+      kept.onRenewed = () => renewed++;
+      const wanted = Array.from({ length: 100 }, (_, i) => String(i));
+      for (const value of wanted.slice(0, 50)) await client.put('w/a', value);
+      // Both streams go on over others.
+      endIdle?.();
+      for (const value of wanted.slice(50)) await client.put('w/a', value);
+      await until('every event, once', () => seen.length >= wanted.length);
+      expect(seen).toEqual(wanted);
+      expect(watcher.ended).toBe(false);
+      await until('a renewal', () => renewed > 0);
+      expect((await client.keepLeaseOnce(ID)).TTL).toBe(60);
+      client.close();
+    },
+  );
 
-  it.each(tools)('%s reads a long range and saves a snapshot', async (name, [command = '']) => {
+  it.each(tools)('%s reads a large range and saves a snapshot through a proxy', async (name, [command = '']) => {
     const at = ['--endpoints', proxy.endpoint];
     const got = await run(command, [...at, 'get', '--prefix', 'x/', '--keys-only']);
     expect(got.stdout.match(/^x\//gm)?.length).toBe(keys);
@@ -90,7 +93,7 @@ function behind(kind: (typeof kinds)[number]): void {
     expect(statSync(file).size).toBe(statSync(direct).size);
   });
 
-  it('export has every key, and diff finds none', async () => {
+  it('export returns every key through a proxy, and diff finds no difference', async () => {
     const exported = await run(program, ['--endpoints', proxy.endpoint, 'export', 'x/']);
     expect(exported.stdout.match(/"key"/g)?.length).toBe(keys);
     const difference = await run(program, [
@@ -106,7 +109,7 @@ function behind(kind: (typeof kinds)[number]): void {
   });
 
   if (own) return;
-  it.each(channels)('a watch over %s outlives the idle limit', async (_kind, connect) => {
+  it.each(channels)("a watch over %s survives the proxy's idle timeout", async (_kind, connect) => {
     const impatient = await startSystemProxy(kind, member.endpoint, 1);
     const client = new Client({ endpoints: [impatient.endpoint], connect });
     const direct = new Client({ endpoints: [member.endpoint], connect });

@@ -15,7 +15,7 @@ const has = (tool: string, ...args: string[]): boolean => spawnSync(tool, args).
 const deploy = (name: string): string => readFileSync(join(top, 'deploy', name), 'utf8');
 
 it.runIf(has('systemd-notify', '--version') && has('python3', '--version'))(
-  'tells systemd when it is ready',
+  'a member notifies systemd when it is ready',
   async () => {
     const socket = join(place.dir, 'notify');
     // Node has no datagram sockets of this kind: another program listens in systemd's place.
@@ -48,7 +48,7 @@ it.runIf(has('systemd-notify', '--version') && has('python3', '--version'))(
 );
 
 it.each(['tsetcd.service', 'tsetcd-backup.service', 'tsetcd-mirror.service'])(
-  'has a unit file that systemd understands: %s',
+  'deploy/%s is a valid systemd unit',
   async (name) => {
     const unit = deploy(name);
     expect(unit.includes('Type=notify')).toBe(name === 'tsetcd.service');
@@ -64,7 +64,7 @@ it.each(['tsetcd.service', 'tsetcd-backup.service', 'tsetcd-mirror.service'])(
   },
 );
 
-it('has a configuration file that a member starts with', async () => {
+it('deploy/etcd.conf.yml starts a member and has only known keys', async () => {
   const [clientPort = 0, peerPort = 0] = await freePorts(2);
   const text = deploy('etcd.conf.yml')
     .replaceAll(':2379', `:${clientPort}`)
@@ -110,7 +110,7 @@ it('has a configuration file that a member starts with', async () => {
 it.each([
   ['amd64', 'x64'],
   ['arm64', 'arm64'],
-])('has a Dockerfile that puts the single executable for %s under each of its names', (architecture, suffix) => {
+])('the Dockerfile installs the %s executable under each command name', (architecture, suffix) => {
   // BuildKit would prefer a default to the platform that it builds for.
   expect(deploy('Dockerfile')).toMatch(/^ARG TARGETARCH$/m);
   const [, script = ''] = /^RUN (case [^]*?[^\\])$/m.exec(deploy('Dockerfile')) ?? [];
@@ -126,11 +126,11 @@ it.each([
     expect(readFileSync(join(cwd, 'out/program/bin', name), 'utf8')).toBe(`packages/tsetcd-linux-${suffix}`);
 });
 
-it('has the same Dockerfile at the top and in deploy/', () => {
+it('the root Dockerfile is identical to deploy/Dockerfile', () => {
   expect(deploy('Dockerfile')).toBe(readFileSync(join(top, 'Dockerfile'), 'utf8'));
 });
 
-it('npm run cluster starts three members and a proxy, and says how to talk to them', async () => {
+it('npm run cluster starts three members and a proxy, and prints how to connect', async () => {
   const base = await until('seven ports in a row', async () => {
     const first = 10_000 + Math.floor(Math.random() * 20_000);
     return (await freeRow(first, 7)) ? first : undefined;

@@ -70,8 +70,8 @@ async function proxy(args: readonly string[], ready: string, env: Readonly<Recor
   await until(ready, () => readFileSync(log, 'utf8').includes(ready));
 }
 
-describe('SRV records', () => {
-  it('lead members to each other, and clients and proxies to members', async () => {
+describe('DNS SRV discovery', () => {
+  it('bootstraps a cluster, and lets clients and proxies find its members', async () => {
     const dns = await DnsServer.start();
     ends.push(() => dns.close());
     const env = { TSETCD_DNS_SERVERS: dns.address };
@@ -116,7 +116,7 @@ describe('SRV records', () => {
     expect(await namesOf(first)).toEqual(['m0', 'm1']);
   });
 
-  it('that name other members keep a member from starting', async () => {
+  it('fails to start a member that is missing from the records', async () => {
     const dns = await DnsServer.start();
     ends.push(() => dns.close());
     dns.records.set('_etcd-server._tcp.cluster.test', [{ target: '127.0.0.1', port: 1 }]);
@@ -127,10 +127,10 @@ describe('SRV records', () => {
   });
 });
 
-describe('a registry', () => {
+describe('v3 discovery service', () => {
   const prefix = '/_etcd/registry/token-1';
 
-  it('brings as many members together as it was told, and refuses the next', async () => {
+  it('bootstraps a cluster of the configured size, and rejects an extra member', async () => {
     const registry = await startMember({ listen: true });
     ends.push(() => registry.close());
     await registry.client.put(`${prefix}/_config/size`, '3');
@@ -147,7 +147,7 @@ describe('a registry', () => {
     expect(late.log).toContain('do not reuse discovery token; generate a new one to bootstrap a cluster');
   });
 
-  it('without a size, or with a bad one, refuses', async () => {
+  it('fails to start a member when the size key is missing or invalid', async () => {
     const registry = await startMember({ listen: true });
     ends.push(() => registry.close());
     const endpoints = registry.endpoints.join(',');

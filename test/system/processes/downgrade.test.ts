@@ -49,7 +49,7 @@ async function versions(wanted: string, target: string): Promise<void> {
   );
 }
 
-it('enable, and cancel again', { timeout: 240_000 }, async () => {
+it("Downgrade validate, enable and cancel give etcd's responses and log lines", { timeout: 240_000 }, async () => {
   await versions('3.7.0', '');
   for (const [action, version, answer] of [
     [validate, '3.6', '3.7'],

@@ -71,7 +71,7 @@ async function toldWrong(members: readonly MemberProcess[]): Promise<void> {
 
 for (const kind of ['tsetcd', 'etcd'] as const)
   it.skipIf(kind === 'etcd' && reference('etcd') === undefined)(
-    `a majority that wrote nothing since does not end when it restarts before the network is back (${kind} was forced)`,
+    `a majority survives another member's --force-new-cluster if it restarts without writes (forced: ${kind})`,
     async () => {
       const [a, b, c] = await apart(kind);
       cutOff();
@@ -84,7 +84,7 @@ for (const kind of ['tsetcd', 'etcd'] as const)
     300_000,
   );
 
-it('a majority that was founded just before does not end either', async () => {
+it("a majority survives another member's --force-new-cluster right after bootstrap", async () => {
   const [a, b, c] = await apart();
   cutOff();
   await force(c);
@@ -104,7 +104,7 @@ it('a majority that was founded just before does not end either', async () => {
   ]);
 }, 300_000);
 
-it('nor does one that was started shortly before another member was forced', async () => {
+it("a majority survives another member's --force-new-cluster right after its own restart", async () => {
   const [a, b, c] = await apart();
   cutOff();
   await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
@@ -120,7 +120,7 @@ it('nor does one that was started shortly before another member was forced', asy
   await toldWrong([a, b]);
 }, 300_000);
 
-it('nor does one that could note nothing, but was written to', async () => {
+it("a majority survives another member's --force-new-cluster if it has later writes but no marker file", async () => {
   const [a, b, c] = await apart();
   for (const m of [a, b]) {
     const note = join(m.options.dataDir, 'member/gone-on-without');
@@ -146,7 +146,7 @@ it('nor does one that could note nothing, but was written to', async () => {
   await toldWrong([a, b]);
 }, 300_000);
 
-it('members whose machines return after another one was forced to go on alone do not found the former cluster again', async () => {
+it('old members that return after --force-new-cluster exit instead of re-forming the cluster', async () => {
   const [a, b, c] = await apart();
   await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
   await force(c);
@@ -155,7 +155,7 @@ it('members whose machines return after another one was forced to go on alone do
   for (const m of [a, b]) expect([m.log.includes(ended), m.log.includes(endedByForce)]).toEqual([false, true]);
 }, 300_000);
 
-it('a rescued member does not start when they have come back before anything was written on it, and returns to them with the copy of its data', async () => {
+it('an unused rescued member refuses to start once its peers are back, but rejoins from its copy', async () => {
   const [a, b, c] = await apart();
   await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
   const [file = '', ...words] = command;
@@ -191,7 +191,7 @@ it('a rescued member does not start when they have come back before anything was
   ]);
 }, 300_000);
 
-it('a rescued directory does not start after its member has returned to them with the copy, although they are away again', async () => {
+it('a rescued directory is refused after its member rejoined the old cluster, even if that is down', async () => {
   const [a, b, c] = await apart();
   await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
   const [file = '', ...words] = command;
@@ -214,7 +214,7 @@ it('a rescued directory does not start after its member has returned to them wit
   expect(c.log).toContain('"reason":"rescueOutdated"');
 }, 300_000);
 
-it('a member that was removed while it was down ends', async () => {
+it('a member that was removed while down exits with status 0 when restarted', async () => {
   const [a, b, c] = await apart();
   const id = await cluster.id(b);
   await b.stop();

@@ -14,7 +14,7 @@ async function keysOf(member: MemberProcess): Promise<string[]> {
   return (found?.kvs ?? []).map((kv) => kv.key.toString());
 }
 
-it('a member does not mix its data with that of a cluster founded again, and can go on with it', async () => {
+it('a member with old data refuses to join a re-bootstrapped cluster, and can be rescued', async () => {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const [a, b, last] = [cluster.member(0), cluster.member(1), cluster.member(2)];
   await cluster.client(last).put('old', 'value');
@@ -54,7 +54,7 @@ it('a member does not mix its data with that of a cluster founded again, and can
   expect(await keysOf(last)).toEqual(['old']);
 }, 300_000);
 
-it('members restored from a backup do not take up the log of one that still runs, whatever --initial-cluster-state says', async () => {
+it('restored members refuse the log of a running old member, whatever --initial-cluster-state is', async () => {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const [a, b, last] = [cluster.member(0), cluster.member(1), cluster.member(2)];
   const tool = (...args: string[]) => run(process.execPath, [program, ...args]);
@@ -78,7 +78,7 @@ it('members restored from a backup do not take up the log of one that still runs
   expect(kvs.map((kv) => kv.key.toString())).toEqual(['old']);
 }, 300_000);
 
-it('the vote of an etcd that lost its data costs no write that it had acknowledged', async () => {
+it('the vote of an etcd member that lost its data is ignored, so acknowledged writes survive', async () => {
   cluster = await ProcessCluster.start({ kinds: ['etcd', 'tsetcd', 'tsetcd'] });
   const [emptied, behind, late] = [cluster.member(0), cluster.member(1), cluster.member(2)];
   await cluster.moveLeader(late);
@@ -95,7 +95,7 @@ it('the vote of an etcd that lost its data costs no write that it had acknowledg
   for (const m of cluster.members) expect(await keysOf(m)).toContain('new');
 }, 300_000);
 
-it('a forced start is not held up by a member without data that starts again and again', async () => {
+it('--force-new-cluster is not blocked by an empty peer that keeps restarting', async () => {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const [survivor, emptied, gone] = [cluster.member(0), cluster.member(1), cluster.member(2)];
   // A forced start keeps what its member knew to be committed, which comes with later writes.

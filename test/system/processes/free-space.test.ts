@@ -4,7 +4,7 @@ import { connect } from '../../../src/client/index.ts';
 import { oneMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
-it('makes room, and takes back the alarm', { timeout: 120_000 }, async () => {
+it('--auto-free-space frees space and disarms the NOSPACE alarm', { timeout: 120_000 }, async () => {
   const compaction = ['--auto-compaction-mode=revision', '--auto-compaction-retention=10'];
   const member = await oneMember({ args: ['--quota-backend-bytes=20000000', '--auto-free-space', ...compaction] });
   const client = connect({ endpoints: [member.endpoint] });

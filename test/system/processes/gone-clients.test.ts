@@ -85,31 +85,34 @@ const ways: Readonly<Record<string, (question: Question) => Promise<() => void>>
   },
 };
 
-describe.each(Object.entries(ways))('by %s', (way, ask) => {
-  it.each(['lock', 'elect'])('%s', async (kind) => {
-    const name = `${kind} ${way}`;
-    const { ID: lease } = await client.grantLease(600);
-    const question: Question =
-      kind === 'lock'
-        ? {
-            path: '/v3/lock/lock',
-            body: JSON.stringify({ name: base64(name) }),
-            method: Lock.lock.path,
-            message: Lock.lock.request.encode({ name: Buffer.from(name) }),
-          }
-        : {
-            path: '/v3/election/campaign',
-            body: JSON.stringify({ name: base64(name), value: base64('v'), lease: String(lease) }),
-            method: Election.campaign.path,
-            message: Election.campaign.request.encode({ name: Buffer.from(name), value: Buffer.from('v'), lease }),
-          };
-    // Somebody is before it.
-    await client.put(`${name}/0`, 'first');
-    const kill = await ask(question);
-    const waiting = (): Promise<number> => client.get(`${name}/`, { prefix: true }).then(({ kvs }) => kvs.length);
-    await until('the client to wait', async () => (await waiting()) === 2);
-    kill();
-    await until('the client to be gone', async () => (await waiting()) === 1, 5_000);
-    expect(await client.getText(`${name}/0`)).toBe('first');
-  });
+describe.each(Object.entries(ways))('a client connected through %s', (way, ask) => {
+  it.each(['lock', 'elect'])(
+    'is removed from the %s queue when killed, without waiting for its lease',
+    async (kind) => {
+      const name = `${kind} ${way}`;
+      const { ID: lease } = await client.grantLease(600);
+      const question: Question =
+        kind === 'lock'
+          ? {
+              path: '/v3/lock/lock',
+              body: JSON.stringify({ name: base64(name) }),
+              method: Lock.lock.path,
+              message: Lock.lock.request.encode({ name: Buffer.from(name) }),
+            }
+          : {
+              path: '/v3/election/campaign',
+              body: JSON.stringify({ name: base64(name), value: base64('v'), lease: String(lease) }),
+              method: Election.campaign.path,
+              message: Election.campaign.request.encode({ name: Buffer.from(name), value: Buffer.from('v'), lease }),
+            };
+      // Somebody is before it.
+      await client.put(`${name}/0`, 'first');
+      const kill = await ask(question);
+      const waiting = (): Promise<number> => client.get(`${name}/`, { prefix: true }).then(({ kvs }) => kvs.length);
+      await until('the client to wait', async () => (await waiting()) === 2);
+      kill();
+      await until('the client to be gone', async () => (await waiting()) === 1, 5_000);
+      expect(await client.getText(`${name}/0`)).toBe('first');
+    },
+  );
 });

@@ -78,7 +78,7 @@ const stages = [
 ];
 
 it.each(kinds)(
-  'joins a cluster of %s under load, killed at each step, with one entry for it and every acknowledged write',
+  '--join adds one member to a busy %s cluster and loses no write, though killed at each step',
   async (kind) => {
     const { c, client } = await cluster(kind);
     let written = 0;
@@ -124,7 +124,7 @@ it.each(kinds)(
 const missingLinks = (log: string): string[] =>
   log.split('\n').filter((line) => line.includes('"event":"voterNotConnected"'));
 
-it('gives no vote to a member that the others do not reach, and says so', async () => {
+it('--join does not promote a member that its peers cannot reach, and logs why', async () => {
   const { c, client } = await cluster('tsetcd', 'tsetcd', 'tsetcd');
   const net = new PeerNet();
   started.push({ remove: () => net.close() });
@@ -141,7 +141,7 @@ it('gives no vote to a member that the others do not reach, and says so', async 
   await until('its vote', () => votes(client));
 }, 120_000);
 
-it('gives no vote to a member that reaches only the leader, and says so', async () => {
+it('--join does not promote a member that reaches only the leader, and logs why', async () => {
   const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], network: true });
   started.push(c);
   const [{ net }, client] = [c, c.client(c.member(0))];
@@ -162,7 +162,7 @@ it('gives no vote to a member that reaches only the leader, and says so', async 
   await until('its vote', () => votes(client));
 }, 120_000);
 
-it('takes two at once, one after the other', async () => {
+it('--join promotes both of two members that start at the same time', async () => {
   const { c, client } = await cluster('tsetcd');
   const both = [await joiner(c.member(0).endpoint, { name: 'x' }), await joiner(c.member(0).url, { name: 'y' })];
   for (const m of both) m.spawn();
@@ -170,8 +170,8 @@ it('takes two at once, one after the other', async () => {
   expect(await client.members()).toHaveLength(3);
 }, 120_000);
 
-describe('refuses, and the cluster stays as it is', () => {
-  it('what a look at itself or at the members forbids', async () => {
+describe('server --join', () => {
+  it('fails for a port or name in use, an unreachable cluster, or an unstarted member', async () => {
     const { c, client } = await cluster('tsetcd');
     const [own] = await client.members();
     const there = c.member(0);
@@ -198,7 +198,7 @@ describe('refuses, and the cluster stays as it is', () => {
     expect(await client.members()).toHaveLength(2);
   }, 120_000);
 
-  it('while a member of three is down, and names it; and a member that has lost its data', async () => {
+  it('fails while a member is down, or if the joining member has lost its data', async () => {
     const { c, client } = await cluster('tsetcd', 'tsetcd', 'tsetcd');
     await c.member(2).stop('SIGKILL');
     const away = `m2 (http://127.0.0.1:${c.member(2).options.peerPort})`;
@@ -210,7 +210,7 @@ describe('refuses, and the cluster stays as it is', () => {
   }, 120_000);
 });
 
-it('asks a cluster with users and certificates by name and with its own certificate; the password is in no argument', async () => {
+it('--join works with auth and TLS without exposing the password', async () => {
   const authority = new Authority(join(place.dir, 'ca'));
   const pair = authority.issue('member', { san: 'IP:127.0.0.1,DNS:localhost' });
   const tls = [

@@ -16,7 +16,7 @@ afterEach(async () => {
   s.remove();
 });
 
-it('ends when the cluster has removed it before it ever got anything, in its first life or in the next', async () => {
+it('a joining member exits if it is removed before receiving data, also after a restart', async () => {
   const [there = 0, own = 0, clients = 0] = await freePorts(3);
   const url = `http://127.0.0.1:${there}`;
   const dialled = new Set<string>();

@@ -37,7 +37,7 @@ function check(log: string, wanted: readonly Wanted[]): void {
 
 const size = ['current-db-size-bytes', 'current-db-size', 'current-db-size-in-use-bytes', 'current-db-size-in-use'];
 
-it('of one member', { timeout: 120_000 }, async () => {
+it("a single member logs etcd's messages with the same levels and fields", { timeout: 120_000 }, async () => {
   const member = await oneMember();
   undo.push(() => member.remove());
   const client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 30_000 });
@@ -176,7 +176,7 @@ it('of one member', { timeout: 120_000 }, async () => {
   ]);
 });
 
-it('of three members', { timeout: 180_000 }, async () => {
+it("a three-member cluster logs etcd's messages with the same levels and fields", { timeout: 180_000 }, async () => {
   const cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   undo.push(() => cluster.remove());
   const first = await cluster.leader();

@@ -16,7 +16,7 @@ afterEach(() => member.remove());
 it.each([
   ['grpc-js', connectGrpcJs],
   ['http2', connectHttp2],
-])('leaves no write in doubt (%s)', async (_kind, connect) => {
+])('graceful shutdown under load leaves no write with an unknown outcome (%s)', async (_kind, connect) => {
   member = await oneMember();
   const client = new Client({ endpoints: [member.endpoint], connect });
   const doubtful: string[] = [];
@@ -45,7 +45,7 @@ it.each([
   client.close();
 });
 
-it('does not wait for a quorum that it has never had', async () => {
+it('graceful shutdown is prompt for a member that never had a quorum', async () => {
   const [clientPort = 0, peerPort = 0, otherPort = 0] = await freePorts(3);
   const initialCluster = `default=http://127.0.0.1:${peerPort},other=http://127.0.0.1:${otherPort}`;
   const waiting = new MemberProcess({ dataDir: `${place.dir}/data`, clientPort, peerPort, initialCluster });
@@ -59,7 +59,7 @@ it('does not wait for a quorum that it has never had', async () => {
   expect(Date.now() - from).toBeLessThan(4_900);
 });
 
-it('sends a long answer to its end, and does not wait for a watch', async () => {
+it('graceful shutdown finishes sending a large response, and does not wait for watches', async () => {
   member = await oneMember();
   const client = new Client({ endpoints: [member.endpoint], connect: connectGrpcJs });
   const value = new Uint8Array(1_000_000);

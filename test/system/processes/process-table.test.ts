@@ -11,7 +11,7 @@ vi.setConfig({ testTimeout: 60_000 });
 const place = scratch();
 
 describe.skipIf(process.platform !== 'linux')('a member', () => {
-  it.each(['etcd', 'tsetcd'])('that was started as %s is found by that name, with its arguments', async (name) => {
+  it.each(['etcd', 'tsetcd'])('started as %s appears in ps under that name, with its arguments', async (name) => {
     const link = join(place.dir, 'etcd');
     if (name === 'etcd') symlinkSync(program, link);
     const member = await oneMember(name === 'etcd' ? { link } : {});
@@ -28,7 +28,7 @@ describe.skipIf(process.platform !== 'linux')('a member', () => {
     }
   });
 
-  it('that was started as etcd through PATH has a command line that begins with that word', async () => {
+  it('started as etcd through PATH has a command line that begins with "etcd"', async () => {
     const { dir } = scratch();
     symlinkSync(program, join(dir, 'etcd'));
     const member = await oneMember({ link: join(dir, 'etcd'), env: { PATH: `${dir}:${process.env['PATH']}` } });
@@ -39,7 +39,7 @@ describe.skipIf(process.platform !== 'linux')('a member', () => {
     }
   });
 
-  it('goes on when the terminal ends that it has nothing to do with', async () => {
+  it('ignores SIGHUP when it has no terminal', async () => {
     const member = await oneMember();
     try {
       member.child?.kill('SIGHUP');
@@ -58,7 +58,7 @@ describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
   it.each([
     ['lock', 'a'],
     ['elect', 'a', 'me'],
-  ])('ends %s, which must not outlive its script', async (...words) => {
+  ])('terminates the %s command when a script started it', async (...words) => {
     const member = await oneMember();
     const ran = await run(
       'sh',
@@ -72,7 +72,7 @@ describe.skipIf(process.platform !== 'linux')('SIGHUP', () => {
   });
 
   it.each([
-    ['a watch that nohup started without a trace', 'env -u _ nohup "$@" watch a'],
+    ['a watch started by nohup with the _ variable unset', 'env -u _ nohup "$@" watch a'],
     ['a lock that nohup started', '"$(command -v nohup)" "$@" lock b -- "$@" watch a'],
     ['a lock that nohup started from a terminal', 'env -u _ nohup "$@" lock b -- "$@" watch a 0>/dev/null'],
     ['a lock of a script that ignores it', 'trap "" HUP; "$@" lock b -- "$@" watch a'],

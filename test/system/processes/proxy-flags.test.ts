@@ -45,22 +45,22 @@ describe.each([
     ['gateway', 'start', '--endpoints=127.0.0.1:23790'],
     'SRV or endpoint (127.0.0.1:23790->127.0.0.1:23790) should not resolve to the gateway listen addr (127.0.0.1:23790)',
   ],
-] as const)('%j', (args, text) => {
-  it('is refused', async () => {
+] as const)('the invalid command line %j', (args, text) => {
+  it("exits with status 1 and etcd's error message", async () => {
     const r = await run(process.execPath, [etcd, ...args], { timeoutMs: 60_000 });
     expect([r.code, told(r)]).toEqual([1, text]);
   });
 
-  it.skipIf(real === undefined)('as by a real etcd', async () => {
+  it.skipIf(real === undefined)('makes real etcd fail with the same message', async () => {
     const r = await run(real ?? '', args, { cwd: place.dir, timeoutMs: 60_000 });
     expect([r.code, told(r)]).toEqual([1, text]);
   });
 });
 
-describe('by their own names', () => {
+describe('tsetcd gateway and grpc-proxy', () => {
   const own = (...args: string[]): Promise<Ran> => run(process.execPath, [program, ...args], { timeoutMs: 60_000 });
 
-  it('say what they can do', async () => {
+  it('print help, which lists --balance only under the name tsetcd', async () => {
     for (const args of [['gateway'], ['grpc-proxy', 'start', '--help'], ['help', 'gateway', 'start']]) {
       const r = await own(...args);
       expect([r.code, r.stderr]).toEqual([0, '']);
@@ -70,7 +70,7 @@ describe('by their own names', () => {
     expect((await run(process.execPath, [etcd, 'grpc-proxy', 'start', '--help'])).stdout).not.toContain('--balance');
   });
 
-  it('refuse what they do not know', async () => {
+  it('reject an unknown flag or balance policy', async () => {
     const unknown = await own('gateway', 'start', '--bogus');
     expect([unknown.code, unknown.stderr.split('\n')[0]]).toEqual([1, 'Error: unknown flag: --bogus']);
     const policy = await own('grpc-proxy', 'start', '--balance=worst');

@@ -6,7 +6,7 @@ import { Auth } from '../../../src/api/gen/methods.ts';
 import { connect } from '../../../src/client/index.ts';
 import { oneMember, scratch, top } from '../../support/member.ts';
 
-it('a member outlives the files that it was started from', async () => {
+it('a member keeps serving after its program files are removed', async () => {
   const { dir, remove } = scratch();
   for (const part of ['bin', 'dist', 'package.json']) cpSync(join(top, part), join(dir, part), { recursive: true });
   symlinkSync(join(top, 'node_modules'), join(dir, 'node_modules'));

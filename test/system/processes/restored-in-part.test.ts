@@ -58,13 +58,13 @@ async function expectOneStore(): Promise<void> {
   await cluster.converged();
 }
 
-describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (kind) => {
+describe.each<Kind>(['tsetcd', 'etcd'])('a partially restored cluster whose restored members run %s', (kind) => {
   beforeEach(async () => {
     cluster = await ProcessCluster.start({ kinds: [kind, 'tsetcd', 'tsetcd'] });
   });
   afterEach(() => cluster.remove());
 
-  it('a member that starts later gets the restored data', async () => {
+  it('an empty member that starts later receives the restored data', async () => {
     await restoreFor([0, 1]);
     for (const m of cluster.members.slice(0, 2)) m.spawn();
     for (const m of cluster.members.slice(0, 2)) await m.ready();
@@ -72,7 +72,7 @@ describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (
     await expectOneStore();
   }, 300_000);
 
-  it('a member that starts later gets the users of a backup without keys', async () => {
+  it('an empty member that starts later receives the users of a backup without keys', async () => {
     await restoreFor([0, 1], (client) => client.call(rpc.Auth.userAdd, { name: 'ann', password: 'secret' }));
     for (const m of cluster.members.slice(0, 2)) m.spawn();
     for (const m of cluster.members.slice(0, 2)) await m.ready();
@@ -83,7 +83,7 @@ describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (
     await cluster.converged();
   }, 300_000);
 
-  it('a member restored from another backup that ends at the same revision serves nobody', async () => {
+  it('a member restored from a different backup at the same revision exits with status 20', async () => {
     const other = await ProcessCluster.start({ kinds: ['tsetcd'] });
     try {
       await other.client(other.member(0)).put('old', 'other');
@@ -99,7 +99,7 @@ describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (
     expect(last.log).toContain('"reason":"othersLackBackup"');
   }, 300_000);
 
-  it('two members that start after the only restored one get its data', async () => {
+  it('two empty members receive the data of the only restored one', async () => {
     await restoreFor([0]);
     cluster.member(0).spawn();
     await runs(cluster.member(0));
@@ -108,7 +108,7 @@ describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (
     await expectOneStore();
   }, 300_000);
 
-  it('a member that started empty before them serves nobody, also when it is started again', async () => {
+  it('an empty member that started first refuses to serve, also after a restart', async () => {
     await restoreFor([0, 1]);
     const [a, , last] = [cluster.member(0), cluster.member(1), cluster.member(2)];
     last.spawn();
@@ -127,7 +127,7 @@ describe.each<Kind>(['tsetcd', 'etcd'])('beside restored members that run %s', (
     expect(last.log).not.toContain('--unsafe-skip-fencing');
   }, 300_000);
 
-  it('a restored member does not serve beside others that were founded without its data', async () => {
+  it('a restored member exits if its peers were bootstrapped without the backup', async () => {
     await restoreFor([2]);
     const [a, b, last] = [cluster.member(0), cluster.member(1), cluster.member(2)];
     for (const m of [a, b]) m.spawn();

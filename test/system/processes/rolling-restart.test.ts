@@ -32,7 +32,7 @@ async function restartAll(written: () => Promise<void>): Promise<void> {
 it.each([
   ['grpc-js', connectGrpcJs],
   ['http2', connectHttp2],
-])('under the library over %s', async (_kind, connect) => {
+])('a rolling restart leaves no write with an unknown outcome for the client over %s', async (_kind, connect) => {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const endpoints = cluster.members.map((m) => m.endpoint);
   const doubtful: string[] = [];
@@ -63,7 +63,7 @@ it.each([
 });
 
 const load = reference('load');
-it.skipIf(load === undefined)("under etcd's Go client", async () => {
+it.skipIf(load === undefined)("a rolling restart causes no errors for etcd's Go client", async () => {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const endpoints = cluster.members.map((m) => m.endpoint).join(',');
   const child = spawn(

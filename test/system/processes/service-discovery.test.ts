@@ -38,7 +38,7 @@ async function findServersBehind(port: number): Promise<Set<string>> {
 }
 
 it.skipIf(!canRun)(
-  'no request fails during a drained shutdown, a leader kill or a full outage',
+  'no request to discovered services fails during a drain, a leader kill or a cluster outage',
   { timeout: 300_000 },
   async () => {
     await installReaders();

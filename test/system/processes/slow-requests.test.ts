@@ -38,7 +38,7 @@ const counts = (l: Line): unknown[] => [
   l['request content'],
 ];
 
-it('a put, a range, a delete, a txn and another call', async () => {
+it("the slow request log has etcd's counts for Put, Range, DeleteRange, Txn and MemberList", async () => {
   let from = member.log.length;
   await client.put('foo', 'bar');
   expect(counts(await stats(from, '/etcdserverpb.KV/Put'))).toEqual([1, 10, 0, 'key_size:3 value_size:3 ']);
@@ -105,7 +105,7 @@ it('a put, a range, a delete, a txn and another call', async () => {
   expect(counts(await stats(from, '/etcdserverpb.Cluster/MemberList'))).toEqual([-1, -1, -1, '']);
 }, 60_000);
 
-it('reads and writes that fail', async () => {
+it('the slow request log includes the error of a failed read or write', async () => {
   let from = member.log.length;
   await client.call(rpc.KV.range, { key: utf8Bytes('foo'), revision: 1_000_000 }).catch(() => undefined);
   const [read] = await lines(from, 'apply request took too long', (l) => l['prefix'] === 'read-only range ');
@@ -120,7 +120,7 @@ it('reads and writes that fail', async () => {
   expect(write?.['request']).toMatch(/^header:<ID:\d+> put:<key_size:1 value_size:1 lease:119 >$/);
 }, 60_000);
 
-it('what comes through the gateway, and the count of slow applies', async () => {
+it('slow gateway requests are logged, and slow applies are counted in the metrics', async () => {
   const from = member.log.length;
   const body = JSON.stringify({ key: Buffer.from('a').toString('base64') });
   const r = await fetch(`${member.url}/v3/kv/range`, { method: 'POST', body });
@@ -130,7 +130,7 @@ it('what comes through the gateway, and the count of slow applies', async () => 
   expect(Number(/^etcd_server_slow_apply_total (\d+)$/m.exec(metrics)?.[1])).toBeGreaterThan(6);
 }, 60_000);
 
-it('keys are named where --log-request-keys asks for them', async () => {
+it('the slow request log includes keys only with --log-request-keys', async () => {
   const other = await oneMember({ args: ['--warning-unary-request-duration=1ns', '--log-request-keys'] });
   try {
     await connect({ endpoints: [other.endpoint] }).put('secret/a', 'value');

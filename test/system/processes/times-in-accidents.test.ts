@@ -168,7 +168,7 @@ class Trial {
 }
 
 it(
-  'members know the revision of each time, whatever happens to them',
+  'members map times to the correct revisions under pauses, kills and partitions',
   async () => {
     const kinds: readonly (readonly Kind[])[] = [
       ['tsetcd', 'tsetcd', 'tsetcd'],

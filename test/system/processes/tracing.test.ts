@@ -100,7 +100,7 @@ const attribute = (attributes: readonly KeyValue[], key: string): unknown => {
   return value?.stringValue ?? value?.intValue ?? value?.boolValue;
 };
 
-it('sends the spans of sampled calls, from the client down to WAL and apply', { timeout: 120_000 }, async () => {
+it('tracing exports the spans of sampled calls, including WAL and apply spans', { timeout: 120_000 }, async () => {
   const sink = await collector();
   const member = await traced(sink.port);
   const channel = channelTo(member);
@@ -202,7 +202,7 @@ it('sends the spans of sampled calls, from the client down to WAL and apply', { 
   expect(attribute(one('etcdserverpb.Watch/Watch').attributes, 'rpc.response.status_code')).toBe('CANCELLED');
 });
 
-it('says who it is', { timeout: 120_000 }, async () => {
+it('tracing exports the configured service name and instance ID', { timeout: 120_000 }, async () => {
   const sink = await collector();
   const member = await traced(
     sink.port,
@@ -218,23 +218,27 @@ it('says who it is', { timeout: 120_000 }, async () => {
   expect(sink.spans.find((s) => s.name === 'etcdserverpb.KV/Put')!.parentSpanId.length).toBe(0);
 });
 
-it('serves on while the collector fails, and stops in order', { timeout: 120_000 }, async () => {
-  const sink = await collector();
-  sink.broken = true;
-  const member = await traced(sink.port, '--distributed-tracing-sampling-rate', '1000000');
-  const channel = channelTo(member);
-  for (let i = 0; i < 30; i++)
-    await Promise.all(
-      Array.from({ length: 50 }, () => channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') })),
-    );
-  await until('failed exports', () => sink.calls > 3);
-  const lines = member.log.split('\n').filter((l) => l.includes('failed to export spans'));
-  expect(lines).toHaveLength(1);
-  await channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') });
-  expect((await member.stop()).signal).toBe('SIGTERM');
-});
+it(
+  'a member keeps serving and shuts down gracefully while the trace collector fails',
+  { timeout: 120_000 },
+  async () => {
+    const sink = await collector();
+    sink.broken = true;
+    const member = await traced(sink.port, '--distributed-tracing-sampling-rate', '1000000');
+    const channel = channelTo(member);
+    for (let i = 0; i < 30; i++)
+      await Promise.all(
+        Array.from({ length: 50 }, () => channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') })),
+      );
+    await until('failed exports', () => sink.calls > 3);
+    const lines = member.log.split('\n').filter((l) => l.includes('failed to export spans'));
+    expect(lines).toHaveLength(1);
+    await channel.unary(KV.put, { key: utf8Bytes('k'), value: utf8Bytes('v') });
+    expect((await member.stop()).signal).toBe('SIGTERM');
+  },
+);
 
-it('serves without a collector', { timeout: 120_000 }, async () => {
+it('a member keeps serving when the trace collector is unreachable', { timeout: 120_000 }, async () => {
   const gone = await collector();
   for (const fn of undo.splice(0).reverse()) await fn();
   const member = await traced(gone.port, '--distributed-tracing-sampling-rate', '1000000');

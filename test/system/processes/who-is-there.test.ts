@@ -28,8 +28,8 @@ async function seen(endpoints: readonly string[], more: object = {}): Promise<Se
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 
-describe.each(kinds)('of three members of %s', { timeout: 120_000 }, (kind) => {
-  it('one that is stopped is gone, and one that has lost its peers is cut off', async () => {
+describe.each(kinds)('clusterHealth with three %s members', { timeout: 120_000 }, (kind) => {
+  it('distinguishes a stopped member from a partitioned one', async () => {
     const c = await cluster({ ...three(kind), network: true });
     const { endpoint } = c.member(0);
     await until('all to serve', async () => (await seen([endpoint])).spare === 1);
@@ -48,7 +48,7 @@ describe.each(kinds)('of three members of %s', { timeout: 120_000 }, (kind) => {
     await until('all to serve again', async () => (await seen([endpoint])).spare === 1);
   });
 
-  it('each is there although nobody from here reaches it, until it is stopped', async () => {
+  it('counts members with unreachable client URLs as up until they are stopped', async () => {
     const c = await cluster({ ...three(kind), args: ['--advertise-client-urls', `http://${nobody}`] });
     const { endpoint } = c.member(0);
     await until('peers to be connected', async () => (await seen([endpoint])).spare === 1);
@@ -58,7 +58,7 @@ describe.each(kinds)('of three members of %s', { timeout: 120_000 }, (kind) => {
     expect((await seen([endpoint])).spare).toBe(0);
   });
 
-  it('those that want a login live, and a login shows the same as before', async () => {
+  it('counts members that require auth as up, with or without a login', async () => {
     const c = await cluster(three(kind));
     const client = c.client(c.member(0));
     const { members } = await client.call(rpc.Cluster.memberList, {});

@@ -11,7 +11,7 @@ import { until } from '../../support/wait.mjs';
 const gibibyteInKiB = 1024 * 1024;
 
 it.runIf(process.platform === 'linux')(
-  'builds a lost index and serves with few addresses',
+  'a member rebuilds a missing index and serves under a ulimit -v address space limit',
   { timeout: 120_000 },
   async () => {
     const member = await oneMember();

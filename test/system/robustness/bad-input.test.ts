@@ -72,7 +72,7 @@ const requests: Readonly<Record<string, readonly [number, string, (c: Client) =>
     'etcdserver: request is too large',
     (c) => c.put('big', Buffer.alloc(1_600_000)),
   ],
-  'a message above what gRPC takes': [
+  'a message above the gRPC size limit': [
     8,
     'grpc: received message larger than max',
     (c) => c.put('big', Buffer.alloc(3_000_000)),
@@ -86,7 +86,7 @@ const requests: Readonly<Record<string, readonly [number, string, (c: Client) =>
         .then(...Array.from({ length: 129 }, (_, i) => op.put(`t${i}`, '')))
         .commit(),
   ],
-  'the same key twice': [
+  'a duplicate key in a txn': [
     3,
     'etcdserver: duplicate key given in txn request',
     (c) => c.txn().then(op.put('d', '1'), op.put('d', '2')).commit(),
@@ -124,7 +124,7 @@ const requests: Readonly<Record<string, readonly [number, string, (c: Client) =>
     'etcdserver: value is provided',
     (c) => c.call(rpc.KV.put, { key: Buffer.from('k'), value: Buffer.from('v'), ignoreValue: true }),
   ],
-  'ignore_value of no key': [
+  'ignore_value for a missing key': [
     3,
     'etcdserver: key not found',
     (c) => c.call(rpc.KV.put, { key: Buffer.from('none'), ignoreValue: true }),
@@ -139,22 +139,22 @@ const requests: Readonly<Record<string, readonly [number, string, (c: Client) =>
     'etcdserver: member not found',
     (c) => c.call(rpc.Cluster.memberRemove, { ID: 77n }),
   ],
-  'HashKV of the future': [
+  'HashKV at a future revision': [
     11,
     'etcdserver: mvcc: required revision is a future revision',
     (c) => c.call(rpc.Maintenance.hashKV, { revision: 10_000 }),
   ],
 };
 
-describe('a bad request', () => {
-  it.each(Object.keys(requests))('%s', async (name) => {
+describe('an invalid request', () => {
+  it.each(Object.keys(requests))("returns etcd's error for: %s", async (name) => {
     const [code, message, send] = requests[name]!;
     const answer = await failure(send(clients[0]!));
     expect(answer).toMatchObject({ code, message: expect.stringContaining(message) as string });
     if (clients[1] !== undefined) expect(await failure(send(clients[1]))).toEqual(answer);
   });
 
-  it('changes nothing', async () => {
+  it('leaves the store unchanged', async () => {
     expect((await clients[0]!.get('big')).count).toBe(0);
     expect(await clients[0]!.getText('k')).toBe('9');
   });
@@ -224,7 +224,7 @@ const malformed: Readonly<Record<string, Buffer>> = {
   'an absurd length': Buffer.from([0, 0xff, 0xff, 0xff, 0xff, 1, 2, 3]),
 };
 
-describe('a malformed gRPC body', () => {
+describe('a malformed gRPC request', () => {
   const sessions: ClientHttp2Session[] = [];
   beforeAll(() => {
     for (const m of [ours, theirs]) if (m !== undefined) sessions.push(connectHttp2(m.url));
@@ -233,7 +233,7 @@ describe('a malformed gRPC body', () => {
     for (const s of sessions) s.destroy();
   });
 
-  it.each(Object.keys(malformed))('%s', async (name) => {
+  it.each(Object.keys(malformed))('is rejected as in etcd when the body has %s', async (name) => {
     const body = malformed[name]!;
     for (const path of [
       '/etcdserverpb.KV/Range',
@@ -259,14 +259,14 @@ describe('a malformed gRPC body', () => {
     ['/etcdserverpb.KV/Range', { 'grpc-encoding': 'brotli' }],
     ['/etcdserverpb.KV/Range', { 'content-type': 'application/grpcx' }],
     ['/etcdserverpb.KV/Range', { 'token-bin': '***' }],
-  ])('to %s with %j', async (path, headers) => {
+  ])('is rejected as in etcd for path %s with headers %j', async (path, headers) => {
     const answer = await post(sessions[0]!, path, message([0x0a, 0x01, 0x41]), headers);
     expect(answer.code).not.toBe('0');
     if (sessions[1] !== undefined)
       expect(answer).toEqual(await post(sessions[1], path, message([0x0a, 0x01, 0x41]), headers));
   });
 
-  it('of random bytes, to every method', async () => {
+  it('of random bytes does not crash the member on any method', async () => {
     const random = new SeededRandom(11);
     for (let round = 0; round < (full ? 200 : 6); round++) {
       const bodies = methods.map((m) => {
@@ -285,7 +285,7 @@ describe('a malformed gRPC body', () => {
   }, 600_000);
 });
 
-describe('a connection', () => {
+describe('the client port', () => {
   const open = (): Promise<Socket> =>
     new Promise((resolve, reject) => {
       const socket = connectTcp(ours.options.clientPort, '127.0.0.1', () => resolve(socket));
@@ -309,7 +309,7 @@ describe('a connection', () => {
   };
   const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 
-  it('of garbage is closed or refused', async () => {
+  it('survives connections that send random bytes', async () => {
     const random = new SeededRandom(5);
     const garbage = (): Uint8Array => Uint8Array.from({ length: 1 + (random.u32() % 3000) }, () => random.u32() & 255);
     for (let i = 0; i < (full ? 300 : 10); i++) await sent(garbage());
@@ -331,12 +331,12 @@ describe('a connection', () => {
     'headers without end': `GET / HTTP/1.1\r\nhost: x\r\n${'a: b\r\n'.repeat(10_000)}\r\n`,
     'cut JSON': 'POST /v3/kv/put HTTP/1.1\r\nhost: x\r\ncontent-length: 5\r\n\r\n{"key',
   };
-  it.each(Object.keys(http1))('with %s gets an answer of HTTP/1.1, or its end', async (name) => {
+  it.each(Object.keys(http1))('sends an HTTP/1.1 response or closes the connection after %s', async (name) => {
     const { answer, closed } = await sent(Buffer.from(http1[name]!, 'latin1'));
     expect(closed || /^HTTP\/1\.1 [2345]\d\d /.test(answer)).toBe(true);
   });
 
-  it('that is half open, silent or never read does not hold others up', async () => {
+  it('keeps serving beside half-open, idle and unread connections', async () => {
     const sockets = await Promise.all(Array.from({ length: full ? 500 : 60 }, open));
     for (const s of sockets) s.on('error', () => undefined);
     sockets.forEach((s, i) => {
@@ -351,7 +351,7 @@ describe('a connection', () => {
     for (const s of sockets) s.destroy();
   });
 
-  it('cut in the middle of a call leaves nothing behind', async () => {
+  it('releases the watchers of a connection that closes during a call', async () => {
     for (let i = 0; i < 20; i++) {
       const client = connect({ endpoints: [ours.endpoint] });
       client.watch('k');
@@ -381,7 +381,7 @@ describe('the JSON gateway', () => {
     '['.repeat(100_000),
     '{"limit":"x"}',
   ];
-  it('S-042: refuses what is not the JSON of the request', async () => {
+  it('S-042: rejects a body that is not a valid JSON request', async () => {
     for (const body of [...bodies, 'null', '{"a":']) {
       const status = await postJson('/v3/kv/range', body);
       expect(status, body.slice(0, 20)).toBeGreaterThanOrEqual(400);

@@ -13,7 +13,7 @@ const kills = Number(process.env['TSETCD_KILLS'] ?? 2);
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 const writers = 6;
 
-describe(`three members (${kills} kills, seed ${seed})`, () => {
+describe(`a three-member cluster (${kills} kills, seed ${seed})`, () => {
   const random = new SeededRandom(seed);
   let cluster: ProcessCluster;
   beforeAll(async () => {
@@ -51,7 +51,7 @@ describe(`three members (${kills} kills, seed ${seed})`, () => {
     expect(status.storageVersion).toBe('3.7.0');
   }, 30_000);
 
-  it('moves its leader', async () => {
+  it('accepts writes after a leadership transfer', async () => {
     const leader = await cluster.leader();
     const other = cluster.members.find((m) => m !== leader) as MemberProcess;
     await cluster.moveLeader(other);
@@ -59,7 +59,7 @@ describe(`three members (${kills} kills, seed ${seed})`, () => {
   }, 30_000);
 
   // Before any other: after a snapshot was sent its sender keeps the log whole for a while.
-  it('brings a member that fell behind up by a snapshot', async () => {
+  it('catches up a lagging member with a snapshot', async () => {
     const leader = await cluster.leader();
     const behind = cluster.members.find((m) => m !== leader) as MemberProcess;
     await behind.stop('SIGTERM');
@@ -203,7 +203,7 @@ describe(`three members (${kills} kills, seed ${seed})`, () => {
     );
   }, 90_000);
 
-  it('S-044: refuses garbage, strangers and wrong ids on the peer port, and serves on', async () => {
+  it('S-044: rejects garbage, unknown peers and wrong IDs on the peer port, and keeps serving', async () => {
     const target = cluster.member(0);
     const port = target.options.peerPort;
     const id = (await cluster.id(target)).toString(16);

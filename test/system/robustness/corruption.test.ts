@@ -72,10 +72,10 @@ async function mend(): Promise<void> {
   expect(await cluster.client(joiner).getText('k')).toBe('right');
 }
 
-describe('a member that holds something else', () => {
+describe('a member with diverged data', () => {
   afterEach(() => cluster.remove());
 
-  it('is told by the check at its start, and does not serve', async () => {
+  it('fails the initial corruption check and does not serve', async () => {
     await begin(['--feature-gates', 'InitialCorruptCheck=true']);
     victim.spawn();
     const exit = await victim.exit;
@@ -90,7 +90,7 @@ describe('a member that holds something else', () => {
     await cluster.converged();
   }, 180_000);
 
-  it('is named by the periodic check', async () => {
+  it('gets a CORRUPT alarm from the periodic corruption check', async () => {
     await begin(['--corrupt-check-time', '1s']);
     await victim.start();
     await alarmed();
@@ -98,7 +98,7 @@ describe('a member that holds something else', () => {
     await mend();
   }, 180_000);
 
-  it('is named by the check of compactions', async () => {
+  it('gets a CORRUPT alarm from the compaction hash check', async () => {
     await begin(['--feature-gates', 'CompactHashCheck=true', '--compact-hash-check-time', '1s']);
     await victim.start();
     const leader = cluster.client(await cluster.leader());

@@ -37,7 +37,7 @@ function damage(victim: MemberProcess, text: string, change: (bytes: Buffer, at:
   throw new Error(`${text} is in no segment`);
 }
 
-it('a compaction over a lost sector waits for its rows, and the member goes on', async () => {
+it('a member repairs the records of a zeroed sector that a compaction runs into', async () => {
   const victim = await stoppedBy('SIGTERM');
   damage(victim, 'value 70.', (bytes, at) => bytes.fill(0, at - (at % sector), at - (at % sector) + sector));
   await victim.start();
@@ -48,7 +48,7 @@ it('a compaction over a lost sector waits for its rows, and the member goes on',
   expect(victim.log).toContain('repaired a corrupt record');
 }, 180_000);
 
-it('a start that has to read a damaged row fetches it from the others', async () => {
+it('a member repairs a corrupt record from its peers at startup', async () => {
   const victim = await stoppedBy('SIGKILL');
   damage(victim, 'value 70.', (bytes, at) => void (bytes[at] = 0x21));
   await victim.start();
@@ -56,7 +56,7 @@ it('a start that has to read a damaged row fetches it from the others', async ()
   expect(victim.log).toContain('repaired a corrupt record');
 }, 180_000);
 
-it('a start that cannot tell what is lost says how to replace the member', async () => {
+it('a member with unrepairable corruption exits at startup and logs how to replace it', async () => {
   const victim = await stoppedBy('SIGKILL');
   damage(victim, 'value 70.', (bytes, at) => bytes.fill(0, at - (at % sector), at - (at % sector) + sector));
   victim.spawn();

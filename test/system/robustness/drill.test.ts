@@ -10,27 +10,31 @@ const count = Number(process.env['TSETCD_DRILLS'] ?? 8);
 const first = Number(process.env['TSETCD_SEED'] ?? 1);
 const isLong = process.env['TSETCD_DRILLS'] !== undefined;
 
-it(`${count} drills from seed ${first}`, { timeout: count * 60_000, retry: 0 }, async () => {
-  const faults: string[] = [];
-  const onResult = ({ seed, fault, steps, doubtful = [] }: DrillResult): void => {
-    const told = steps.map((s) => `  ${s}`).join('\n');
-    if (fault !== undefined) faults.push(`seed ${seed}: ${fault}\n${told}`);
-    if (isLong)
-      console.log(
-        `${seed}: ${fault ?? 'ok'}${fault === undefined ? doubtful.map((d) => `; in a hurry: ${d.split('\n')[0]}`).join('') : ''}`,
-      );
-    if (process.env['TSETCD_DRILL_TRACE'] !== undefined) console.log([told, ...doubtful].join('\n'));
-  };
-  await drills({
-    count,
-    first,
-    stop: ({ fault }) => fault !== undefined && process.env['TSETCD_DRILL_STOP'] !== undefined,
-    onResult,
-  });
-  expect(faults.join('\n\n')).toBe('');
-});
+it(
+  `${count} drills of random failures and operator mistakes find no violation (seed ${first})`,
+  { timeout: count * 60_000, retry: 0 },
+  async () => {
+    const faults: string[] = [];
+    const onResult = ({ seed, fault, steps, doubtful = [] }: DrillResult): void => {
+      const told = steps.map((s) => `  ${s}`).join('\n');
+      if (fault !== undefined) faults.push(`seed ${seed}: ${fault}\n${told}`);
+      if (isLong)
+        console.log(
+          `${seed}: ${fault ?? 'ok'}${fault === undefined ? doubtful.map((d) => `; in a hurry: ${d.split('\n')[0]}`).join('') : ''}`,
+        );
+      if (process.env['TSETCD_DRILL_TRACE'] !== undefined) console.log([told, ...doubtful].join('\n'));
+    };
+    await drills({
+      count,
+      first,
+      stop: ({ fault }) => fault !== undefined && process.env['TSETCD_DRILL_STOP'] !== undefined,
+      onResult,
+    });
+    expect(faults.join('\n\n')).toBe('');
+  },
+);
 
-it('each known fault can be put back', () => {
+it('each patch that reintroduces a known bug for the drills still applies to the source', () => {
   const changes = faults.flatMap((f) => f.changes ?? []);
   const stale = changes.filter(([file, was]) => readFileSync(join(top, file), 'utf8').split(was).length !== 2);
   expect(stale).toEqual([]);

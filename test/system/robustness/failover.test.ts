@@ -17,7 +17,7 @@ describe('a client of three members', () => {
 
   const tool = (args: readonly string[]): ReturnType<typeof run> => run(process.execPath, [program, ...args]);
 
-  it('waits for no endpoint that is away while another serves', async () => {
+  it('does not wait for an unreachable endpoint while another one serves', async () => {
     const client = connect({ endpoints: [dead, cluster.member(0).endpoint], connectTimeoutMs: 20_000 });
     const began = performance.now();
     for (let i = 0; i < 4; i++) await client.put('k', `${i}`);
@@ -37,7 +37,7 @@ describe('a client of three members', () => {
     expect(performance.now() - began).toBeLessThan(18_000);
   }, 120_000);
 
-  it('says what fails when all are away', async () => {
+  it('fails with DeadlineExceeded when all endpoints are unreachable', async () => {
     const r = await tool(['--command-timeout=1s', `--endpoints=${dead}`, 'get', 'k']);
     expect([r.code, r.stdout]).toEqual([1, '']);
     expect(r.stderr).toContain('Error: context deadline exceeded');
@@ -46,7 +46,7 @@ describe('a client of three members', () => {
     client.close();
   }, 120_000);
 
-  it('learns of the others', async () => {
+  it("discovers all members' endpoints with sync()", async () => {
     const client = connect({ endpoints: [cluster.member(0).endpoint] });
     await client.sync();
     expect([...client.endpoints].sort()).toEqual(cluster.members.map((m) => m.url).sort());
@@ -81,7 +81,7 @@ describe('a client of three members', () => {
     await away.start();
   }, 180_000);
 
-  it('is told at once when the member dies that has its request, and nothing is done twice', async () => {
+  it('fails a pending request promptly when its member dies, and applies nothing twice', async () => {
     const leader = await cluster.leader();
     const followers = cluster.members.filter((m) => m !== leader);
     const client = connect({ endpoints: [leader.endpoint, ...followers.map((m) => m.endpoint)] });
@@ -148,7 +148,7 @@ describe('a client of three members', () => {
     pinned.close();
   }, 180_000);
 
-  it('keeps its lease while members come and go', async () => {
+  it('keeps its lease alive when a member goes down', async () => {
     const client = connect({ endpoints: cluster.members.map((m) => m.endpoint) });
     const ttl = 5;
     const { ID } = await client.grantLease(ttl);

@@ -27,7 +27,7 @@ describe('a member with GOFAIL_HTTP', () => {
   };
   const count = async (name: string): Promise<number> => Number(await (await fetch(`${control}/${name}/count`)).text());
 
-  it('lists its points and has those of the environment on', async () => {
+  it('lists its failpoints and enables those set in the environment', async () => {
     const lines = (await (await fetch(`${control}/`)).text()).trim().split('\n');
     expect(lines).toEqual([...failpointNames].sort().map((n) => (n === 'raftBeforeSave' ? `${n}=print` : `${n}=`)));
     await client.put('k', 'v');
@@ -35,7 +35,7 @@ describe('a member with GOFAIL_HTTP', () => {
     await clear('raftBeforeSave');
   });
 
-  it('holds up a watch stream and nothing else', async () => {
+  it('delays only watch responses with a sleep at beforeSendWatchResponse', async () => {
     await set('beforeSendWatchResponse', 'sleep(300)');
     const watcher = client.watch('w', { prefix: true });
     const seen: number[] = [];
@@ -57,7 +57,7 @@ describe('a member with GOFAIL_HTTP', () => {
     watcher.cancel();
   });
 
-  it('holds up a range stream', async () => {
+  it('delays each RangeStream chunk with a sleep at beforeRangeStreamChunk', async () => {
     for (let i = 0; i < 100; i++) await client.put(`r${String(i).padStart(3, '0')}`, 'v');
     await set('beforeRangeStreamChunk', 'sleep(50)');
     const { stream } = await client.connection.stream(rpc.KV.rangeStream);
@@ -76,14 +76,14 @@ describe('a member with GOFAIL_HTTP', () => {
     await clear('beforeRangeStreamChunk');
   });
 
-  it('makes a defragmentation fail with a text', async () => {
+  it('fails Defragment with the message set at defragdbFail', async () => {
     await set('defragdbFail', '1*return("no room")');
     await expect(client.call(rpc.Maintenance.defragment, {})).rejects.toMatchObject({ message: 'no room' });
     await client.call(rpc.Maintenance.defragment, {});
     await clear('defragdbFail');
   });
 
-  it('holds up a defragmentation and nothing else, while clients that ask for many pings wait for it', async () => {
+  it('keeps serving, and keeps a pinging defrag client, during a sleep at defragBeforeCopy', async () => {
     await set('defragBeforeCopy', 'sleep(4000)');
     const before = await count('defragBeforeCopy');
     const defrag = run(process.execPath, [
@@ -103,7 +103,7 @@ describe('a member with GOFAIL_HTTP', () => {
     await clear('defragBeforeCopy');
   });
 
-  it('reaches the points of leases', async () => {
+  it('delays LeaseTimeToLive with a sleep at beforeLookupWhenLeaseTimeToLive', async () => {
     const { ID } = await client.grantLease(100);
     await set('beforeLookupWhenLeaseTimeToLive', 'sleep(100)');
     const start = performance.now();
@@ -112,7 +112,7 @@ describe('a member with GOFAIL_HTTP', () => {
     await clear('beforeLookupWhenLeaseTimeToLive');
   });
 
-  it('tells a renewal that its lease was revoked meanwhile', async () => {
+  it('fails a paused keepalive whose lease is revoked in the meantime', async () => {
     await set('beforeCheckpointInLeaseRenew', 'sleep(3000)');
     // On a busy machine a renewal can be over before the lease is gone.
     let outcome = '';
@@ -131,7 +131,7 @@ describe('a member with GOFAIL_HTTP', () => {
     await clear('beforeCheckpointInLeaseRenew');
   });
 
-  it('writes back what changed data alone', async () => {
+  it('hits beforeWritebackBuf only for requests that change data', async () => {
     await set('beforeWritebackBuf', 'off');
     // What goes through the log and finds nothing to do; the member itself may have something to write meanwhile.
     await until('a request that wrote nothing', async () => {
@@ -145,7 +145,7 @@ describe('a member with GOFAIL_HTTP', () => {
     await clear('beforeWritebackBuf');
   });
 
-  it('dies at a panic with 2, as a Go program', async () => {
+  it('exits with status 2 at a panic failpoint, as Go does', async () => {
     await set('raftBeforeSave', 'panic("so be it")');
     await client.put('k', 'v', { timeoutMs: 2000 }).catch(() => undefined);
     expect(await member.exit).toEqual({ code: 2, signal: null });
@@ -153,7 +153,7 @@ describe('a member with GOFAIL_HTTP', () => {
   });
 });
 
-it('keeps its control off the network', async () => {
+it('a member refuses to start with a non-loopback GOFAIL_HTTP address', async () => {
   const r = await run(process.execPath, [program, 'server', '--data-dir', '/nonexistent/x'], {
     env: { GOFAIL_HTTP: '0.0.0.0:0' },
   });

@@ -22,7 +22,7 @@ import { mentioning, withReason } from '../../support/error-reason.ts';
 
 const place = scratch();
 
-describe('a disk that fails (F-1)', () => {
+describe('a disk error (F-1)', () => {
   /** Its threads' syncs of files whose path matches fail once `broken` is set, or writes do. */
   class FailingDisk extends MemoryDisk {
     broken: { readonly path: RegExp; readonly kind: DiskOp['kind']; readonly code: string } | undefined;
@@ -61,7 +61,7 @@ describe('a disk that fails (F-1)', () => {
     ['a write to the WAL', /\.wal$/, 'write', 'ENOSPC'],
     ['a sync of the store', /\/db\.store\//, 'sync', 'EIO'],
     ['a write to the store', /\/db\.store\//, 'write', 'ENOSPC'],
-  ] as const)('%s stops the member: no answer, no second try', async (_what, path, kind, code) => {
+  ] as const)('in %s stops the member without a retry', async (_what, path, kind, code) => {
     const disk = new FailingDisk(new RealClock());
     const running = await startOn(disk);
     await running.client.put('k', 'kept');
@@ -84,7 +84,7 @@ describe('a disk that fails (F-1)', () => {
     await running.stop().catch(() => undefined);
   });
 
-  it('ends the program with 21, file and errno named; afterwards nothing acknowledged is missing', async () => {
+  it('causes exit status 21, logs the file and errno, and loses no acknowledged write', async () => {
     const member = await oneMember();
     try {
       const first = connect({ endpoints: [member.endpoint] });
@@ -174,7 +174,7 @@ describe('the data directory (D-14, F-12)', () => {
     return { status: r.status, error, reason };
   };
 
-  it('is one process’s: a second one is refused, in this process too, and changes nothing', async () => {
+  it('is locked against a second member, whether embedded or in another process', async () => {
     expect(await refused(member.options.dataDir)).toEqual({
       status: 1,
       error: mentioning(member.options.dataDir),
@@ -186,7 +186,7 @@ describe('the data directory (D-14, F-12)', () => {
     client.close();
   });
 
-  it('is free at once after kill -9', async () => {
+  it('is unlocked immediately after kill -9', async () => {
     for (let i = 0; i < 3; i++) {
       await member.stop('SIGKILL');
       await member.start();
@@ -196,7 +196,7 @@ describe('the data directory (D-14, F-12)', () => {
     client.close();
   });
 
-  it('of a newer version is refused with 20', async () => {
+  it('is rejected with exit status 20 if a newer version wrote it', async () => {
     await member.stop();
     const dir = join(place.dir, 'newer');
     cpSync(member.options.dataDir, dir, { recursive: true });
@@ -217,7 +217,7 @@ describe('the data directory (D-14, F-12)', () => {
     await member.start();
   });
 
-  it('put together from two members’ is refused with 20', async () => {
+  it('is rejected with exit status 20 if its WAL is from another member', async () => {
     const other = await oneMember({ name: 'other' });
     const client = connect({ endpoints: [member.endpoint] });
     for (let i = 0; i < 50; i++) await client.put('more', String(i));
@@ -239,7 +239,7 @@ describe('a signal (F-14)', () => {
     ['SIGTERM', 143],
     ['SIGINT', 130],
   ] as const)(
-    '%s ends streams and waiting calls with Unavailable, and the process by that signal',
+    '%s fails streams and pending calls with Unavailable, then terminates the process',
     async (signal, code) => {
       const member = await oneMember();
       const client = connect({ endpoints: [member.endpoint] });
@@ -278,7 +278,7 @@ describe('a signal (F-14)', () => {
     },
   );
 
-  it('is seen by a shell as 143 and 130; pid 1 exits with 0', async () => {
+  it('gives exit status 143 or 130 in a shell, and 0 when the member is PID 1', async () => {
     const member = await oneMember();
     await member.stop();
     const o = member.options;
@@ -315,7 +315,7 @@ describe('a signal (F-14)', () => {
 });
 
 describe('a stalled thread pool', () => {
-  it('does not hold up puts', async () => {
+  it('does not block puts', async () => {
     const member = await startMember({ dataDir: join(place.dir, 'pool') });
     await member.client.put('k', 'warm');
     // Four jobs that hold all of libuv's threads for some seconds.

@@ -102,9 +102,9 @@ beforeAll(async () => {
 });
 afterAll(() => client?.close());
 
-describe(`a flood of ${seconds} s`, () => {
+describe(`a member under an HTTP/2 flood for ${seconds} s`, () => {
   it.each(classes)(
-    'of %s',
+    'keeps serving with bounded memory for the flood type %s',
     async (kind) => {
       const before = full ? await probe(5_000) : undefined;
       const memory = rssAnon();

@@ -41,7 +41,7 @@ const points: readonly (readonly [string, Trigger])[] = [
   ['afterCommit', 'writes'],
 ];
 
-describe(`a member that dies at (seed ${seed})`, () => {
+describe(`a member that crashes at a failpoint (seed ${seed})`, () => {
   let member: MemberProcess & { remove(): Promise<void> };
   let control: number;
   const random = new SeededRandom(seed);
@@ -110,37 +110,40 @@ describe(`a member that dies at (seed ${seed})`, () => {
   };
 
   for (let round = 0; round < rounds; round++)
-    it.each(points)(`%s (%s)${rounds > 1 ? `, round ${round}` : ''}`, async (point, what) => {
-      // After a failed case.
-      if (member.child?.exitCode !== null) await member.start();
-      const client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 5000 });
-      const running = load(client);
-      const before = history.highest;
-      await until('some writes', () => history.highest > before + 150);
-      expect(await set(point, random.u32() % 2 === 0 || what !== 'writes' ? 'panic' : '20*off->panic')).toBe(204);
-      const triggered = trigger(what, client);
-      const exit = await Promise.race([
-        member.exit,
-        new Promise((resolve) => setTimeout(() => resolve('still there'), 20_000)),
-      ]);
-      if (exit === 'still there') await member.stop('SIGKILL');
-      await Promise.all([running.stop(), triggered]);
-      client.close();
-      expect(exit).toEqual({ code: 2, signal: null });
-      expect(member.log).toContain('panic: failpoint panic');
+    it.each(points)(
+      `recovers its writes and hashes after %s (%s)${rounds > 1 ? `, round ${round}` : ''}`,
+      async (point, what) => {
+        // After a failed case.
+        if (member.child?.exitCode !== null) await member.start();
+        const client = connect({ endpoints: [member.endpoint], requestTimeoutMs: 5000 });
+        const running = load(client);
+        const before = history.highest;
+        await until('some writes', () => history.highest > before + 150);
+        expect(await set(point, random.u32() % 2 === 0 || what !== 'writes' ? 'panic' : '20*off->panic')).toBe(204);
+        const triggered = trigger(what, client);
+        const exit = await Promise.race([
+          member.exit,
+          new Promise((resolve) => setTimeout(() => resolve('still there'), 20_000)),
+        ]);
+        if (exit === 'still there') await member.stop('SIGKILL');
+        await Promise.all([running.stop(), triggered]);
+        client.close();
+        expect(exit).toEqual({ code: 2, signal: null });
+        expect(member.log).toContain('panic: failpoint panic');
 
-      await member.start();
-      const fresh = connect({ endpoints: [member.endpoint] });
-      const end = await history.complete(fresh, Math.max(compacted + 1, 2));
-      // Not at the compacted revision itself: there a member that compacted without a break still knows its compaction's own hash.
-      for (const revision of new Set([end, Math.floor((end + compacted + 2) / 2)])) {
-        const expected = await history.hash(revision, compacted);
-        const actual = await fresh.call(rpc.Maintenance.hashKV, { revision });
-        expect({ hash: actual.hash, compactRevision: actual.compactRevision }, `at ${revision} of ${end}`).toEqual({
-          hash: expected.hash,
-          compactRevision: expected.compactRevision,
-        });
-      }
-      fresh.close();
-    });
+        await member.start();
+        const fresh = connect({ endpoints: [member.endpoint] });
+        const end = await history.complete(fresh, Math.max(compacted + 1, 2));
+        // Not at the compacted revision itself: there a member that compacted without a break still knows its compaction's own hash.
+        for (const revision of new Set([end, Math.floor((end + compacted + 2) / 2)])) {
+          const expected = await history.hash(revision, compacted);
+          const actual = await fresh.call(rpc.Maintenance.hashKV, { revision });
+          expect({ hash: actual.hash, compactRevision: actual.compactRevision }, `at ${revision} of ${end}`).toEqual({
+            hash: expected.hash,
+            compactRevision: expected.compactRevision,
+          });
+        }
+        fresh.close();
+      },
+    );
 });

@@ -81,8 +81,8 @@ afterEach(async () => {
 });
 
 /** Seven: TSETCD_MEMBERS=7 npm test larger-clusters */
-describe.each([Number(process.env['TSETCD_MEMBERS'] ?? 5)])('%d members', (n) => {
-  it('serve while a minority is away, and refuse when a majority is', async () => {
+describe.each([Number(process.env['TSETCD_MEMBERS'] ?? 5)])('a cluster of %d members', (n) => {
+  it('serves with a minority down, and only serializable reads with a majority down', async () => {
     await start(`of${n}`, n);
     const client = clientOf(...members);
     for (let i = 0; i < 20; i++) await client.put(`k${i}`, `${i}`);

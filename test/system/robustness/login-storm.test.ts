@@ -58,8 +58,8 @@ async function steadily(rate: number, ms: number, work: (i: number) => Promise<v
 const quantile = (ms: readonly number[], q: number): number =>
   [...ms].sort((a, b) => a - b)[Math.min(ms.length - 1, Math.floor(ms.length * q))] ?? 0;
 
-describe('a storm of logins', () => {
-  it(`of ${loginRate} a second for ${seconds} s moves neither the leader nor the others`, async () => {
+describe('a login storm', () => {
+  it(`of ${loginRate}/s for ${seconds} s causes no leader change and does not block other clients`, async () => {
     const leader = await cluster.leader();
     const admin = cluster.client(leader);
     await admin.call(rpc.Auth.userAdd, { name: 'root', password: 'long-enough' });

@@ -78,8 +78,8 @@ afterAll(async () => {
   for (const m of started) await m.stop('SIGKILL');
 });
 
-describe('members that talk TLS to each other', () => {
-  it('S-097: carry on through a rotation of certificates and a restart, and let no stranger in', async () => {
+describe('peer TLS', () => {
+  it('S-097: survives certificate rotation and restarts, and rejects untrusted peers', async () => {
     const [a, b, c] = (await cluster(['tsetcd', 'tsetcd', reference('etcd') === undefined ? 'tsetcd' : 'etcd'], 'm', [
       ...[
         '--peer-cert-file',
@@ -143,7 +143,7 @@ describe('members that talk TLS to each other', () => {
     await client.close();
   }, 60_000);
 
-  it('make their own certificates', async () => {
+  it('works with the certificates that --peer-auto-tls generates', async () => {
     const [a] = (await cluster(['tsetcd', 'tsetcd'], 'auto', ['--peer-auto-tls'])) as [MemberProcess];
     const client = connect({ endpoints: [a.endpoint], requestTimeoutMs: 8000 });
     await client.put('k', 'v');

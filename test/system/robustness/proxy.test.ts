@@ -26,7 +26,7 @@ beforeAll(async () => {
 afterAll(() => proxy.remove());
 
 it(
-  'no event is lost or doubled, a lease stays alive, memory stays bounded',
+  'the gRPC proxy delivers each event once, keeps leases and bounds memory across kills',
   { timeout: 120_000 + rounds * 60_000 },
   async () => {
     const direct = connect({ endpoints: cluster.members.map((m) => m.endpoint), requestTimeoutMs: 5000 });

@@ -170,10 +170,10 @@ async function fine(): Promise<void> {
   expect(member.child?.exitCode).toBe(null);
 }
 
-describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
+describe(`fuzzing (${inputs} inputs, seed ${seed})`, () => {
   const share = (part: number): number => Math.ceil(inputs * part);
 
-  it('on the client port, bare, behind a preface, and as HTTP/1.1', async () => {
+  it('the client port survives random bytes, raw or after an HTTP/2 or HTTP/1.1 prefix', async () => {
     const r = new SeededRandom(seed);
     const first = [
       Buffer.alloc(0),
@@ -192,7 +192,7 @@ describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
     rssBefore = rssAnon();
   }, 1_200_000);
 
-  it('on the peer port, bare and as messages of raft', async () => {
+  it('the peer port survives random bytes, raw or as raft messages', async () => {
     const r = new SeededRandom(seed + 1);
     const paths = [
       '/raft',
@@ -216,7 +216,7 @@ describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
     await fine();
   }, 1_200_000);
 
-  it('as JSON', async () => {
+  it('the JSON gateway survives random request bodies', async () => {
     const r = new SeededRandom(seed + 2);
     const agent = new Agent({ keepAlive: true, maxSockets: 16 });
     const routes = harmless.filter((m) => m.httpPath !== '' && !m.responseStream);
@@ -268,7 +268,7 @@ describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
     await fine();
   }, 1_200_000);
 
-  it('as bodies of gRPC calls, and as JWTs', async () => {
+  it('the member survives random gRPC bodies and JWTs', async () => {
     const r = new SeededRandom(seed + 3);
     const part = (o: object): string => Buffer.from(JSON.stringify(o)).toString('base64url');
     const jwt = (): string => {
@@ -325,7 +325,7 @@ describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
     await fine();
   }, 1_200_000);
 
-  it('S-069: as what a client of TLS says, its name of the server included', async () => {
+  it('S-069: the TLS port survives mutated ClientHello messages and server names', async () => {
     const r = new SeededRandom(seed + 4);
     const at = hello.indexOf('member.example.net');
     expect(at).toBeGreaterThan(0);
@@ -338,7 +338,7 @@ describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
     await fine();
   }, 1_200_000);
 
-  it('as certificates and revocation lists', () => {
+  it('mutated certificates and CRLs cause no unexpected exception', () => {
     const r = new SeededRandom(seed + 5);
     const pem = readFileSync(join(pki, 'm.crt'));
     const der = Buffer.from(pem.toString('latin1').replace(/-----[^-]+-----|\s/g, ''), 'base64');
@@ -363,7 +363,7 @@ describe(`random bytes (${inputs} inputs, seed ${seed})`, () => {
     }
   }, 1_200_000);
 
-  it('leaves no more behind than it found', async () => {
+  it('memory growth stays bounded and no fatal error is logged', async () => {
     await until('the memory to settle', () => rssAnon() - rssBefore < growthMax, 60_000);
     await fine();
     expect(member.log).not.toMatch(/"level":"(fatal|panic)"/);

@@ -14,7 +14,7 @@ describe('keys of 1, 1,000 and 100,000 bytes', () => {
     member = await oneMember({ args: ['--max-request-bytes=2000000'] });
   });
 
-  it('pass through put, range, watch, compaction and restart; a key of 0 is refused', async () => {
+  it('survive put, range, watch, compaction and restart; an empty key is rejected', async () => {
     let client = connect({ endpoints: [member.endpoint] });
     await expect(client.put('', 'v')).rejects.toMatchObject({ message: 'etcdserver: key is not provided' });
     const sizes = [1, 2, 1_000, 100_000, 1_000_000];
@@ -74,7 +74,7 @@ describe('keys of 1, 1,000 and 100,000 bytes', () => {
   });
 });
 
-describe.skipIf(reference('etcd') === undefined)('HashKV beside a real etcd with the same writes', () => {
+describe.skipIf(reference('etcd') === undefined)('HashKV', () => {
   const place = scratch();
   let ours: Awaited<ReturnType<typeof oneMember>>;
   let theirs: MemberProcess;
@@ -106,7 +106,7 @@ describe.skipIf(reference('etcd') === undefined)('HashKV beside a real etcd with
     });
   };
 
-  it('is the same before, at and after each compaction, and after a restart', async () => {
+  it("matches etcd's before, at and after each compaction, and after a restart", async () => {
     const random = new SeededRandom(3);
     const leases: bigint[] = [];
     for (const id of [5n, 6n]) {

@@ -25,7 +25,7 @@ describe('a client that reads a snapshot at 1 MB/s under load', () => {
   });
 
   it(
-    `is served whole in ${seconds} s or more, within bounds`,
+    `receives all of it over ${seconds} s or more, with bounded server memory and disk use`,
     async () => {
       const client = connect({ endpoints: [member.endpoint] });
       const value = (n: number): string => `${n} `.padEnd(valueBytes, 'v');

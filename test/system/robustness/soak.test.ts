@@ -21,7 +21,7 @@ interface Sample {
   readonly ops: number;
 }
 
-describe(`a soak of ${seconds} s`, () => {
+describe(`a member under mixed load for ${seconds} s`, () => {
   let member: Awaited<ReturnType<typeof oneMember>>;
   beforeAll(async () => {
     member = await oneMember({
@@ -30,7 +30,7 @@ describe(`a soak of ${seconds} s`, () => {
   });
 
   it(
-    'levels off',
+    'keeps memory, disk use and open handles bounded',
     async () => {
       const random = new SeededRandom(1);
       let over = false;

@@ -19,7 +19,7 @@ beforeAll(async () => {
   });
 });
 
-it('a leader whose disk stalls hands over', async () => {
+it('a leader whose disk stalls transfers leadership', async () => {
   const leader = await cluster.leader();
   const others = cluster.members.filter((m) => m !== leader);
   const point = `http://127.0.0.1:${control[cluster.members.indexOf(leader)]}/walBeforeSync`;

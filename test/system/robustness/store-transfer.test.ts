@@ -135,7 +135,7 @@ async function expectAll({ server, client }: Started, from: Client): Promise<voi
   expect([kvs.length, kvs.every((kv) => Buffer.from(kv.value).toString() === value)]).toEqual([keys, true]);
 }
 
-it('a transfer that was cut off goes on where it was', async () => {
+it('an interrupted snapshot transfer resumes where it stopped', async () => {
   const { leader, from, joiner, net } = await leaderAndJoiner(1_000_000);
   const starting = joiner.start();
   const arrived = (): string[] =>
@@ -159,7 +159,7 @@ it('a transfer that was cut off goes on where it was', async () => {
   expect(joiner.disk.list('data/member/snap').filter((name) => name.startsWith('tmp'))).toEqual([]);
 }, 60_000);
 
-it('a member that joins knows when the changes were made that it gets after the store', async () => {
+it('a joining member has the revision times of writes made during its snapshot transfer', async () => {
   const { from, joiner } = await leaderAndJoiner(400_000);
   const starting = joiner.start();
   await until('the transfer', () => joiner.disk.stat('data/member/snap/tmp-store') !== undefined);
@@ -172,7 +172,7 @@ it('a member that joins knows when the changes were made that it gets after the 
   expect(await until('the time', () => timeIn(client))).toBe(await timeIn(from));
 }, 60_000);
 
-it('a member whose disk is full gets the store once there is room', async () => {
+it('a member with a full disk receives the snapshot once space is available', async () => {
   const { leader, from, joiner } = await leaderAndJoiner(0);
   joiner.disk.free = 1_000_000;
   const starting = joiner.start();
@@ -185,7 +185,7 @@ it('a member whose disk is full gets the store once there is room', async () => 
   expect(leader.said('sent database snapshot')).toHaveLength(1);
 }, 60_000);
 
-it('a received store that raft has not heard of goes at the next start, since the next one needs the room', async () => {
+it('a received snapshot that raft never recorded is deleted at the next start', async () => {
   const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
   const place = new Place('a', [
     `--initial-cluster=a=${url}`,

@@ -105,7 +105,7 @@ afterAll(async () => {
   await member?.stop('SIGKILL');
 });
 
-describe('a member behind TLS', () => {
+describe('a member with client TLS', () => {
   it('S-099: serves http, https, unixs and metrics side by side', async () => {
     // The log is written a moment after the first answer.
     await until(() => member.log.includes('"serving client traffic securely"'));
@@ -123,10 +123,10 @@ describe('a member behind TLS', () => {
   });
 
   it.each([
-    ['nobody', undefined, "tls: client didn't provide a certificate"],
+    ['a client without a certificate', undefined, "tls: client didn't provide a certificate"],
     ['an expired certificate', people.expired, 'x509: certificate has expired or is not yet valid: current time'],
-    ['a stranger', people.strange, 'x509: certificate signed by unknown authority'],
-    ['a server', people.serverOnly, 'x509: certificate specifies an incompatible key usage'],
+    ['a certificate from an untrusted CA', people.strange, 'x509: certificate signed by unknown authority'],
+    ['a server-only certificate', people.serverOnly, 'x509: certificate specifies an incompatible key usage'],
   ])('S-097: refuses %s', async (_who, pair, words) => {
     await expect(client(pair).put('k', 'v')).rejects.toThrow();
     for (const url of [secureUrl, metricsUrl]) await expect(web(url, pair, { path: '/health' })).rejects.toThrow();
@@ -135,7 +135,7 @@ describe('a member behind TLS', () => {
     );
   });
 
-  it('S-007: refuses revoked certificates, and everybody while the list cannot be read', async () => {
+  it('S-007: rejects revoked certificates, and all clients while the CRL is unreadable', async () => {
     await client(people.revoked).put('k', 'v');
     const { der, pem } = authority.revoke(people.revoked);
     for (const list of [der, pem]) {
@@ -152,7 +152,7 @@ describe('a member behind TLS', () => {
     expect(member.log).toContain('x509: malformed crl');
   });
 
-  it('S-022: answers nothing older than TLS 1.2, and logs plain text and floods of broken handshakes as refusals', async () => {
+  it('S-022: rejects plaintext and TLS below 1.2, and logs failed handshakes', async () => {
     const { port } = new URL(secureUrl);
     const hello = (options: object): Promise<string> =>
       new Promise((resolve) => {
@@ -181,7 +181,7 @@ describe('a member behind TLS', () => {
     await expect(connectPlain(`http://127.0.0.1:${port}`)).rejects.toThrow();
   });
 
-  it(`takes new certificates and authorities under load, ${rotations} times`, async () => {
+  it(`reloads rotated certificates and CAs under load, ${rotations} times`, async () => {
     let stop = false;
     let done = 0;
     const failures: unknown[] = [];
@@ -236,7 +236,7 @@ describe('a member behind TLS', () => {
     await client(people.alice).put('k', 'v');
   }, 60_000);
 
-  it('S-011: takes the common name for the user, and never for calls through the gateway', async () => {
+  it('S-011: authenticates by certificate common name, except through the JSON gateway', async () => {
     const root = client(people.root);
     const mine = Buffer.from('mine').toString('base64');
     const steps: readonly [string, object][] = [

@@ -61,18 +61,18 @@ describe('the WAL of a killed member', () => {
     return kvs.length;
   };
 
-  it('is whole', async () => {
+  it('recovers every write when it is intact', async () => {
     expect(await kept(wal())).toBe(writes);
   });
 
-  it('cut off at every byte of the last records loses at most those', async () => {
+  it('loses at most the last records when it is truncated inside them', async () => {
     // The last one may be a lone commit index; then the one before it carries the last write.
     const [beforeLast = 0, last = 0, end = 0] = offsets.slice(-3);
     for (let at = beforeLast; at <= end; at += full ? 1 : 11)
       expect(await kept(wal().subarray(0, at)), `cut at ${at}`).toBeGreaterThanOrEqual(writes - (at < last ? 2 : 1));
   });
 
-  it('with lost sectors at its end loses at most what lay in them', async () => {
+  it('loses at most the affected records when its last sectors are zeroed', async () => {
     const end = offsets.at(-1) as number;
     for (let sector = end - (end % 512); sector > end - 2500; sector -= 512) {
       const whole = offsets.filter((o) => o <= sector).length;
@@ -82,7 +82,7 @@ describe('the WAL of a killed member', () => {
     }
   });
 
-  it('with a flipped bit is refused, or has lost nothing', async () => {
+  it('is rejected or loses nothing when a bit is flipped', async () => {
     const random = new SeededRandom(7);
     const end = offsets.at(-1) as number;
     for (let i = 0; i < (full ? 400 : 25); i++) {
@@ -113,7 +113,7 @@ describe('the WAL of a killed member', () => {
     }
   });
 
-  it('with a flipped bit ends the program with 20, file and offset named', async () => {
+  it('causes exit status 20, with file and offset logged, when a bit is flipped', async () => {
     const dir = join(place.dir, 'flipped');
     cpSync(member.options.dataDir, dir, { recursive: true });
     const record = offsets[offsets.length >> 1] as number;

@@ -6,7 +6,7 @@ import { freePorts, MemberProcess, program, run } from '../../support/member.ts'
 import { sleep } from '../../support/wait.mjs';
 
 it(
-  'a member that lost its disk in a power failure helps nobody to lead without acknowledged writes',
+  'a member that lost its disk does not help elect a leader that lacks acknowledged writes',
   { timeout: 180_000 },
   async () => {
     const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
@@ -38,7 +38,7 @@ it(
 );
 
 it(
-  'the founder of a cluster that has grown does not go on alone with an empty disk or an old copy',
+  'the first member of a grown cluster refuses to serve alone from empty or outdated data',
   { timeout: 180_000 },
   async () => {
     const c = await ProcessCluster.start({ kinds: ['tsetcd'] });
@@ -78,60 +78,64 @@ it(
   },
 );
 
-it('a restored member goes on alone when one of the former cluster returns', { timeout: 180_000 }, async () => {
-  const c = await ProcessCluster.start({ kinds: ['tsetcd'] });
-  const founder = c.member(0);
-  const { dataDir, name = 'default', peerPort: founderPort } = founder.options;
-  const [clientPort = 0, peerPort = 0] = await freePorts(2);
-  const args = ['--join', founder.endpoint];
-  const late = new MemberProcess({
-    name: 'late',
-    dataDir: `${dataDir}-late`,
-    clientPort,
-    peerPort,
-    initialCluster: '',
-    args,
-  });
-  try {
-    await late.start();
-    for (const m of [late, founder]) await m.stop('SIGKILL');
-    cpSync(dataDir, `${dataDir}-old`, { recursive: true });
-    rmSync(dataDir, { recursive: true });
-    const url = `http://127.0.0.1:${founderPort}`;
-    const flags = [
-      '--name',
-      name,
-      '--data-dir',
-      dataDir,
-      '--initial-cluster',
-      `${name}=${url}`,
-      '--initial-advertise-peer-urls',
-      url,
-    ];
-    const restored = await run(program, [
-      'util',
-      'snapshot',
-      'restore',
-      `${dataDir}-old/member/snap/db`,
-      '--skip-hash-check',
-      ...flags,
-    ]);
-    expect(restored.code).toBe(0);
-    await founder.start();
-    await c.client(founder).put('written', 'since the restore');
+it(
+  'a restored member rejects a returning member of the old cluster and keeps its data',
+  { timeout: 180_000 },
+  async () => {
+    const c = await ProcessCluster.start({ kinds: ['tsetcd'] });
+    const founder = c.member(0);
+    const { dataDir, name = 'default', peerPort: founderPort } = founder.options;
+    const [clientPort = 0, peerPort = 0] = await freePorts(2);
+    const args = ['--join', founder.endpoint];
+    const late = new MemberProcess({
+      name: 'late',
+      dataDir: `${dataDir}-late`,
+      clientPort,
+      peerPort,
+      initialCluster: '',
+      args,
+    });
+    try {
+      await late.start();
+      for (const m of [late, founder]) await m.stop('SIGKILL');
+      cpSync(dataDir, `${dataDir}-old`, { recursive: true });
+      rmSync(dataDir, { recursive: true });
+      const url = `http://127.0.0.1:${founderPort}`;
+      const flags = [
+        '--name',
+        name,
+        '--data-dir',
+        dataDir,
+        '--initial-cluster',
+        `${name}=${url}`,
+        '--initial-advertise-peer-urls',
+        url,
+      ];
+      const restored = await run(program, [
+        'util',
+        'snapshot',
+        'restore',
+        `${dataDir}-old/member/snap/db`,
+        '--skip-hash-check',
+        ...flags,
+      ]);
+      expect(restored.code).toBe(0);
+      await founder.start();
+      await c.client(founder).put('written', 'since the restore');
 
-    late.spawn();
-    await expect.poll(() => founder.log, { timeout: 60_000 }).toContain('"event":"formerMemberRefused"');
-    await founder.stop('SIGKILL');
-    await founder.start();
-    expect((await c.client(founder).get('written')).kvs).toHaveLength(1);
-  } finally {
-    await late.stop('SIGKILL');
-    await c.remove();
-  }
-});
+      late.spawn();
+      await expect.poll(() => founder.log, { timeout: 60_000 }).toContain('"event":"formerMemberRefused"');
+      await founder.stop('SIGKILL');
+      await founder.start();
+      expect((await c.client(founder).get('written')).kvs).toHaveLength(1);
+    } finally {
+      await late.stop('SIGKILL');
+      await c.remove();
+    }
+  },
+);
 
-it('a copy of the data of a member that runs is refused', { timeout: 180_000 }, async () => {
+it("a member refuses to start on a copy of a running member's data directory", { timeout: 180_000 }, async () => {
   const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   try {
     const original = c.member(0);

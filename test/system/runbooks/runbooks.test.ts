@@ -17,7 +17,7 @@ for (const name of ['tsetcd', 'etcd', 'etcdctl', 'etcdutl']) symlinkSync(program
 const real = process.env['TSETCD_RUNBOOKS'] === 'etcd';
 const path = [...(real ? [referenceBin] : []), links, process.env['PATH']].join(delimiter);
 
-it('has a page for each script and a script for each page', () => {
+it('every runbook has a script, a page and an index entry', () => {
   expect(files.filter((f) => f.endsWith('.sh') && f !== 'lib.sh').map((f) => f.slice(0, -3))).toEqual(pages);
   const index = readFileSync(join(folder, 'README.md'), 'utf8');
   for (const page of pages) {
@@ -32,7 +32,7 @@ describe('runbook', () => {
     page === 'move-from-etcd' ? reference('etcd') !== undefined && !real : page !== 'damaged-data' || !real,
   );
   it.each(here)(
-    '%s',
+    '%s runs successfully against real processes',
     async (page) => {
       const r = await run('bash', [join(folder, `${page}.sh`)], {
         env: { PATH: path, OLD: referenceBin, TMPDIR: place.dir, ETCDCTL_API: '3' },
@@ -50,7 +50,7 @@ describe('fifty mixed commands under set -e', () => {
     ...(reference('etcd') === undefined ? [] : [['etcd', reference('etcdctl') ?? ''] as const]),
   ] as const;
   it.each(kinds)(
-    'against %s',
+    "print etcdctl's output against %s",
     async (kind, etcdctl) => {
       const member = await oneMember({ kind: kind === 'etcd' ? 'etcd' : 'tsetcd' });
       try {

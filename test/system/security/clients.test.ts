@@ -20,7 +20,7 @@ async function member(...args: string[]): Promise<MemberProcess> {
 }
 
 describe('a client', () => {
-  it('S-048: gets itself a new token when the old one has ended, once, and nobody notices', async () => {
+  it('S-048: renews an expired token transparently, with one login for concurrent calls', async () => {
     const m = await member('--auth-token-ttl', '1');
     const admin = connect({ endpoints: [m.endpoint], requestTimeoutMs: 30_000 });
     await admin.call(rpc.Auth.userAdd, { name: 'root', password: 'long-enough' });
@@ -51,7 +51,7 @@ describe('a client', () => {
     await client.close();
   }, 90_000);
 
-  it('S-123: a password that is asked for is on no command line and in no environment', async () => {
+  it('S-123: keeps a password from stdin out of its command line, environment and output', async () => {
     const m = await member();
     const child = spawn(
       process.execPath,
@@ -76,7 +76,7 @@ describe('a client', () => {
 });
 
 describe('members without a quorum', () => {
-  it('S-114: keep a bounded number of proposals, and answer all in time', async () => {
+  it('S-114: bound their pending proposals, and respond to each before its deadline', async () => {
     const cluster = new TestCluster(['a', 'b', 'c']);
     await cluster.start();
     await until('a leader', () => cluster.leader !== undefined);
@@ -110,7 +110,7 @@ describe('members without a quorum', () => {
 });
 
 describe('the TCP gateway', () => {
-  it('S-018: does not forward to itself, under whatever name', async () => {
+  it('S-018: refuses an endpoint that resolves to its own listen address', async () => {
     const [port = 0] = await freePorts(1);
     for (const [listen, endpoint] of [
       ['127.0.0.1', '127.0.0.1'],

@@ -98,12 +98,12 @@ afterAll(async () => {
   await member?.stop('SIGKILL');
 });
 
-describe('pages and origins', () => {
+describe("a member's HTTP server", () => {
   const good = { origin: 'https://good.example' };
   const evil = { origin: 'https://evil.test' };
   const put = { method: 'POST', body: '{"key":"Zm9y","value":"Z2Vk"}' };
 
-  it('S-013: a foreign page drives nothing when --cors names who may', async () => {
+  it('S-013: rejects requests from origins that --cors does not list', async () => {
     const type = { 'content-type': 'text/plain' };
     expect((await http('/v3/kv/put', { ...put, headers: { ...evil, ...type } })).status).toBe(403);
     expect((await http('/v3/kv/put', { ...put, headers: { ...type, origin: 'null' } })).status).toBe(403);
@@ -114,14 +114,14 @@ describe('pages and origins', () => {
     await client.delete('for');
   });
 
-  it('S-014: a name that is not ours is misdirected', async () => {
+  it('S-014: returns 421 for a Host header that is not allowed', async () => {
     for (const host of ['evil.test', 'evil.test:2379', '[::2]:2379'])
       expect((await http('/health', { headers: { host } })).status, host).toBe(421);
     for (const host of ['good.example', 'GOOD.example:80', '127.0.0.1:1', 'localhost'])
       expect((await http('/health', { headers: { host } })).status, host).toBe(200);
   });
 
-  it('S-118: no foreign page opens a WebSocket, and frames have a limit', async () => {
+  it('S-118: rejects cross-origin WebSockets and oversized frames', async () => {
     const upgrade = {
       connection: 'Upgrade',
       upgrade: 'websocket',
@@ -149,7 +149,7 @@ describe('pages and origins', () => {
     expect(closed).toBe(true);
   });
 
-  it('S-119: only these pages are there without a password', async () => {
+  it('S-119: exposes only health, metrics, version and /debug/vars pages without auth', async () => {
     const open = ['/health', '/livez', '/readyz', '/metrics', '/version', '/debug/vars'];
     for (const path of open) expect((await http(path)).status, path).toBe(200);
     for (const path of [
@@ -172,8 +172,8 @@ describe('pages and origins', () => {
   });
 });
 
-describe('what is sent', () => {
-  it('S-072: names that clients make up do not become series of metrics', async () => {
+describe("a member's request handling", () => {
+  it('S-072: creates no metric series from client-chosen method names or user agents', async () => {
     const series = async (): Promise<number> =>
       (await httpGet(`${member.url}/metrics`, 20_000)).body.split('\n').length;
     const unknown = (i: number) => ({ ...KV.range, path: `/etcdserverpb.KV/Range${i}`, name: `Range${i}` });
@@ -191,7 +191,7 @@ describe('what is sent', () => {
     expect(await series()).toBeLessThan(before + 50);
   });
 
-  it('S-080, S-083: names of JavaScript are names like any other', async () => {
+  it('S-080, S-083: treats __proto__ and similar as ordinary key, user and role names', async () => {
     const names = ['__proto__', 'constructor', 'prototype', 'toString', 'hasOwnProperty', 'valueOf'];
     for (const name of names) {
       await client.put(name, name);
@@ -224,7 +224,7 @@ describe('what is sent', () => {
     }
   });
 
-  it('S-084: 64 bits come back as they went', async () => {
+  it('S-084: round-trips 64-bit lease IDs through gRPC and JSON', async () => {
     for (const id of ['9007199254740993', '9223372036854775807', '-1']) {
       await client.call(rpc.Lease.leaseGrant, { ID: BigInt(id), TTL: 600 });
       const json = await http('/v3/lease/timetolive', { method: 'POST', body: `{"ID":"${id}"}` });
@@ -234,7 +234,7 @@ describe('what is sent', () => {
     }
   });
 
-  it('S-082, S-042: nesting without end is refused, in protobuf and in JSON', async () => {
+  it('S-082, S-042: rejects excessive nesting in protobuf and in JSON', async () => {
     // Txns in the success branch of txns, 100,000 deep: built from the inside.
     let body: Buffer = Buffer.alloc(0);
     const wrap = (tag: number, inner: Buffer): Buffer => {
@@ -259,7 +259,7 @@ describe('what is sent', () => {
     await client.get('still there');
   });
 
-  it('S-110: requests and txns have a size, to the byte and to the operation', async () => {
+  it('S-110: enforces the request size and txn operation limits exactly', async () => {
     const put = (n: number) => client.put('size', Buffer.alloc(n, 1));
     let [fits, fails] = [1_500_000, 1_572_864];
     // The whole entry counts; the edge is found by halving.
@@ -285,8 +285,8 @@ describe('what is sent', () => {
   }, 60_000);
 });
 
-describe('ports', () => {
-  it('S-050: the peer port serves no client', async () => {
+describe("a member's ports", () => {
+  it('S-050: the peer port does not serve the client API', async () => {
     const port = member.options.peerPort;
     const peer = connectGrpcJs(
       { text: `127.0.0.1:${port}`, address: `127.0.0.1:${port}`, secure: false, unix: false },
@@ -305,7 +305,7 @@ describe('ports', () => {
       expect((await http(path, { port, method: 'POST', body: '{}' })).status, path).toBe(404);
   });
 
-  it('S-030, S-031: bodies without end are cut off on the peer port', async () => {
+  it('S-030, S-031: the peer port aborts oversized request bodies', async () => {
     const port = member.options.peerPort;
     const headers = { 'X-Server-From': 'abc', 'X-Server-Version': '3.7.1', 'X-Min-Cluster-Version': '3.0.0' };
     const members = await new Promise<string>((resolve, reject) =>
@@ -357,7 +357,7 @@ describe('ports', () => {
     await client.get('still there');
   }, 60_000);
 
-  it('S-086: SIGUSR1 opens no port of a debugger', async () => {
+  it('S-086: SIGUSR1 does not open the debugger port', async () => {
     const listening = (): string[] =>
       readFileSync(`/proc/${member.pid}/net/tcp`, 'utf8')
         .split('\n')
@@ -374,7 +374,7 @@ describe('ports', () => {
     expect(member.log).not.toContain('Debugger listening');
   });
 
-  it('S-073: a client that pings without end is sent away', async () => {
+  it('S-073: the client port disconnects a client that sends too many pings', async () => {
     const outcome = await new Promise<string>((resolve) => {
       const socket = connectTcp(member.options.clientPort, '127.0.0.1', () => {
         socket.write(Buffer.concat([preface, frame(4, 0, 0)]));
@@ -393,8 +393,8 @@ describe('ports', () => {
   }, 60_000);
 });
 
-describe('secrets', () => {
-  it('S-008, S-009, S-035: passwords, tokens, keys and values reach neither log, metrics, errors nor the WAL', async () => {
+describe('a member with auth enabled', () => {
+  it('S-008, S-009, S-035: leaks no secrets into logs, metrics, errors or the WAL', async () => {
     await client.call(rpc.Auth.userAdd, { name: 'root', password: secrets.root });
     await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
     await client.call(rpc.Auth.userAdd, { name: 'alice', password: secrets.password });
@@ -461,7 +461,7 @@ describe('secrets', () => {
     ]);
   }, 60_000);
 
-  it('S-047: a restart under auth serves at once, by the rules', async () => {
+  it('S-047: enforces permissions immediately after a restart', async () => {
     await member.stop('SIGKILL');
     await member.start();
     const t = await token('alice', secrets.second);
@@ -479,7 +479,7 @@ describe('secrets', () => {
     );
   }, 60_000);
 
-  it('S-091: guessing is slowed down, and holds up nobody else', async () => {
+  it('S-091: throttles password guessing without delaying valid logins', async () => {
     const guess = (i: number): Promise<string> =>
       channel.unary(Auth.authenticate, { name: 'alice', password: `guess-${i}` }, { timeoutMs: 30_000 }).then(
         () => 'in',
@@ -495,8 +495,8 @@ describe('secrets', () => {
   }, 60_000);
 });
 
-describe('files', () => {
-  it("S-017: what a member makes is its owner's alone, whatever the umask; wider rights are reported", async () => {
+describe('a member process', () => {
+  it('S-017: creates owner-only files whatever the umask, and warns of wider permissions', async () => {
     const wide = [dataDir, ...files(dataDir)].filter((f) => (statSync(f).mode & 0o077) !== 0);
     expect(wide).toEqual([]);
     const open = join(place.dir, 'open');
@@ -513,7 +513,7 @@ describe('files', () => {
     expect(second.log).toMatch(/exist, but the permission is \\"drwxr-xr-x\\"/);
   }, 60_000);
 
-  it('S-081: the program runs without making code from text', async () => {
+  it('S-081: runs with code generation from strings disabled', async () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const url = `http://127.0.0.1:${clientPort}`;
     const peer = `http://127.0.0.1:${peerPort}`;
@@ -558,7 +558,7 @@ describe('files', () => {
     }
   }, 60_000);
 
-  it('S-122: a name is no path', async () => {
+  it('S-122: does not use its --name as a file path', async () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const name = '../../S-122';
     const dir = join(place.dir, 'a/b/named');
@@ -575,6 +575,6 @@ describe('files', () => {
   }, 60_000);
 });
 
-it('S-001: the table of methods that a member serves is the one of the protos', () => {
+it('S-001: the RPC method table has no duplicate paths', () => {
   expect(new Set(methods.map((m) => m.path)).size).toBe(methods.length);
 });

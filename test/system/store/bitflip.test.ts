@@ -118,24 +118,20 @@ function flipAll(
   return tally;
 }
 
-describe('every bit flipped', () => {
-  it('log and checkpoint after a clean stop', { timeout: 300_000 }, async () => {
+describe('a store with a flipped bit', () => {
+  it('never serves wrong data from its log or checkpoint after a clean shutdown', { timeout: 300_000 }, async () => {
     const { image, ops } = await make(1, 9, 'closed');
     const t = flipAll(image, ops, (n) => !n.endsWith('.pages'), false);
     expect(t.refused).toBeGreaterThan(0);
     expect(t.rebuilt).toBeGreaterThan(0);
   });
-  it(
-    'index pages after a clean stop (some bits; each bit of a page is in page-store.test.ts)',
-    { timeout: 300_000 },
-    async () => {
-      const { image, ops } = await make(2, 30, 'rewritten');
-      const t = flipAll(image, ops, (n) => n.endsWith('.pages'), false, 41);
-      expect(t.refused).toBe(0);
-      expect(t.rebuilt).toBeGreaterThan(0);
-    },
-  );
-  it('log and checkpoint after rewrites', { timeout: 300_000 }, async () => {
+  it('rebuilds corrupt index pages after a clean shutdown', { timeout: 300_000 }, async () => {
+    const { image, ops } = await make(2, 30, 'rewritten');
+    const t = flipAll(image, ops, (n) => n.endsWith('.pages'), false, 41);
+    expect(t.refused).toBe(0);
+    expect(t.rebuilt).toBeGreaterThan(0);
+  });
+  it('never serves wrong data from its log or checkpoint after segment rewrites', { timeout: 300_000 }, async () => {
     const { image, ops } = await make(3, 24, 'rewritten');
     expect([...image.keys()].some((n) => /-000[1-9]\.seg$/.test(n))).toBe(true);
     // A larger image than the others, since it takes that much for a segment to be rewritten: every seventh bit here, all with TSETCD_FULL=1.
@@ -143,19 +139,15 @@ describe('every bit flipped', () => {
     const t = flipAll(image, ops, (n) => !n.endsWith('.pages'), false, step);
     expect(t.refused).toBeGreaterThan(0);
   });
-  it(
-    'log and checkpoint after a kill: what is missing is at the end, and the WAL has it',
-    { timeout: 300_000 },
-    async () => {
-      const { image, ops } = await make(4, 10, 'killed');
-      const t = flipAll(image, ops, (n) => !n.endsWith('.pages'), true);
-      expect(t.refused).toBeGreaterThan(0);
-    },
-  );
+  it('refuses to open or loses only its latest commits after a kill', { timeout: 300_000 }, async () => {
+    const { image, ops } = await make(4, 10, 'killed');
+    const t = flipAll(image, ops, (n) => !n.endsWith('.pages'), true);
+    expect(t.refused).toBeGreaterThan(0);
+  });
 });
 
-describe('lost files', () => {
-  it('an index that is gone, or empty, is rebuilt', async () => {
+describe('a store with missing files', () => {
+  it('rebuilds a missing or empty index', async () => {
     for (const how of ['closed', 'rewritten', 'killed'] as const) {
       const { image, ops } = await make(5, 60, how);
       for (const lose of ['index.ckpt', 'pages', 'both', 'empty']) {
@@ -177,7 +169,7 @@ describe('lost files', () => {
     }
   });
 
-  it('a missing segment is refused, unless nothing was committed to it', async () => {
+  it('refuses to open without a segment that held committed data', async () => {
     for (const how of ['closed', 'rewritten'] as const) {
       const { image, ops } = await make(6, 60, how);
       let refused = 0;

@@ -118,14 +118,14 @@ async function runTo(
   return { operations, crashed: true };
 }
 
-describe('crash at every disk operation', () => {
+describe('a store that crashes at each disk operation', () => {
   for (const [name, seed, longKeys, more] of [
     ['short keys', 1, false, {}],
     ['long keys', 2, true, {}],
-    ['another order', 3, false, {}],
+    ['another random seed', 3, false, {}],
     ['an index of several trees', 4, false, { indexRunBytes: 500 }],
   ] as const)
-    it(name, { timeout: 600_000 }, async () => {
+    it(`recovers a committed state with ${name}`, { timeout: 600_000 }, async () => {
       const ops = script(seed, longKeys, longKeys ? 90 : 200);
       const whole = await runTo(0, seed, ops, undefined, more);
       expect(whole.crashed).toBe(false);

@@ -14,15 +14,15 @@ const reader = (hex: string): ProtoReader => new ProtoReader(bytes(hex));
 /** −1 as ten bytes. */
 const allOnes = 'ff'.repeat(9) + '01';
 
-describe('a field that is not known', () => {
+describe('an unknown protobuf field', () => {
   it.each([
-    ['a number', '08 8001'],
-    ['a number of ten bytes', `08 ${allOnes}`],
-    ['64 bits', '09 0102030405060708'],
+    ['a varint', '08 8001'],
+    ['a ten-byte varint', `08 ${allOnes}`],
+    ['a fixed64', '09 0102030405060708'],
     ['bytes', '0a 03 616263'],
-    ['32 bits', '0d 01020304'],
+    ['a fixed32', '0d 01020304'],
     ['an empty group', '0b 0c'],
-    ['a group of all these', '0b 10 05 11 0102030405060708 1a 01 61 25 01020304 2b 2c 0c'],
+    ['a group with fields of every wire type', '0b 10 05 11 0102030405060708 1a 01 61 25 01020304 2b 2c 0c'],
   ])('is skipped: %s', (_, hex) => {
     const r = reader(`${hex} 7f`);
     r.skip(r.varint32());
@@ -30,28 +30,28 @@ describe('a field that is not known', () => {
     expect([r.varint32(), r.pos, r.depth]).toEqual([0x7f, r.buf.length, 0]);
   });
 
-  it('does not keep the others from being read', () => {
+  it('does not prevent decoding the known fields', () => {
     const message = PutRequest.decode(bytes('0a 01 6b 7b 08 01 7c 12 01 76'));
     expect([message.key, message.value].map((b) => Buffer.from(b).toString())).toEqual(['k', 'v']);
   });
 
   it.each([
     ['field number 0', '00 00', 'invalid field number'],
-    ['an end without a beginning', '0c', 'invalid wire type'],
+    ['an end-group tag without a start', '0c', 'invalid wire type'],
     ['a wire type that does not exist', '0e', 'invalid wire type'],
     ['the end of another group', '0b 14', 'mismatching end group marker'],
     ['a group without an end', '0b 10 05', 'unexpected EOF'],
-    ['64 bits that are 56', '09 01020304050607', 'unexpected EOF'],
-    ['32 bits that are 24', '0d 010203', 'unexpected EOF'],
-    ['bytes behind the end', '0a 04 616263', 'unexpected EOF'],
-    ['a number that goes on', '08 80', 'unexpected EOF'],
-    ['a number of eleven bytes', `08 ${'ff'.repeat(10)}01`, 'variable length integer overflow'],
-  ])('is refused: %s', (_, hex, message) => {
+    ['a truncated fixed64', '09 01020304050607', 'unexpected EOF'],
+    ['a truncated fixed32', '0d 010203', 'unexpected EOF'],
+    ['a length beyond the end of the input', '0a 04 616263', 'unexpected EOF'],
+    ['an unterminated varint', '08 80', 'unexpected EOF'],
+    ['an eleven-byte varint', `08 ${'ff'.repeat(10)}01`, 'variable length integer overflow'],
+  ])('is rejected: %s', (_, hex, message) => {
     const r = reader(hex);
     expect(() => r.skip(r.varint32())).toThrow(new ProtoDecodeError(message));
   });
 
-  it('may be as many groups in one another as messages', () => {
+  it('may nest groups up to the message nesting limit', () => {
     const nested = (n: number): ProtoReader => reader('0b'.repeat(n) + '0c'.repeat(n));
     const deepest = nested(protoNestingDepthMax);
     deepest.skip(deepest.varint32());
@@ -61,8 +61,8 @@ describe('a field that is not known', () => {
   });
 });
 
-describe('numbers', () => {
-  it('of 32 bits are cut from longer ones, as in Go', () => {
+describe('ProtoReader with integers', () => {
+  it('truncates longer varints to 32 bits, as Go does', () => {
     expect([reader('7f').varint32(), reader('8001').varint32(), reader('ffffffff0f').varint32()]).toEqual([
       127,
       128,
@@ -78,7 +78,7 @@ describe('numbers', () => {
     expect([reader('02').int32(), reader('ffffffff07').int32()]).toEqual([2, 2 ** 31 - 1]);
   });
 
-  it('follow one another', () => {
+  it('reads consecutive varints', () => {
     const w = new ProtoWriter(1);
     const values = [0, 1, 127, 128, 300, 2 ** 31, 2 ** 40, -1, -(2 ** 40)];
     for (const v of values) w.int64(v);
@@ -97,7 +97,7 @@ describe('numbers', () => {
     ]).toEqual([0, 1, 0n, 1n, false, true, 0, 127]);
   });
 
-  it('of 64 bits are whole at every length', () => {
+  it('round-trips 64-bit varints of every length', () => {
     for (let bits = 1n; bits <= 64n; bits++) {
       for (const v of [2n ** bits - 1n, 2n ** (bits - 1n)]) {
         const w = new ProtoWriter(1);
@@ -115,18 +115,18 @@ describe('numbers', () => {
     expect(() => reader(`${'ff'.repeat(9)}02`).bigUint64()).toThrow('overflow');
   });
 
-  it('of 64 bits that count saturate', () => {
+  it('saturates 64-bit values at the safe integer range', () => {
     expect([reader(allOnes).int64(), reader(allOnes).uint64()]).toEqual([-1, Number.MAX_SAFE_INTEGER]);
     expect(reader('80808080808080808001').int64()).toBe(-Number.MAX_SAFE_INTEGER);
   });
 
-  it('stand for true unless they are 0, however long', () => {
+  it('reads any non-zero varint as true', () => {
     expect(
       ['00', '01', '02', '8000', '8001', '80808080808001', '80808080808000'].map((hex) => reader(hex).bool()),
     ).toEqual([false, true, true, false, true, true, false]);
   });
 
-  it('of a fixed length come back', () => {
+  it('round-trips fixed32 and fixed64', () => {
     const w = new ProtoWriter(1);
     w.fixed32(0xfedcba98);
     w.fixed32(-1);
@@ -143,9 +143,9 @@ describe('numbers', () => {
   });
 });
 
-describe('lengths', () => {
+describe('length-delimited fields', () => {
   it.each([0, 41, 42, 43, 127, 128, 16_383, 16_384, 2_097_151, 2_097_152])(
-    'a body of %i bytes, written before its length is known',
+    'round-trip a body of %i bytes that is written before its length is known',
     (n) => {
       const w = new ProtoWriter(1);
       w.varint32(7);
@@ -161,7 +161,7 @@ describe('lengths', () => {
     },
   );
 
-  it.each(['a', 'ü', '€', '\u{1F600}'])('a text of many %s', (letter) => {
+  it.each(['a', 'ü', '€', '\u{1F600}'])('round-trip strings of repeated %s', (letter) => {
     for (let n = 0; n < 140; n++) {
       const w = new ProtoWriter(1);
       w.string(letter.repeat(n));
@@ -171,7 +171,7 @@ describe('lengths', () => {
     }
   });
 
-  it('of a message inside another are held to: a field may not run past its end', () => {
+  it('are rejected if they overrun their parent message or hold invalid UTF-8', () => {
     // Field 2 (success), one byte long, with a field of two bytes in it.
     expect(() => TxnRequest.decode(bytes('12 01 1a 00'))).toThrow(ProtoDecodeError);
     expect(() => TxnRequest.decode(bytes('12 05 1a 00'))).toThrow('unexpected EOF');
@@ -179,19 +179,19 @@ describe('lengths', () => {
   });
 });
 
-describe('a buffer', () => {
+describe('ProtoWriter', () => {
   const euros = '€'.repeat(50);
 
   it.each<[string, number, (w: ProtoWriter) => unknown]>([
-    ['32 bits', 5, (w) => w.varint32(2 ** 32 - 1)],
-    ['a number', 10, (w) => w.int64(-1)],
-    ['an id', 10, (w) => w.bigint64(-1n)],
-    ['32 fixed bits', 4, (w) => w.fixed32(1)],
-    ['64 fixed bits', 8, (w) => w.fixed64(1n)],
+    ['a varint32', 5, (w) => w.varint32(2 ** 32 - 1)],
+    ['an int64', 10, (w) => w.int64(-1)],
+    ['a bigint64', 10, (w) => w.bigint64(-1n)],
+    ['a fixed32', 4, (w) => w.fixed32(1)],
+    ['a fixed64', 8, (w) => w.fixed64(1n)],
     ['raw bytes', 3, (w) => w.raw(new Uint8Array(3))],
-    ['a text', 5 + 3 * euros.length, (w) => w.string(euros)],
+    ['a string', 5 + 3 * euros.length, (w) => w.string(euros)],
     ['the length of a message', 1, (w) => w.beginMessage()],
-  ])('stays as it is while there is room for %s, and grows when there is not', (_, n, write) => {
+  ])('grows its buffer only when there is no space for %s', (_, n, write) => {
     const w = new ProtoWriter(n);
     write(w);
     expect(w.buf).toHaveLength(n);
@@ -203,7 +203,7 @@ describe('a buffer', () => {
     expect(small.finish().subarray(-written.length)).toHaveLength(written.length);
   });
 
-  it('at least doubles, so that bytes are not moved again and again', () => {
+  it('at least doubles its buffer when it grows', () => {
     const w = new ProtoWriter(100);
     w.raw(new Uint8Array(100).fill(7));
     w.varint32(8);
@@ -213,7 +213,7 @@ describe('a buffer', () => {
     expect([...w.finish()]).toEqual([...Array<number>(100).fill(7), 8, ...Array<number>(1000).fill(9)]);
   });
 
-  it('has room for a length that takes more bytes than expected', () => {
+  it('grows its buffer when a length prefix needs more bytes than reserved', () => {
     const w = new ProtoWriter(201);
     const mark = w.beginMessage();
     w.raw(new Uint8Array(200).fill(9));
@@ -222,16 +222,16 @@ describe('a buffer', () => {
   });
 });
 
-it('messages beside one another are no nesting', () => {
+it('sibling messages do not count towards the nesting limit', () => {
   const compare = Array.from({ length: protoNestingDepthMax + 1 }, () => ({ key: Buffer.from('k') }));
   expect(TxnRequest.decode(TxnRequest.encode({ compare })).compare).toHaveLength(protoNestingDepthMax + 1);
 });
 
-it('a text is kept whole, also with the mark of its byte order', () => {
+it("ProtoReader keeps a string's leading byte order mark", () => {
   expect(reader('04 efbbbf61').string()).toBe('\ufeffa');
 });
 
-it.each(['with a new buffer', 'with one that was used before'])('an encoder may use another one, or itself, %s', () => {
+it.each(['with a new buffer', 'with one that was used before'])('encode() is reentrant %s', () => {
   const inner = { key: Buffer.from('inner') };
   let encoded: Uint8Array | undefined;
   const outer = {

@@ -60,12 +60,12 @@ describe('proto/', () => {
 
   const header = '.etcdserverpb.RequestHeader';
 
-  it('adds only the time to the header of raft entries, far from the numbers that etcd uses', () => {
+  it("adds only a time field, number 2000, to etcd's raft request header", () => {
     const { fields } = want.get(header) as { fields: object };
     expect(have.get(header)).toEqual({ fields: { ...fields, time: [2000, 'uint64', false, ''] } });
   });
 
-  it.each([...want.keys()].filter((name) => name !== header))('%s', (name) => {
+  it.each([...want.keys()].filter((name) => name !== header))("declares %s as etcd's recorded schema does", (name) => {
     expect(have.get(name)).toEqual(want.get(name));
   });
 });

@@ -70,7 +70,7 @@ class Listed {
   }
 }
 
-it('a backup is named after its time, and its files after it', () => {
+it('backup IDs contain their time, and backup file names parse back to their ID', () => {
   const stem = newBackupId(Date.UTC(2026, 0, 2, 3, 4, 5, 678));
   expect(stem).toMatch(/^etcd-20260102T030405Z-[0-9a-f]{8}$/);
   expect(newBackupId(0)).not.toBe(newBackupId(0));
@@ -85,7 +85,7 @@ it('a backup is named after its time, and its files after it', () => {
     expect(parseBackupFileName(other), other).toBeUndefined();
 });
 
-describe('an entry', () => {
+describe('parseManifest', () => {
   const parsed = (more: object): unknown => {
     try {
       return parseManifest(manifestFileName(a), Buffer.from(JSON.stringify({ format: 1, ...entry(a), ...more })));
@@ -95,13 +95,13 @@ describe('an entry', () => {
   };
   const none = withReason('invalidManifest', `${a}.json`);
 
-  it('is read as it was written', () => {
+  it('round-trips a manifest, including unknown fields', () => {
     const whole = { format: 1, timeMs: Date.UTC(2026, 0, 2, 3), ...entry(a) };
     expect(parseManifest(manifestFileName(a), encodeManifest(entry(a)))).toEqual(whole);
     expect(parsed({ keyId: 'k', more: 1 })).toEqual({ ...whole, keyId: 'k', more: 1 });
   });
 
-  it('shows that it was altered', () => {
+  it('flags a manifest whose content was altered', () => {
     const text = Buffer.from(encodeManifest(entry(a))).toString('utf8');
     expect(
       parseManifest(manifestFileName(a), Buffer.from(text.replace('"revision": 7', '"revision": 5'))),
@@ -115,7 +115,7 @@ describe('an entry', () => {
     );
   });
 
-  it('of a newer version is not understood', () => {
+  it('rejects a newer format version', () => {
     expect(parsed({ format: 3 })).toEqual(withReason('unsupportedBackupFormat', `${a}.json`));
   });
 
@@ -134,17 +134,17 @@ describe('an entry', () => {
     { bytes: 0.5 },
     { revision: '7' },
     { keyId: 1 },
-  ])('with %j is none', (wrong) => {
+  ])('rejects a manifest with %j', (wrong) => {
     expect(parsed(wrong)).toEqual(none);
   });
 
-  it('is no other text', () => {
+  it('rejects text that is not a JSON object', () => {
     for (const text of ['', 'null', '1', '{'])
       expect(() => parseManifest(manifestFileName(a), Buffer.from(text)), text).toThrow(none);
   });
 });
 
-it('a place lists what is whole, the newest first, and says what is not', async () => {
+it('readBackupCatalog lists complete backups newest first, and reports incomplete ones', async () => {
   const held = new Listed();
   for (const stem of [a, c, b])
     held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
@@ -165,7 +165,7 @@ it('a place lists what is whole, the newest first, and says what is not', async 
   expect(await readBackupCatalog(held.storage, files)).toEqual({ entries: [], problems: [] });
 });
 
-it('a backup is left out with the damaged whole one that it needs', async () => {
+it('readBackupCatalog omits a differential backup whose full backup is corrupt', async () => {
   const held = new Listed();
   held.add(manifestFileName(a), encodeManifest(entry(a))).add(backupDataFileName(a), 100);
   held.add(manifestFileName(b), encodeManifest(entry(b))).add(backupDataFileName(b), 99);
@@ -200,7 +200,7 @@ it('a backup is left out with the damaged whole one that it needs', async () => 
   );
 });
 
-it('an entry that cannot be read costs no other backup', async () => {
+it('readBackupCatalog still lists other backups when a manifest is unreadable', async () => {
   const held = new Listed();
   for (const stem of stems)
     held.add(manifestFileName(stem), encodeManifest(entry(stem))).add(backupDataFileName(stem), 100);
@@ -227,7 +227,7 @@ it('an entry that cannot be read costs no other backup', async () => {
   await expect(readBackupCatalog(place)).rejects.toThrow(TypeError);
 });
 
-it('a backup without its entry is named, unless somebody is making it', async () => {
+it('readBackupCatalog reports a backup without a manifest, unless it is in progress', async () => {
   const held = new Listed().add(backupDataFileName(a), 100).add(backupDataFileName(b), 100).add(`${b}.run`, 1);
   const why = `${backupDataFileName(a)} has no ${manifestFileName(a)}; \`backup relist\` rebuilds it`;
   expect(await readBackupCatalog(held.storage)).toEqual({ entries: [], problems: [why] });
@@ -240,7 +240,7 @@ it('a backup without its entry is named, unless somebody is making it', async ()
   );
 });
 
-it('a place of many backups lists all of them', async () => {
+it('readBackupCatalog lists all backups of a location that has many', async () => {
   const held = new Listed();
   const many = Array.from({ length: 33 }, (_, i) => `etcd-20260102T030405Z-000000${(i + 16).toString(16)}`);
   for (const stem of many)
@@ -250,14 +250,14 @@ it('a place of many backups lists all of them', async () => {
   );
 });
 
-describe('the one that is meant', () => {
+describe('backup selection', () => {
   const of = (...all: Omit<Manifest, 'format' | 'timeMs'>[]): BackupCatalog => ({
     entries: all.map((e) => ({ ...e, format: 1, timeMs: Date.parse(e.time) })),
     problems: [],
   });
   const wanted = { atMs: undefined, nowMs: Infinity, clusterId: '' };
 
-  it('is said to be missing in so many words', () => {
+  it('fails with a specific error when no backup matches the cluster or time', () => {
     const all = of(entry(c), entry(a));
     expect(() => choose(all, 'x', { ...wanted, clusterId: 'c2' })).toThrow(withReason('noBackups', 'c2', ' x'));
     expect(() => choose(all, 'x', { ...wanted, atMs: 0 })).toThrow(
@@ -265,7 +265,7 @@ describe('the one that is meant', () => {
     );
   });
 
-  it('is the newest by its time, unless one that goes further contains it', () => {
+  it('picks the newest backup, unless an earlier-dated one contains it', () => {
     const [latest, middle, further] = [
       entry(c, { sha256: 'c'.repeat(64) }),
       entry(b, { sha256: 'b'.repeat(64), revision: 8, contains: 'c'.repeat(16) }),
@@ -281,7 +281,7 @@ describe('the one that is meant', () => {
     ).toBe(backupDataFileName(c));
   });
 
-  it('is the one that contains the latest, also when it has no more than other users', () => {
+  it('picks a backup that contains the newest one, even at the same revision', () => {
     const latest = entry(c, { sha256: 'c'.repeat(64) });
     const users = entry(b, { sha256: 'b'.repeat(64), contains: 'c'.repeat(16) });
     const more = entry(a, { sha256: 'a'.repeat(64), contains: `${'b'.repeat(16)},${'c'.repeat(16)}` });
@@ -292,7 +292,7 @@ describe('the one that is meant', () => {
     expect(choose(of(entry(c, same), entry(b, same)), 'x', wanted).name).toBe(backupDataFileName(c));
   });
 
-  it('is of the cluster that took the place of a lost one, though a clock once gave a backup of that one a later time', () => {
+  it("prefers the replacement cluster's backup to a misdated one of the lost cluster", () => {
     const latest = entry(c, { sha256: 'c'.repeat(64), history: 'lost' });
     const lost = entry(a, { sha256: 'a'.repeat(64), history: 'lost', revision: 9, contains: 'c'.repeat(16) });
     const now = entry(b, { sha256: 'b'.repeat(64), history: 'now', revision: 3 });
@@ -303,7 +303,7 @@ describe('the one that is meant', () => {
     );
   });
 
-  it('has no time that has not come yet, when one of the same history goes further', () => {
+  it('skips a future-dated backup if one of the same history has a higher revision', () => {
     // As early versions listed them, which left no proof.
     const trace = { term: 2, index: 9, compacted: 0, below: 0, keys: '', tail: '' };
     const [ahead, now] = [
@@ -322,7 +322,7 @@ describe('the one that is meant', () => {
     expect(choose(of(ahead, now), 'x', { ...wanted, nowMs: 0 }).name).toBe(backupDataFileName(c));
   });
 
-  it('is asked for by the newest of each cluster, whatever a clock said of another one', () => {
+  it("lists each cluster's latest backup in the error when the cluster is ambiguous", () => {
     const [latest, further] = [
       entry(c, { sha256: 'c'.repeat(64) }),
       entry(a, { sha256: 'a'.repeat(64), contains: 'c'.repeat(16) }),
@@ -343,7 +343,7 @@ describe('the one that is meant', () => {
     expect(() => choose(all, 'x', { ...wanted, atMs: 0 })).toThrow(withReason('noBackupOldEnough'));
   });
 
-  it('is not asked for because a corrupt member was backed up in turn with the others', () => {
+  it('is not ambiguous when backups of a corrupt member alternate with healthy ones', () => {
     const entries = [0, 1, 2, 3, 4, 5, 6, 7].map((i) =>
       entry(`etcd-20260102T${23 - i}0000Z-0000000${i}`, {
         sha256: `${i}`.repeat(64),
@@ -355,7 +355,7 @@ describe('the one that is meant', () => {
     expect(choose(of(...entries.slice(1)), 'x', wanted).corrupt).toBe(true);
   });
 
-  it('is not guessed where two clusters with one id take turns', () => {
+  it('fails when backups of two clusters with the same ID alternate', () => {
     const turns = (histories: string): BackupCatalog =>
       of(
         ...[...histories].map((history, i) => {
@@ -375,7 +375,7 @@ describe('the one that is meant', () => {
     expect(choose(turns('xxyxyy'), 'x', wanted).history).toBe('x');
   });
 
-  it('may have less than an older one, only of the same cluster, and only when that has more', () => {
+  it('finds an older backup with a higher revision only within the same cluster', () => {
     const further = (...more: Partial<Manifest>[]): string | undefined => {
       const all = of(entry(c), ...more.map((m, i) => entry([b, a][i] ?? '', m)));
       return olderButFurther(all, all.entries[0] as Manifest)?.name;
@@ -389,13 +389,13 @@ describe('the one that is meant', () => {
   });
 });
 
-it('a backup is taken out of the catalogue before it goes away', async () => {
+it('removeBackup deletes the manifest before the data file', async () => {
   const held = new Listed();
   await removeBackup(held.storage, { ...entry(a), format: 1, timeMs: 0 });
   expect(held.removed).toEqual([manifestFileName(a), backupDataFileName(a), `${a}.run`]);
 });
 
-it('the last backup of a lost cluster is known beside those of the one that took its place', () => {
+it('lastBefore finds the last backup of a lost cluster among those of its replacement', () => {
   const all = (...entries: Partial<Manifest>[]): BackupCatalog => ({
     entries: entries.map((more, i) => ({ ...entry(stems[2 - i] ?? ''), format: 1, timeMs: 10 - i, ...more })),
     problems: [],
@@ -421,7 +421,7 @@ it('the last backup of a lost cluster is known beside those of the one that took
   expect(before(all(forced, { history: 'y', trace: trace }))).toBe(backupDataFileName(b));
 });
 
-it('a backup that may not be removed stays as it was', async () => {
+it('removeBackup leaves a backup intact if its manifest cannot be deleted', async () => {
   const held = new Listed().add(backupDataFileName(a), 1).add(manifestFileName(a), 1);
   const remove = async (name: string): Promise<void> => {
     if (name === manifestFileName(a)) throw new BackupError('AccessDenied');
@@ -433,7 +433,7 @@ it('a backup that may not be removed stays as it was', async () => {
   expect([...held.files.keys()]).toEqual([backupDataFileName(a), manifestFileName(a)]);
 });
 
-it('a backup whose removal was cut off is cleared later', async () => {
+it('a backup whose removal was interrupted is cleaned up later', async () => {
   const held = new Listed().add(backupDataFileName(a), 1).add(manifestFileName(a), 1).add(backupDataFileName(b), 1);
   const remove = async (name: string): Promise<void> => {
     if (name === backupDataFileName(a)) throw new BackupError('killed');
@@ -447,8 +447,8 @@ it('a backup whose removal was cut off is cleared later', async () => {
   expect([...held.files.keys()]).toEqual([backupDataFileName(b)]);
 });
 
-describe('what is cleared', () => {
-  it('is what no catalogue has and shows no life', async () => {
+describe('cleanUpKilledBackupRuns', () => {
+  it('removes the files of runs that have no manifest and a stale heartbeat', async () => {
     const held = new Listed()
       .add(`${a}.run`, 1, 100)
       .add(`${a}.db.part`, 1, 200)
@@ -471,7 +471,7 @@ describe('what is cleared', () => {
     expect(await at(5000)).toEqual([[], [`${a}.run`]]);
   });
 
-  it('is what a killed run had begun to write', async () => {
+  it('removes the partial files of a killed run', async () => {
     const line = 'etcd-0a1b2c3d';
     const left = [`${a}.json.0a1b2c3d.part`, `${a}.5-7.changes.0a1b2c3d.part`, `${line}.line.0a1b2c3d.part`];
     const held = new Listed();
@@ -481,7 +481,7 @@ describe('what is cleared', () => {
     expect(held.removed.sort()).toEqual(left.sort());
   });
 
-  it('is no backup that somebody copied there without its entry, or is copying', async () => {
+  it('keeps a backup that was copied in without its manifest, or is being copied', async () => {
     const held = new Listed()
       .add(backupDataFileName(a), 1, 0)
       .add(`${backupDataFileName(b)}.part`, 1, 0)
@@ -494,7 +494,7 @@ describe('what is cleared', () => {
     expect(held.removed).toEqual([`${a}.run`]);
   });
 
-  it('may be more than this run has the right to remove', async () => {
+  it('tolerates denied deletions, and reports them only if backup data remains', async () => {
     const held = new Listed();
     for (let i = 10; i < 60; i++) held.add(`${a.slice(0, -2)}${i}.run`, 1, 0);
     const told: string[] = [];
@@ -521,7 +521,7 @@ describe('what is cleared', () => {
   });
 });
 
-describe('the sign of life of a backup', () => {
+describe('BackupRunHeartbeat', () => {
   afterEach(() => void vi.useRealTimers());
   const begun = async (held: Listed): Promise<BackupRunHeartbeat> => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'Date', 'performance'], now: 1_000_000 });
@@ -530,7 +530,7 @@ describe('the sign of life of a backup', () => {
     return hold;
   };
 
-  it('is written ten times in the time after which it counts as dead, and removed at the end', async () => {
+  it('writes its file ten times per expiry period, and removes it at the end', async () => {
     const held = new Listed();
     const hold = await begun(held);
     expect(Buffer.from(held.files.get(`${a}.run`)?.text ?? '').toString()).toBe(`${process.pid}\n`);
@@ -543,7 +543,7 @@ describe('the sign of life of a backup', () => {
     expect(held.written).toBe(101);
   });
 
-  it('may fail for half of that time', async () => {
+  it('expires after its writes have failed for half the expiry period', async () => {
     const held = new Listed();
     const hold = await begun(held);
     held.broken = true;
@@ -559,7 +559,7 @@ describe('the sign of life of a backup', () => {
     await hold.end();
   });
 
-  it('tells when the machine slept', async () => {
+  it('expires when the machine was suspended for over half the expiry period', async () => {
     const hold = await begun(new Listed());
     vi.setSystemTime(1_005_000);
     hold.check();
@@ -568,7 +568,7 @@ describe('the sign of life of a backup', () => {
     await hold.end();
   });
 
-  it('has to be seen there', async () => {
+  it('fails to begin if the storage does not show its file', async () => {
     const held = new Listed();
     const blind = { ...held.storage, stat: async () => undefined } as BackupStorage;
     await expect(new BackupRunHeartbeat(blind, a, 10_000).begin()).rejects.toThrow(

@@ -18,7 +18,7 @@ it.each([
   ['a stalled chain and a later backup', [backup(5), backup(900)], [chain(50, 'refused')], false],
   ['an old backup and one from the future', [backup(-500), backup(900)], [], false],
   ['only a backup from the future', [backup(-500)], [], false],
-])('%s', (_, entries, spans, isOk) => {
+])('the backup freshness check gives the right verdict for %s', (_, entries, spans, isOk) => {
   const state = assessBackupFreshness(entries, spans, nowMs);
   expect(describeBackupFreshness(state, { nowMs, ageMsMax: 100 }, spans[0]?.fault).isOk).toBe(isOk);
 });

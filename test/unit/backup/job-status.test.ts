@@ -16,7 +16,7 @@ function job(isContinuous: boolean): {
 const metric = (status: BackupJobStatus, name: string): number =>
   Number(new RegExp(`^tsetcd_backup_${name} (.*)`, 'm').exec(status.metrics.text())?.[1]);
 
-it('a periodic job is ready from a backup until a failure, or until it hangs', () => {
+it('a periodic backup job is ready after a backup, until it fails or hangs', () => {
   const { status, time, backup } = job(false);
   const steps = [
     () => undefined,
@@ -31,7 +31,7 @@ it('a periodic job is ready from a backup until a failure, or until it hangs', (
   expect(names.map((name) => metric(status, name))).toEqual([2, 200, Date.UTC(2026, 0, 1) / 1000]);
 });
 
-it('a continuous job is ready while it follows and stores, also in an idle cluster', () => {
+it('a continuous backup job is ready while it stores changes, also in an idle cluster', () => {
   const { status, time, backup } = job(true);
   const stored = (bytes: number): void => status.observe({ type: 'stored', revision: 9, untilMs: time.ms, bytes });
   stored(10);

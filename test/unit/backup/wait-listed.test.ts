@@ -13,7 +13,7 @@ function slow(looks: number): Pick<BackupStorage, 'name' | 'list'> & { looked: n
   return place;
 }
 
-it('waits for a list that comes late, and not for ever', async () => {
+it('waitUntilFilesListed polls until a file is listed, and fails if it never is', async () => {
   const waits: number[] = [];
   const wait = async (ms: number): Promise<unknown> => waits.push(ms);
   const late = slow(3);

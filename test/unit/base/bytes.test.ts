@@ -22,13 +22,13 @@ it.each([
   // No end: a single zero byte.
   ['\xff\xff', '\0'],
   ['', '\0'],
-])('keys with the prefix %j end at %j', (prefix, end) => {
+])('prefixEnd of %j is %j', (prefix, end) => {
   const before = latin1ToBytes(prefix);
   expect(bytesToLatin1(prefixEnd(before))).toBe(end);
   expect(bytesToLatin1(before)).toBe(prefix);
 });
 
-it('keys are ordered by unsigned bytes, the shorter first', () => {
+it('compareBytes orders by unsigned bytes, with a prefix first', () => {
   const keys = ['', 'a', 'a\0', 'ab', 'b', '\x7f', '\x80', '\xff'];
   expect(keys.toReversed().map(latin1ToBytes).sort(compareBytes).map(bytesToLatin1)).toEqual(keys);
   expect([
@@ -38,12 +38,12 @@ it('keys are ordered by unsigned bytes, the shorter first', () => {
   ]).toEqual([true, false, false]);
 });
 
-it('texts are ordered by their UTF-8 bytes, with characters beyond U+FFFF last', () => {
+it('sortStringsByUtf8 orders by UTF-8 bytes, with characters beyond U+FFFF last', () => {
   expect(sortStringsByUtf8(['b', '\u{1f600}', '\uffee', 'é', 'a'])).toEqual(['a', 'b', 'é', '\uffee', '\u{1f600}']);
   expect(sortStringsByUtf8(['b', 'a', ''])).toEqual(['', 'a', 'b']);
 });
 
-it('a copy and a view are what they say', () => {
+it('copyBytes copies its input, and asBuffer shares its memory', () => {
   const whole = Uint8Array.from([1, 2, 3, 4]);
   const part = whole.subarray(1, 3);
   const [copy, view] = [copyBytes(part), asBuffer(part)];

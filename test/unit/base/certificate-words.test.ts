@@ -15,11 +15,11 @@ const valid = certificate({ validFrom: 'Jan  1 00:00:00 2026 GMT', validTo: 'Jan
 it.each([
   ['CERT_HAS_EXPIRED', now, 'current time 2026-01-02T03:04:05Z is after 2026-01-02T00:00:00Z'],
   ['CERT_NOT_YET_VALID', Date.UTC(2025, 11, 31), 'current time 2025-12-31T00:00:00Z is before 2026-01-01T00:00:00Z'],
-])('%s names the time', (code, at, words) => {
+])('opensslErrorToGoText includes the current time and the validity bound for %s', (code, at, words) => {
   expect(opensslErrorToGoText(code, valid, at)).toBe(`x509: certificate has expired or is not yet valid: ${words}`);
 });
 
-it('a time that is none is unknown; other refusals have words of their own', () => {
+it("opensslErrorToGoText handles an invalid date, and maps chain errors to Go's messages", () => {
   expect(opensslErrorToGoText('CERT_HAS_EXPIRED', certificate({ validFrom: 'x', validTo: 'x' }), now)).toContain(
     ' is after unknown',
   );
@@ -35,7 +35,7 @@ it('a time that is none is unknown; other refusals have words of their own', () 
   ]);
 });
 
-it('what Go judges otherwise is looked at again', () => {
+it('shouldReverifyByGoRules selects only the errors on which Go and OpenSSL may differ', () => {
   const codes = [
     'INVALID_PURPOSE',
     'UNABLE_TO_GET_ISSUER_CERT',
@@ -47,7 +47,7 @@ it('what Go judges otherwise is looked at again', () => {
   expect(codes.map(shouldReverifyByGoRules)).toEqual([true, true, true, false, false, false]);
 });
 
-it('a chain is followed from each to the next, not round and round', () => {
+it('peerCertificateChain follows issuers, and terminates on a cycle', () => {
   const root = certificate({ issuerCertificate: undefined });
   const middle = certificate({ issuerCertificate: root });
   expect(peerCertificateChain(certificate({ issuerCertificate: middle }))).toEqual([middle, root]);
@@ -57,7 +57,7 @@ it('a chain is followed from each to the next, not round and round', () => {
   expect(peerCertificateChain(certificate(circle))).toHaveLength(20);
 });
 
-it('a name that a certificate does not stand for is told beside those that it does', () => {
+it('hostnameMismatchText lists the names that the certificate is valid for', () => {
   const host = { name: 'h', isAddress: false };
   const address = { name: '10.0.0.1', isAddress: true };
   const both = certificate({ subjectAltName: 'DNS:a, DNS:b, IP Address:10.0.0.2', subject: 'CN=h' });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { CooperativeScheduler, type CooperativeTask } from '../../../src/base/cooperative-scheduler.ts';
 
-describe('long work', () => {
+describe('CooperativeScheduler', () => {
   let now = 0;
   const later: (() => void)[] = [];
   const clock = { mono: () => now, defer: (fn: () => void) => void later.push(fn) };
@@ -19,7 +19,7 @@ describe('long work', () => {
     end();
   }
 
-  it('goes on from turn to turn, one piece after the other, within one turn’s time', () => {
+  it("runs tasks in order across event loop turns, within each turn's time budget", () => {
     const turns = new CooperativeScheduler(clock, 3);
     turns.run(work('a', 1, () => turns.run(work('b', 1))));
     expect(told.splice(0)).toEqual(['a', 'b']);
@@ -36,7 +36,7 @@ describe('long work', () => {
     expect([told, later]).toEqual([[], []]);
   });
 
-  it('has at least one step a turn, however long that takes, and ends with a close', () => {
+  it('runs at least one step per turn, and stops when closed', () => {
     const turns = new CooperativeScheduler(clock, 0);
     turns.run(work('a', 3));
     turn();

@@ -13,7 +13,7 @@ function slow(seed: number, bytes: Uint8Array): number {
 }
 
 describe('crc32c', () => {
-  test('published values (RFC 3720 B.4)', () => {
+  test('matches the test vectors of RFC 3720 B.4', () => {
     expect(crc32c(0, new Uint8Array(0))).toBe(0);
     expect(crc32c(0, Buffer.from('123456789'))).toBe(0xe3069283);
     expect(crc32c(0, new Uint8Array(32))).toBe(0x8a9136aa);
@@ -45,7 +45,7 @@ describe('crc32c', () => {
     }
   });
 
-  test('chains', () => {
+  test('gives the same result when computed incrementally', () => {
     const bytes = new SeededRandom(8).bytes(1000);
     const whole = crc32c(0, bytes);
     for (let cut = 0; cut <= bytes.length; cut += 13) {

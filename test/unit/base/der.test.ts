@@ -6,30 +6,30 @@ const bytes = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex
 const long = (n: number): string => 'ab'.repeat(n);
 
 it.each<[string, string, object | undefined]>([
-  ['a short value', '02 01 05', { tag: 2, start: 0, from: 2, to: 3 }],
-  ['an empty one', '05 00', { tag: 5, start: 0, from: 2, to: 2 }],
-  ['127 bytes', `04 7f ${long(127)}`, { tag: 4, start: 0, from: 2, to: 129 }],
-  ['128 bytes', `04 8180 ${long(128)}`, { tag: 4, start: 0, from: 3, to: 131 }],
-  ['a length of four bytes', `04 8400000002 ${long(2)}`, { tag: 4, start: 0, from: 6, to: 8 }],
-  ['a length of five bytes', `04 850000000002 ${long(2)}`, undefined],
-  ['no length', `30 80 ${long(2)} 0000`, undefined],
-  ['a tag of several bytes', '1f 01 00', undefined],
-  ['the same within a context', 'bf 01 00', undefined],
-  ['the tag next to it', 'be 01 00', { tag: 0xbe, start: 0, from: 2, to: 3 }],
-  ['a value that is cut off', '02 02 05', undefined],
-  ['a length that is cut off', '04 82 01', undefined],
-  ['a tag alone', '02', undefined],
-  ['nothing', '', undefined],
-])('%s', (_, hex, value) => expect(parseDerValue(bytes(hex), 0, bytes(hex).length)).toEqual(value));
+  ['parses a short value', '02 01 05', { tag: 2, start: 0, from: 2, to: 3 }],
+  ['parses an empty value', '05 00', { tag: 5, start: 0, from: 2, to: 2 }],
+  ['parses a value of 127 bytes', `04 7f ${long(127)}`, { tag: 4, start: 0, from: 2, to: 129 }],
+  ['parses a value of 128 bytes', `04 8180 ${long(128)}`, { tag: 4, start: 0, from: 3, to: 131 }],
+  ['parses a four-byte length', `04 8400000002 ${long(2)}`, { tag: 4, start: 0, from: 6, to: 8 }],
+  ['rejects a five-byte length', `04 850000000002 ${long(2)}`, undefined],
+  ['rejects an indefinite length', `30 80 ${long(2)} 0000`, undefined],
+  ['rejects a multi-byte tag', '1f 01 00', undefined],
+  ['rejects a context-specific multi-byte tag', 'bf 01 00', undefined],
+  ['parses the highest single-byte tag number', 'be 01 00', { tag: 0xbe, start: 0, from: 2, to: 3 }],
+  ['rejects a truncated value', '02 02 05', undefined],
+  ['rejects a truncated length', '04 82 01', undefined],
+  ['rejects a tag without a length', '02', undefined],
+  ['rejects empty input', '', undefined],
+])('parseDerValue %s', (_, hex, value) => expect(parseDerValue(bytes(hex), 0, bytes(hex).length)).toEqual(value));
 
-it('a value ends where the one around it does', () => {
+it('parseDerValue rejects a value that overruns its enclosing value', () => {
   const der = bytes('ff 02 01 05 ff');
   expect(parseDerValue(der, 1, 4)).toEqual({ tag: 2, start: 1, from: 3, to: 4 });
   for (const end of [3, 2]) expect(parseDerValue(der, 1, end)).toBeUndefined();
   expect(parseDerValue(bytes('04 82 00 01 05'), 0, 3)).toBeUndefined();
 });
 
-it('all values within another are told, or none when one is broken', () => {
+it('parseDerChildren returns all children, or undefined if one is truncated', () => {
   const der = bytes('30 05 0500 020105');
   expect(parseDerChildren(der, { from: 2, to: 7 })).toEqual([
     { tag: 5, start: 2, from: 4, to: 4 },

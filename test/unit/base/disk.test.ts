@@ -12,7 +12,7 @@ diskContract({
   SimDisk: () => new SimDisk({ clock: new RealClock(), random: new SeededRandom(1) }),
 });
 
-test('sparse bytes equal a plain array under random work', () => {
+test('SparseBytes matches a plain buffer under random operations', () => {
   const random = new SeededRandom(5);
   const sparse = new SparseBytes();
   let plain = Buffer.alloc(0);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { formatDuration, parseDuration, parseDurationOrError } from '../../../src/base/duration.ts';
 
-describe('durations as Go has them', () => {
+describe('Go-style durations', () => {
   it.each([
     ['0', 0],
     ['1h', 3_600_000],
@@ -16,7 +16,7 @@ describe('durations as Go has them', () => {
     ['1d', undefined],
     ['s', undefined],
     ['1 s', undefined],
-  ])('reads %j', (text, ms) => {
+  ])('parseDuration parses or rejects %j as Go does', (text, ms) => {
     const found = parseDuration(text);
     if (ms === undefined) expect(found).toBeUndefined();
     else expect(found).toBeCloseTo(ms, 9);
@@ -40,7 +40,7 @@ describe('durations as Go has them', () => {
     [3_660_001, '1h1m0.001s'],
     [5_400_000, '1h30m0s'],
     [-1500, '-1.5s'],
-  ])('writes %d ms', (ms, text) => {
+  ])('formatDuration formats %d ms as Go does', (ms, text) => {
     expect(formatDuration(ms)).toBe(text);
   });
 });
@@ -53,6 +53,6 @@ it.each([
   ['1h2x', 'unknown unit "x" in duration "1h2x"'],
   ['1.2.3s', 'missing unit in duration "1.2.3s"'],
   ['2562048h', 'invalid duration "2562048h"'],
-])('of %j it says in Go’s words what is wrong', (text, what) => {
+])("parseDurationOrError returns Go's error message for %j", (text, what) => {
   expect(parseDurationOrError(text)).toBe(`time: ${what}`);
 });

@@ -3,12 +3,12 @@ import { ErrorWithReason, reasonOf } from '../../../src/base/error-with-reason.t
 
 const inner = new ErrorWithReason('inner', { reason: 'nameTaken' });
 
-it('takes the reason of its cause, unless it has its own', () => {
+it('ErrorWithReason inherits the reason of its cause, unless it has its own', () => {
   expect(new ErrorWithReason('outer', { cause: inner })).toMatchObject({ reason: 'nameTaken', cause: inner });
   expect(new ErrorWithReason('outer', { cause: inner, reason: 'joinFailed' }).reason).toBe('joinFailed');
 });
 
-it('ignores the `reason` of other errors, which is a sentence in those of OpenSSL', () => {
+it("ErrorWithReason ignores the `reason` property of foreign errors, such as OpenSSL's", () => {
   const cause = Object.assign(new Error('x'), { reason: 'no start line' });
   expect(reasonOf(cause)).toBeUndefined();
   expect(new ErrorWithReason('outer', { cause }).reason).toBeUndefined();

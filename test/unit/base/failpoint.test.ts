@@ -10,7 +10,7 @@ import { InvariantError, invariant, mustExist } from '../../../src/base/invarian
 
 afterEach(() => setFailpoints(undefined));
 
-it('a point is passed at once while nobody controls them', async () => {
+it('a failpoint does nothing while no controller is installed', async () => {
   const passed: unknown[] = [];
   failpointWithCallback('a', (value) => passed.push(value));
   expect([areFailpointsEnabled(), failpoint('a'), passed, await awaitFailpoint('a')]).toEqual([
@@ -21,7 +21,7 @@ it('a point is passed at once while nobody controls them', async () => {
   ]);
 });
 
-it('a point is the controller’s to pass', async () => {
+it('a failpoint delegates to the installed controller', async () => {
   setFailpoints({ hit: (name) => `hit ${name}`, pass: (name, next) => setImmediate(next, `passed ${name}`) });
   const passed: unknown[] = [];
   failpointWithCallback('a', (value) => passed.push(value));
@@ -29,7 +29,7 @@ it('a point is the controller’s to pass', async () => {
   expect([await awaitFailpoint('b'), passed]).toEqual(['passed b', ['passed a']]);
 });
 
-it('what does not hold ends with the values that show it', () => {
+it('invariant and mustExist throw when violated, with the given values attached', () => {
   invariant(true, 'all is well');
   expect([mustExist(0, 'there'), mustExist('', 'there'), mustExist(false, 'there')]).toEqual([0, '', false]);
   for (const nothing of [undefined, null]) expect(() => mustExist(nothing, 'it is there')).toThrow(InvariantError);

@@ -24,6 +24,6 @@ it('FairQueue skips an owner that is not ready, and keeps its turn', () => {
   expect(take(queue, 4)).toEqual(['a0', 'b1', 'a1', undefined]);
 });
 
-it('FairQueue makes space at the expense of the heaviest owner', () => {
+it('FairQueue.takeFromHeaviest evicts an item of the owner with the highest cost', () => {
   expect(queueOf({ a: 1, b: 5, c: 2 }, 2).takeFromHeaviest()).toBe('b0');
 });

@@ -9,7 +9,7 @@ it.each([
   ['a', undefined],
   ['::1', undefined],
   ['a:b', undefined],
-])('%s', (text, parts) => expect(splitHostPort(text)).toEqual(parts));
+])('splitHostPort splits or rejects the address %s', (text, parts) => expect(splitHostPort(text)).toEqual(parts));
 
 it('toListenOptions omits the host only for all interfaces, so that both address families are served', () => {
   for (const host of ['', '0.0.0.0', '::']) expect(toListenOptions({ host, port: 1 })).toEqual({ port: 1 });

@@ -6,11 +6,11 @@ import { SeededRandom } from '../../../src/base/random.ts';
 import { HandleList } from '../../../src/base/handle-list.ts';
 
 test.each([
-  ['streams', (n: number) => 2 * n + 1],
-  ['ids of 48 bits', (n: number) => n * 4_294_967_296 + n],
-  ['multiples', (n: number) => n * 65_536],
-  ['the largest', (n: number) => Number.MAX_SAFE_INTEGER - n],
-] as const)('a table holds what a Map holds: %s', (_, keyOf) => {
+  ['odd stream IDs', (n: number) => 2 * n + 1],
+  ['48-bit IDs', (n: number) => n * 4_294_967_296 + n],
+  ['multiples of 65,536', (n: number) => n * 65_536],
+  ['the largest integers', (n: number) => Number.MAX_SAFE_INTEGER - n],
+] as const)('IntMap matches a Map under random operations with %s as keys', (_, keyOf) => {
   const random = new SeededRandom(3);
   const table = new IntMap<string>();
   const model = new Map<number, string>();
@@ -36,7 +36,7 @@ test.each([
   expect([table.size, table.values(), table.get(keyOf(1))]).toEqual([0, [], undefined]);
 });
 
-test('a table keeps what stays while others come and go', () => {
+test('IntMap keeps a long-lived entry while many others are added and deleted', () => {
   const table = new IntMap<number>();
   table.set(1, 1);
   let gone = true;
@@ -49,7 +49,7 @@ test('a table keeps what stays while others come and go', () => {
   expect(table.size).toBe(21);
 });
 
-test('a queue gives what was put in, in order', () => {
+test('Queue returns items in FIFO order', () => {
   const random = new SeededRandom(5);
   const queue = new Queue<number>();
   const model: number[] = [];
@@ -65,7 +65,7 @@ test('a queue gives what was put in, in order', () => {
   expect([queue.length, queue.head, queue.shift()]).toEqual([0, undefined, undefined]);
 });
 
-test('a roster lists who is on it in the order of their coming', () => {
+test('HandleList lists its remaining items in insertion order', () => {
   const roster = new HandleList<string>();
   const numbers = ['a', 'b', 'c', 'd'].map((name) => roster.add(name));
   expect(roster.delete(numbers[1] as number)).toBe(true);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { EventLoopBlockTimes } from '../../../src/base/loop-block-times.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
-it('tells the longest time of each kind of work, and begins anew with each reading', () => {
+it('EventLoopBlockTimes reports the longest block per kind of work, and resets when read', () => {
   const clock = new FakeClock({ startMs: 1000 });
   const turns = new EventLoopBlockTimes();
   const store = turns.measured(clock, 'store');

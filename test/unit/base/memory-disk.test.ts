@@ -26,24 +26,28 @@ function failure(run: () => unknown): unknown {
 }
 
 it.each<[string, (disk: MemoryDisk) => unknown, unknown]>([
-  ['a folder below a file', (d) => d.mkdir('/file/x', 0o700), ['ENOTDIR', 'mkdir', '/file/x']],
-  ['the names in a file', (d) => d.list('/file'), ['ENOTDIR', 'list', '/file']],
-  ['the names in what is not there', (d) => d.syncDir('/none'), ['ENOENT', 'list', '/none']],
-  ['a file in place of a folder', (d) => d.rename('/file', '/empty'), ['EISDIR', 'rename', '/empty']],
-  ['a folder in place of a file', (d) => d.rename('/dir', '/file'), ['ENOTDIR', 'rename', '/file']],
-  ['a folder in place of a full one', (d) => d.rename('/empty', '/dir'), ['ENOTEMPTY', 'rename', '/dir']],
-  ['a folder in place of an empty one', (d) => d.rename('/dir/full', '/empty'), undefined],
-  ['a file in place of itself', (d) => d.rename('/file', '//file'), undefined],
-  ['to unlink a folder', (d) => d.unlink('/dir'), ['EISDIR', 'unlink', '/dir']],
-  ['to unlink the root', (d) => d.unlink('/'), ['ENOENT', 'unlink', '/']],
-  ['a file below a file', (d) => d.open('/file/x', { write: true, create: true }), ['ENOENT', 'open', '/file/x']],
-])('%s', (_, run, expected) => {
+  ['refuses to create a directory under a file', (d) => d.mkdir('/file/x', 0o700), ['ENOTDIR', 'mkdir', '/file/x']],
+  ['refuses to list a file', (d) => d.list('/file'), ['ENOTDIR', 'list', '/file']],
+  ['refuses to sync a missing directory', (d) => d.syncDir('/none'), ['ENOENT', 'list', '/none']],
+  ['refuses to rename a file over a directory', (d) => d.rename('/file', '/empty'), ['EISDIR', 'rename', '/empty']],
+  ['refuses to rename a directory over a file', (d) => d.rename('/dir', '/file'), ['ENOTDIR', 'rename', '/file']],
+  ['refuses to rename over a non-empty directory', (d) => d.rename('/empty', '/dir'), ['ENOTEMPTY', 'rename', '/dir']],
+  ['renames a directory over an empty one', (d) => d.rename('/dir/full', '/empty'), undefined],
+  ['allows renaming a file to itself', (d) => d.rename('/file', '//file'), undefined],
+  ['refuses to unlink a directory', (d) => d.unlink('/dir'), ['EISDIR', 'unlink', '/dir']],
+  ['refuses to unlink the root', (d) => d.unlink('/'), ['ENOENT', 'unlink', '/']],
+  [
+    'refuses to create a file under a file',
+    (d) => d.open('/file/x', { write: true, create: true }),
+    ['ENOENT', 'open', '/file/x'],
+  ],
+])('MemoryDisk %s', (_, run, expected) => {
   expect(failure(() => run(disk))).toEqual(expected);
   // Nothing was lost for it.
   expect([disk.stat('/file')?.bytes, disk.stat('/other')?.bytes]).toEqual([5, 6]);
 });
 
-it('a name that is taken stands for what came there last', () => {
+it('MemoryDisk.rename replaces an existing file', () => {
   disk.rename('/other', '/file');
   expect([disk.list('/'), disk.stat('/file')]).toEqual([
     ['dir', 'empty', 'file'],
@@ -54,7 +58,7 @@ it('a name that is taken stands for what came there last', () => {
   expect(disk.freeBytes()).toBe(2 ** 40);
 });
 
-it('a file that is closed is used no more, and one for reading is not written to', () => {
+it('MemoryDisk rejects the use of a closed file, and writes to a read-only one', () => {
   const file = disk.open('/file', { write: true });
   expect(file.lock()).toBe(true);
   const reader = disk.open('/file', { write: false });
@@ -70,7 +74,7 @@ it('a file that is closed is used no more, and one for reading is not written to
   expect(reader.lock()).toBe(true);
 });
 
-it('jobs of a thread are told of in one later turn, in order', () => {
+it('MemoryDisk completes thread jobs in order, in one later event loop turn', () => {
   const thread = disk.thread();
   const told: unknown[] = [];
   thread.submit([{ kind: 'unlink', path: '/other' }], (error, syncMs) => {

@@ -23,13 +23,13 @@ it.each([
   [Infinity, '+Inf'],
   [-Infinity, '-Inf'],
   [NaN, 'NaN'],
-])('%d is written as %s', (value, text) => {
+])('MetricsRegistry formats %d as %s', (value, text) => {
   const registry = new MetricsRegistry();
   registry.gauge('g', '').set(value);
   expect(samples(registry)).toEqual([`g ${text}`]);
 });
 
-it('families have a line for each set of labels, sorted, the bucket’s bound last', () => {
+it('MetricsRegistry prints one sorted line per label set, with the le label last', () => {
   const registry = new MetricsRegistry();
   const gauges = registry.gauges('a', '', ['zone', 'area']);
   gauges.with('2', 'x').add(5);
@@ -53,7 +53,7 @@ it('families have a line for each set of labels, sorted, the bucket’s bound la
   expect(gauges.with('2', 'x').value).toBe(0);
 });
 
-it('values that are asked for are those of the moment', () => {
+it('MetricsRegistry reads callback metrics at scrape time', () => {
   const registry = new MetricsRegistry();
   let now = 1;
   const gauge = registry.gauge('b', '');
@@ -90,7 +90,7 @@ it('values that are asked for are those of the moment', () => {
   expect(registry.text()).toContain('# HELP s Ss.\n# TYPE s summary\n');
 });
 
-it('all that is declared is told, with its labels and bounds', () => {
+it('MetricsRegistry describes every declared metric with its labels and bucket bounds', () => {
   const registry = new MetricsRegistry();
   registry.counter('c', '').inc();
   registry.histogram('h', '', [1, 2]);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { exponentialBuckets, MetricsRegistry } from '../../../src/base/metrics.ts';
 
-it('prints counters, gauges, families and histograms as Prometheus reads them', () => {
+it('MetricsRegistry prints counters, gauges and histograms in the Prometheus text format', () => {
   const r = new MetricsRegistry();
   r.counter('b_total', 'Bs.').inc(3);
   r.gauge('a', 'An a.').set(2147483648);
@@ -35,14 +35,14 @@ it('prints counters, gauges, families and histograms as Prometheus reads them', 
   );
 });
 
-it('makes the buckets that etcd declares', () => {
+it("exponentialBuckets produces etcd's bucket bounds", () => {
   expect(exponentialBuckets(0.0001, 2, 20).at(-1)).toBe(52.4288);
   expect(exponentialBuckets(0.001, 2, 14)).toEqual([
     0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1.024, 2.048, 4.096, 8.192,
   ]);
 });
 
-it('refuses to declare a name twice', () => {
+it('MetricsRegistry rejects a duplicate metric name', () => {
   const r = new MetricsRegistry();
   r.gauge('a', '');
   expect(() => r.counter('a', '')).toThrow(/twice/);

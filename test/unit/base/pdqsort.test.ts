@@ -11,24 +11,27 @@ const recorded = JSON.parse(readFileSync(join(import.meta.dirname, '../../data/b
   number,
 ][];
 
-it.each(recorded)('%i elements of %i values, descending: %s', (length, values, descending, hash) => {
-  let x = (length * 7919 + values) >>> 0;
-  const list = Array.from({ length }, (_, i) => {
-    x = (Math.imul(x, 1664525) + 1013904223) >>> 0;
-    return { value: (x >>> 16) % values, i };
-  });
-  pdqsort(list, descending ? (a, b) => b.value < a.value : (a, b) => a.value < b.value);
-  expect(list.reduce((h, e) => Math.imul(h ^ e.i, 16777619) >>> 0, 2166136261)).toBe(hash);
-});
+it.each(recorded)(
+  'pdqsort orders ties as Go does for %i elements of %i values (descending: %s)',
+  (length, values, descending, hash) => {
+    let x = (length * 7919 + values) >>> 0;
+    const list = Array.from({ length }, (_, i) => {
+      x = (Math.imul(x, 1664525) + 1013904223) >>> 0;
+      return { value: (x >>> 16) % values, i };
+    });
+    pdqsort(list, descending ? (a, b) => b.value < a.value : (a, b) => a.value < b.value);
+    expect(list.reduce((h, e) => Math.imul(h ^ e.i, 16777619) >>> 0, 2166136261)).toBe(hash);
+  },
+);
 
-it('sorts what defeats a plain quicksort', () => {
+it('pdqsort sorts an interleaved ascending and descending sequence', () => {
   const list = Array.from({ length: 5000 }, (_, i) => (i % 2 === 0 ? i : 5000 - i));
   const organ = [...list].sort((a, b) => a - b);
   pdqsort(list, (a, b) => a < b);
   expect(list).toEqual(organ);
 });
 
-it('ends in order and in time also for an adversary, who makes the worst of each comparison', () => {
+it("pdqsort needs O(n log n) comparisons on McIlroy's adversarial input", () => {
   const n = 3000;
   const gas = n;
   // What an element is worth is decided when it is compared, so that each pivot turns out to be among the lowest (McIlroy 1999).
@@ -53,12 +56,12 @@ it('ends in order and in time also for an adversary, who makes the worst of each
 });
 
 it.each([
-  ['at random', (i: number) => (i * 7919) % 50_000],
-  ['in order', (i: number) => i],
-  ['backwards', (i: number) => -i],
-  ['all equal', () => 1],
-  ['of two values', (i: number) => i % 2],
-])('may pause every few thousand comparisons: elements %s', (_, valueOf) => {
+  ['shuffled', (i: number) => (i * 7919) % 50_000],
+  ['sorted', (i: number) => i],
+  ['reversed', (i: number) => -i],
+  ['constant', () => 1],
+  ['two-valued', (i: number) => i % 2],
+])('pdqsortIncrementally yields at least every 10,000 comparisons on %s input', (_, valueOf) => {
   const list = Array.from({ length: 50_000 }, (_, i) => valueOf(i));
   const sorted = [...list].sort((a, b) => a - b);
   let [comparisons, most] = [0, 0];

@@ -31,7 +31,7 @@ function* defined(seed: number): Generator<number, never> {
   }
 }
 
-it.each([0, 1, 12_345, 4_294_967_295])('seed %i gives what its definition says', (seed) => {
+it.each([0, 1, 12_345, 4_294_967_295])('SeededRandom matches the reference algorithm for seed %i', (seed) => {
   const random = new SeededRandom(seed);
   const numbers = defined(seed);
   const next = (): number => numbers.next().value;

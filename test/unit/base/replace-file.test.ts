@@ -6,7 +6,7 @@ import { SimCrash, SimDisk } from '../../simulation/sim-disk.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { SeededRandom } from '../../../src/base/random.ts';
 
-it('a crash at any step leaves the old content or the new one, and after the last step the new one', () => {
+it('replaceFile is atomic under a crash at any step, and durable once it returns', () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 100; seed++) {
     const disk = new SimDisk({ clock: new FakeClock(), random: new SeededRandom(seed) });

@@ -16,12 +16,12 @@ function told(trace: Partial<SlowRequestTrace>): Record<string, unknown> | undef
   return lines[0];
 }
 
-it('nothing is told of what took 100 ms or less', () => {
+it('a request trace is not logged for 100 ms or less', () => {
   expect(told({ endMs: 1100 })).toBeUndefined();
   expect(told({ endMs: 1100.5 })).toMatchObject({ duration: '100.5ms', step_count: 0 });
 });
 
-it('steps are shown that took more than their share of 100 ms, or all that took any time', () => {
+it('a request trace lists only slow steps, or all non-zero steps with everyStep', () => {
   const steps = [
     { name: 'a', endMs: 1025 },
     { name: 'b', endMs: 1025 },
@@ -32,7 +32,7 @@ it('steps are shown that took more than their share of 100 ms, or all that took 
   expect(told({ steps, everyStep: true })).toMatchObject({ steps: [shown.a, shown.c], step_count: 2 });
 });
 
-it('the line has what it was, when, and a number of its own', () => {
+it('a request trace logs the operation, details, times and a unique ID', () => {
   const first = told({
     detail: [
       ['key', 'a'],
@@ -50,6 +50,6 @@ it('the line has what it was, when, and a number of its own', () => {
   expect([second?.['detail'], second?.['trace_id']]).toEqual(['', (first?.['trace_id'] as number) + 1]);
 });
 
-it('moments have microseconds', () => {
+it('formatLogTimestamp includes microseconds', () => {
   expect(formatLogTimestamp(Date.UTC(2026, 0, 1) + 7.0625)).toBe('2026-01-01T00:00:00.007062Z');
 });

@@ -20,7 +20,7 @@ const edges = [
 ];
 
 it.each([...edges, ...edges.slice(1).map((n) => -n)])(
-  '%d is written in as many bytes as were reckoned, and read again',
+  'the varint %d round-trips in as many bytes as varintSize predicts',
   (value) => {
     const buf = Buffer.alloc(16);
     const end = writeVarint(buf, 3, value);

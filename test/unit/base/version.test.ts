@@ -9,7 +9,7 @@ import {
   tsetcdVersion,
 } from '../../../src/base/version.ts';
 
-it('orders versions by number, and by minor alone', () => {
+it('versions compare numerically, and compareMinorVersions ignores the patch level', () => {
   expect(['3.10.0', '3.6.1', '3.7.0', '3.6.10'].sort(compareVersions)).toEqual(['3.6.1', '3.6.10', '3.7.0', '3.10.0']);
   expect(compareMinorVersions('3.7.9', '3.7')).toBe(0);
   expect(compareMinorVersions('not_decided', '3.0.0')).toBeLessThan(0);
@@ -26,11 +26,11 @@ it.each([
   ['', '0.0.0', 0],
   ['3.x.1', '3.0.1', 0],
   ['3.7.1.5', '3.7.1.6', 0],
-])('%s against %s', (a, b, sign) => {
+])('compareVersions orders %s and %s correctly in both directions', (a, b, sign) => {
   expect([Math.sign(compareVersions(a, b)), Math.sign(compareVersions(b, a))]).toEqual([sign, sign === 0 ? 0 : -sign]);
 });
 
-it('knows the minor version before another', () => {
+it('isPreviousMinorVersion is true only for the directly preceding minor version', () => {
   expect(isPreviousMinorVersion('3.6', '3.7.1')).toBe(true);
   expect([
     isPreviousMinorVersion('3.5.0', '3.7.0'),
@@ -39,7 +39,7 @@ it('knows the minor version before another', () => {
   ]).toEqual([false, false, false]);
 });
 
-it('names the release of the package', () => {
+it('tsetcdVersion equals the version in package.json', () => {
   const { version } = JSON.parse(readFileSync(join(import.meta.dirname, '../../../package.json'), 'utf8')) as {
     version: string;
   };

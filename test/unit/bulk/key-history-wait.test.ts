@@ -37,7 +37,7 @@ afterEach(async () => {
   vi.useRealTimers();
 });
 
-it('until the last revision that is wanted was told, of whichever key', async () => {
+it('forEachHistoryEvent finishes when a progress notification reaches the end revision', async () => {
   change(4);
   change(8, 1);
   await vi.advanceTimersByTimeAsync(99);
@@ -51,7 +51,7 @@ it('until the last revision that is wanted was told, of whichever key', async ()
   ]);
 });
 
-it('although the header of each message has the newest revision of the store', async () => {
+it('forEachHistoryEvent does not finish early when response headers carry a later revision', async () => {
   const late = (revision: number): void =>
     answer({ header: { revision: 20 }, events: [{ kv: { key: Buffer.from('k'), modRevision: revision } }] });
   late(3);
@@ -63,13 +63,13 @@ it('although the header of each message has the newest revision of the store', a
   ]);
 });
 
-it('without those that are beyond', async () => {
+it('forEachHistoryEvent omits events after the end revision', async () => {
   change(9);
   change(10);
   expect([await outcome, seen]).toEqual([['done', undefined], ['9']]);
 });
 
-it('no longer than the time that is given from one change to the next', async () => {
+it('forEachHistoryEvent times out when the gap between events reaches the timeout', async () => {
   await vi.advanceTimersByTimeAsync(999);
   change(4);
   await vi.advanceTimersByTimeAsync(999);
@@ -78,17 +78,17 @@ it('no longer than the time that is given from one change to the next', async ()
   expect([await outcome, seen]).toEqual(['context deadline exceeded', ['4', '5']]);
 });
 
-it('nor longer than the caller wants', async () => {
+it('forEachHistoryEvent fails when its signal is aborted', async () => {
   abort.abort();
   expect(await outcome).toBe('context canceled');
 });
 
-it('unless they are compacted, or may not be read', async () => {
+it('forEachHistoryEvent returns the compact revision when the history is compacted', async () => {
   answer({ canceled: true, compactRevision: 7 });
   expect(await outcome).toEqual(['done', 7]);
 });
 
-it('a refusal is no compaction', async () => {
+it('forEachHistoryEvent fails when the watch is cancelled for a reason other than compaction', async () => {
   answer({ canceled: true, cancelReason: 'no' });
   expect(await outcome).toBe('no');
 });

@@ -63,12 +63,12 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-describe('calls go', () => {
-  it('to all in turn', () => {
+describe('EndpointBalancer.pick', () => {
+  it('rotates through the endpoints with round-robin', () => {
     expect(picks(4)).toEqual(['a', 'b', 'c', 'a']);
   });
 
-  it('to the one that has the fewest, or to any', () => {
+  it('follows the least-pending and random policies', () => {
     make('least-pending' as BalancerPolicy, 'a', 'b', 'c');
     const slots = balancer.endpoints.map((_, i) => {
       const slot = pick();
@@ -88,7 +88,7 @@ describe('calls go', () => {
     }
   });
 
-  it('to those not tried yet, while there are any', () => {
+  it('prefers endpoints that the call has not tried yet', () => {
     const tried = new Set([pick(), pick()]);
     expect(pick(tried).endpoint.text).toBe('c');
     expect(balancer.hasUntriedEndpoint(tried)).toBe(true);
@@ -104,8 +104,8 @@ describe('calls go', () => {
   });
 });
 
-describe('an endpoint that failed', () => {
-  it('rests for a second, then for twice as long each time, fifteen at most', () => {
+describe('EndpointBalancer after a failure', () => {
+  it('skips the endpoint with exponential backoff from 1 s to 15 s', () => {
     const slot = pick();
     for (const ms of [1000, 2000, 4000, 8000, 15_000, 15_000]) {
       balancer.failed(slot);
@@ -125,18 +125,18 @@ describe('an endpoint that failed', () => {
     expect(picks(3)).toContain('a');
   });
 
-  it('is used all the same when all have', () => {
+  it('still uses failed endpoints when all have failed', () => {
     for (let i = 0; i < 3; i++) balancer.failed(pick());
     expect(picks(3).sort()).toEqual(['a', 'b', 'c']);
   });
 });
 
-describe('while none is connected', () => {
+describe('EndpointBalancer with disconnected endpoints', () => {
   beforeEach(() => {
     for (const e of endpoints.values()) e.ready = false;
   });
 
-  it('the first that gets there takes the call', async () => {
+  it('picks the first endpoint that connects', async () => {
     const picked = balancer.pick(undefined, performance.now() + 1000);
     at('a').refuse(new RpcError({ code: Code.Unavailable, message: 'refused' }));
     at('b').arrive();
@@ -144,7 +144,7 @@ describe('while none is connected', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it('the last refusal stands for all', async () => {
+  it('fails with the last error when all connections are refused', async () => {
     const picked = balancer.pick(undefined, performance.now() + 1000);
     const failed = expect(picked).rejects.toMatchObject({ message: 'refused', unsent: true });
     for (const name of ['a', 'b']) at(name).refuse(new Error('earlier'));
@@ -153,7 +153,7 @@ describe('while none is connected', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it('a call waits no longer than its deadline', async () => {
+  it('fails a waiting call at its deadline', async () => {
     const failed = expect(balancer.pick(undefined, performance.now() + 1000)).rejects.toMatchObject({
       message: errors.contextDeadlineExceeded.message,
       unsent: true,
@@ -162,7 +162,7 @@ describe('while none is connected', () => {
     await failed;
   });
 
-  it('each is dialled again once in a second', () => {
+  it('redials each endpoint at most once per second', () => {
     at('a').ready = true;
     picks(5);
     expect([at('a').dials, at('b').dials]).toEqual([0, 1]);
@@ -175,8 +175,8 @@ describe('while none is connected', () => {
   });
 });
 
-describe('other endpoints', () => {
-  it('keep the channels of those that stay; the rest end when their calls are over', () => {
+describe('EndpointBalancer.setEndpoints', () => {
+  it('keeps the channels of retained endpoints, and drains the others', () => {
     const [a, b, c] = ['a', 'b', 'c'].map(at);
     balancer.setEndpoints(['b', 'd', 'b']);
     expect([balancer.endpoints, balancer.size, at('b')]).toEqual([['b', 'd'], 2, b]);
@@ -188,7 +188,7 @@ describe('other endpoints', () => {
     expect(() => balancer.pick(undefined, Infinity)).toThrow(RpcError);
   });
 
-  it('may be one alone, which is not waited for here', () => {
+  it('with one endpoint makes pick() return it without waiting, and with none throw', () => {
     make('round-robin', 'a');
     at('a').ready = false;
     expect(pick().endpoint.text).toBe('a');
@@ -202,14 +202,14 @@ describe('a call that waits for a connection', () => {
     for (const e of endpoints.values()) e.ready = false;
   });
 
-  it('may have years of time, which no timer holds', async () => {
+  it('accepts a deadline beyond the maximum delay of setTimeout', async () => {
     const picked = balancer.pick(undefined, performance.now() + 2 ** 40);
     await vi.advanceTimersByTimeAsync(60_000);
     at('b').arrive();
     expect((await picked).endpoint.text).toBe('b');
   });
 
-  it('is told of any failure as of a member that was not reached', async () => {
+  it('fails as Unavailable and unsent on any connection error', async () => {
     const failed = expect(balancer.pick(undefined, Infinity)).rejects.toMatchObject({
       code: Code.Unavailable,
       message: 'Error: odd',
@@ -220,7 +220,7 @@ describe('a call that waits for a connection', () => {
   });
 });
 
-it('an endpoint without a scheme is a secure one for a client with TLS', () => {
+it('EndpointBalancer uses TLS for an endpoint without a scheme if TLS is configured', () => {
   const secure: boolean[] = [];
   for (const tls of [undefined, {}]) {
     const connect = (target: { readonly secure: boolean }): Channel => {

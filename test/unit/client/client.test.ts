@@ -22,21 +22,21 @@ it.each([
   ['one key', 'a', {}, b('a'), none],
   ['a prefix', 'a', { prefix: true }, b('a'), b('b')],
   ['the empty prefix', '', { prefix: true }, zero, zero],
-  ['from a key on', 'a', { fromKey: true }, b('a'), zero],
-  ['from the empty key on', '', { fromKey: true }, zero, zero],
-  ['up to an end', 'a', { end: 'c' }, b('a'), b('c')],
-  ['the empty key, which is refused', '', {}, none, none],
-  ['the empty key up to an end, which is refused', '', { end: 'c' }, none, b('c')],
-  ['no prefix after all', 'a', { prefix: false, fromKey: false }, b('a'), none],
-])('a span: %s', (_, key, span, first, rangeEnd) => {
+  ['all keys from a given key', 'a', { fromKey: true }, b('a'), zero],
+  ['all keys from the empty key', '', { fromKey: true }, zero, zero],
+  ['an explicit range end', 'a', { end: 'c' }, b('a'), b('c')],
+  ['the empty key', '', {}, none, none],
+  ['the empty key with a range end', '', { end: 'c' }, none, b('c')],
+  ['prefix: false', 'a', { prefix: false, fromKey: false }, b('a'), none],
+])('toRequestKeyRange builds the key and range end for %s', (_, key, span, first, rangeEnd) => {
   const found = toRequestKeyRange(key, span);
   expect([Buffer.from(found.key), Buffer.from(found.rangeEnd)]).toEqual([Buffer.from(first), Buffer.from(rangeEnd)]);
 });
 
-describe('keys', () => {
+describe('Client key operations', () => {
   const signal = new AbortController().signal;
 
-  it('are read as the options say', async () => {
+  it('get maps its options to the Range request, and rejects invalid ones', async () => {
     await client.get('a', { limit: 3, revision: 4, serializable: true, keysOnly: true, countOnly: false, signal });
     expect(script.called[0]?.options?.signal).toBe(signal);
     await client.get('a', { sort: { by: 'MOD', order: 'DESCEND' } });
@@ -65,7 +65,7 @@ describe('keys', () => {
     );
   });
 
-  it('are written and deleted as the options say', async () => {
+  it('put and delete map their options to the request', async () => {
     await client.put('a', 'v', { lease: 5n, prevKv: true, ignoreLease: false });
     await client.put('a', undefined as never, { ignoreValue: true });
     await client.delete('a', { prefix: true, prevKv: true });
@@ -79,7 +79,7 @@ describe('keys', () => {
     );
   });
 
-  it('hold text, bytes and JSON', async () => {
+  it('typed helpers decode text, bytes and JSON, and encode JSON', async () => {
     const answer = (value: string): number => script.answers.push({ kvs: [{ key: b('a'), value: b(value) }] });
     answer('ü');
     expect(await client.getText('a')).toBe('ü');
@@ -100,7 +100,7 @@ describe('keys', () => {
     await expect(client.putJson('a', undefined)).rejects.toThrow(typeError('JSON', '"a"', 'undefined'));
   });
 
-  it('with a ttl get a lease of their own, which is given back when the put fails', async () => {
+  it('put with ttl grants a lease, and revokes it if the put fails', async () => {
     script.answers.push({ ID: 9n });
     await client.put('a', 'v', { ttl: 60, prevKv: true });
     expect(sent()).toMatchObject([
@@ -126,7 +126,7 @@ describe('keys', () => {
       await expect(client.put('a', 'v', { ttl: 60, ...both })).rejects.toThrow(typeError('ttl', 'lease'));
   });
 
-  it('are watched as the options say', async () => {
+  it('watch maps its options to the create request', async () => {
     client.watch('a', { prefix: true, startRevision: 4, prevKv: true, progressNotify: true, noPut: true });
     client.watch('a', { noDelete: true });
     expect(client.watch('b', { signal: AbortSignal.abort() }).ended).toBe(true);
@@ -153,13 +153,13 @@ describe('keys', () => {
   });
 });
 
-it('a ttl is a whole number of seconds', () => {
+it('checkTtl accepts only positive integers', () => {
   checkTtl(1);
   for (const wrong of [0, -1, 0.5, Infinity, '1', undefined]) expect(() => checkTtl(wrong)).toThrow(TypeError);
 });
 
-describe('transactions', () => {
-  it('are put together from parts, which add up', async () => {
+describe('Client.txn', () => {
+  it('accumulates repeated if, then and else calls into one request', async () => {
     const txn = client
       .txn()
       .if(compare.version('a', '=', 1))
@@ -195,14 +195,14 @@ describe('transactions', () => {
     ]);
   });
 
-  it.each([[undefined], [null], ['x']])('are not made of %j', (wrong) => {
+  it.each([[undefined], [null], ['x']])('rejects %j as a comparison or operation', (wrong) => {
     for (const build of ['if', 'then', 'else'] as const)
       expect(() => client.txn()[build](op.get('a') as never, wrong as never)).toThrow(TypeError);
     expect(() => client.txn().if(wrong as never)).toThrow(`not ${wrong === null ? 'null' : typeof wrong}`);
   });
 });
 
-describe('leases', () => {
+describe('Client leases', () => {
   it('are granted, looked up and revoked by their ids', async () => {
     await client.grantLease(5, 7n);
     await client.revokeLease(7n);
@@ -218,7 +218,7 @@ describe('leases', () => {
       await expect(client.grantLease(wrong as number)).rejects.toThrow(TypeError);
   });
 
-  it('that are kept are told when the client is closed', () => {
+  it('that are kept alive fire onLost when the client is closed', () => {
     const kept = client.keepLease(7n, 60);
     let lost = false;
     kept.onLost = () => (lost = true);
@@ -228,8 +228,8 @@ describe('leases', () => {
   });
 });
 
-describe('the cluster', () => {
-  it('is asked by a linearizable read for its members, whose URLs become the endpoints', async () => {
+describe('Client cluster operations', () => {
+  it("sync replaces the endpoints with the voters' URLs from a linearizable MemberList", async () => {
     const members = [
       { clientURLs: ['http://a', 'http://b'], isLearner: false },
       { clientURLs: ['http://learner'], isLearner: true },
@@ -255,7 +255,7 @@ describe('the cluster', () => {
     expect(sent()).toEqual(Array(4).fill(['MemberList', { linearizable: true }]));
   });
 
-  it('tells its alarms by name', async () => {
+  it('alarms returns alarm names, and status and compact send their requests', async () => {
     script.answers.push({
       alarms: [
         { memberID: 1n, alarm: 1 },

@@ -90,7 +90,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-it('a pause ends with its signal, and leaves nothing on one that lives on', async () => {
+it('sleepOrCancel rejects when aborted, and removes its listener when it finishes', async () => {
   vi.useRealTimers();
   const abort = new AbortController();
   await sleepOrCancel(1, abort.signal);
@@ -101,13 +101,13 @@ it('a pause ends with its signal, and leaves nothing on one that lives on', asyn
   await expect(sleepOrCancel(60_000, abort.signal)).rejects.toThrow('context canceled');
 });
 
-describe('a connection', () => {
-  it('needs endpoints and a way to connect', () => {
+describe('FailoverConnection', () => {
+  it('requires endpoints and a connect function', () => {
     expect(() => new FailoverConnection({ endpoints: ['a'] })).toThrow(typeError('connect', 'option'));
     expect(() => make({ endpoints: [] })).toThrow(typeError('endpoints'));
   });
 
-  it('has the limits and times of etcd’s client unless told otherwise', () => {
+  it("defaults to the limits and timeouts of etcd's client", () => {
     make();
     expect(channelOptions).toEqual({
       connectTimeoutMs: 2000,
@@ -130,7 +130,7 @@ describe('a connection', () => {
     expect(connection.reachTimeoutMs).toBe(6);
   });
 
-  it('takes other endpoints, and closes what it opened', async () => {
+  it('switches to new endpoints, and closes its channels on close()', async () => {
     make().endpoints = ['b'];
     await read();
     connection.close();
@@ -144,8 +144,8 @@ describe('a connection', () => {
   });
 });
 
-describe('a call', () => {
-  it('carries the metadata of the client and its own, and what time is left', async () => {
+describe('FailoverConnection.call', () => {
+  it('merges client and per-call metadata, and passes on the timeout', async () => {
     make({ metadata: { a: '1', b: '1' }, requestTimeoutMs: 500 });
     await read({ metadata: { b: '2' } });
     await read({ timeoutMs: 70 });
@@ -158,13 +158,13 @@ describe('a call', () => {
     expect(asked[2]?.options).toEqual({ metadata: {}, signal: undefined, timeoutMs: undefined });
   });
 
-  it('whose time is over is not sent', async () => {
+  it('sends nothing when the deadline has already passed', async () => {
     make();
     expect((await failure(read({ timeoutMs: 0 }))).reason).toBe('contextDeadlineExceeded');
     expect(asked).toEqual([]);
   });
 
-  it('with half a character is refused here: it would arrive as another name', async () => {
+  it('rejects a string with a lone surrogate without sending it', async () => {
     make({ endpoints: ['a', 'b'] });
     const error = await failure(connection.call(Auth.userGet, { name: 'x\ud800' }));
     expect(error).toMatchObject({ code: Code.Internal, unsent: true, endpoint: 'a,b' });
@@ -174,7 +174,7 @@ describe('a call', () => {
     expect(asked.length).toBe(1);
   });
 
-  it('counts as outstanding until it is over, however it ends; an answer ends the rest of an endpoint', async () => {
+  it("counts as pending until it settles, and resets the endpoint's backoff on success", async () => {
     make();
     const { slot } = await connection.stream(Watch.watch);
     let answer!: (value: object) => void;
@@ -196,7 +196,7 @@ describe('a call', () => {
     expect(slot.failures).toBe(1);
   });
 
-  it('is tried at the other endpoints first, then again after a pause of 25 ms', async () => {
+  it('retries on the other endpoints first, then again after about 25 ms', async () => {
     make({ endpoints: ['a', 'b'] });
     answers = [away, away, away, away];
     const call = read();
@@ -210,7 +210,7 @@ describe('a call', () => {
     expect(at[2]).toBeGreaterThan(22);
   });
 
-  it('is tried a hundred times at most', async () => {
+  it('gives up after 100 attempts', async () => {
     make();
     answers = Array.from({ length: 200 }, () => away);
     const error = failure(read());
@@ -218,7 +218,7 @@ describe('a call', () => {
     expect([(await error).message, asked.length]).toEqual(['away', 100]);
   });
 
-  it('does not pause beyond its time, and tells what it failed with', async () => {
+  it('stops retrying at its deadline, with the last failure as the cause', async () => {
     make();
     answers = Array.from({ length: 9 }, () => away);
     const error = failure(read({ timeoutMs: 50 }));
@@ -231,7 +231,7 @@ describe('a call', () => {
     expect(asked.map(({ options }) => options.timeoutMs)).toEqual([50, 27, 4]);
   });
 
-  it('that its caller gave up is not tried again', async () => {
+  it('does not retry after its signal is aborted', async () => {
     make();
     const abort = new AbortController();
     answers = [away];
@@ -258,7 +258,7 @@ describe('a call', () => {
     expect(takesMany(abort.signal)).toBe(true);
   });
 
-  it('may be given up while it pauses', async () => {
+  it('can be aborted during the pause between retries', async () => {
     make();
     const abort = new AbortController();
     answers = [away];
@@ -269,7 +269,7 @@ describe('a call', () => {
     expect([asked.length, vi.getTimerCount()]).toEqual([1, 0]);
   });
 
-  it('that a member ended for its time has the reason why none was reached before', async () => {
+  it('attaches the earlier connection failure as the cause of DeadlineExceeded', async () => {
     make();
     answers = [away, errors.contextDeadlineExceeded];
     const call = failure(read());
@@ -283,7 +283,7 @@ describe('a call', () => {
     expect(((await other).cause as Error).cause).toBeUndefined();
   });
 
-  it('ends with the client, which tells so from then on', async () => {
+  it('stops retrying on close(), and rejects later calls', async () => {
     make();
     answers = [away];
     const call = failure(read());
@@ -293,14 +293,14 @@ describe('a call', () => {
     expect(asked.length).toBe(1);
   });
 
-  it('that meets no gRPC error at all gives it as it is', async () => {
+  it('rethrows a non-gRPC error unchanged', async () => {
     make();
     const odd = new Error('odd');
     answers = [odd];
     await expect(read()).rejects.toBe(odd);
   });
 
-  it('tells when no member was reached for as long as the client looks for one', async () => {
+  it('fails as unreachable when no endpoint connects within reachTimeoutMs', async () => {
     make({ reachTimeoutMs: 46 });
     const { slot } = await connection.stream(Watch.watch);
     asked = [];
@@ -321,8 +321,8 @@ describe('a call', () => {
   });
 });
 
-describe('a login', () => {
-  it('comes before the first call, once for all who wait, and its token is kept', async () => {
+describe('FailoverConnection login', () => {
+  it('runs once before concurrent first calls, and saves the token', async () => {
     const saved: string[] = [];
     make({
       ...login,
@@ -348,7 +348,7 @@ describe('a login', () => {
     expect(tokens().at(-1)).toBe('t1');
   });
 
-  it('is not needed with a token that is known', async () => {
+  it('is skipped when a token is given or cached', async () => {
     make({ ...login, tokens: { load: () => 'kept', save: () => undefined } });
     await read();
     make({ ...login, token: 'given', tokens: { load: () => 'kept', save: () => undefined } });
@@ -361,7 +361,7 @@ describe('a login', () => {
     expect([methods(), tokens()]).toEqual([Array(4).fill('a Range'), ['kept', 'given', 'given', undefined]]);
   });
 
-  it('is waited for by each caller for as long as that one will', async () => {
+  it('honours the timeout and signal of each waiting caller separately', async () => {
     make(login);
     let answer = (_: object): void => {};
     answers = [new Promise((resolve) => (answer = resolve))];
@@ -381,7 +381,7 @@ describe('a login', () => {
     expect([vi.getTimerCount(), getEventListeners(abort.signal, 'abort')]).toEqual([0, []]);
   });
 
-  it('can be had ahead, in its own time', async () => {
+  it('can be done in advance with login(), under its own timeout', async () => {
     make(login);
     answers = [{ token: 't1' }];
     await connection.login(300);
@@ -394,7 +394,7 @@ describe('a login', () => {
     expect(tokens()).toEqual([undefined, undefined, 't2']);
   });
 
-  it('is had anew for a token that is refused: at once, then after pauses', async () => {
+  it('is repeated when a token is rejected: immediately at first, then with pauses', async () => {
     make(login);
     const old = errors.invalidAuthToken;
     answers = [{ token: '1' }, old, { token: '2' }, old, { token: '3' }, old, { token: '4' }];
@@ -406,7 +406,7 @@ describe('a login', () => {
     expect(puts.map(({ at }) => Math.round((at - (puts[0]?.at ?? 0)) / 25))).toEqual([0, 0, 1, 2]);
   });
 
-  it('that never helps ends the call after a hundred tries', async () => {
+  it('fails the call after 100 attempts if every new token is rejected', async () => {
     make({ ...login, tokens: { load: () => 'old', save: () => undefined } });
     answers = Array.from({ length: 400 }, (_, i) => (i % 2 === 0 ? errors.invalidAuthToken : { token: 't' }));
     const call = failure(put());
@@ -415,7 +415,7 @@ describe('a login', () => {
     expect(asked.filter(({ method }) => method === 'Put').length).toBe(100);
   });
 
-  it('that a cluster without users refuses is none', async () => {
+  it('falls back to calls without a token when auth is not enabled', async () => {
     make(login);
     answers = [errors.authNotEnabled];
     await read();
@@ -426,7 +426,7 @@ describe('a login', () => {
     ]);
   });
 
-  it('asks the next member when one is silent for 2 s, and takes the first answer', async () => {
+  it('tries the next member after 2 s without a response, and uses the first token', async () => {
     make({ ...login, endpoints: ['a', 'b', 'c'] });
     answers = [new Promise(() => undefined), { token: 't' }];
     const reading = read();
@@ -444,7 +444,7 @@ describe('a login', () => {
     expect(tokens().at(-1)).toBe('slow');
   });
 
-  it('goes to another member when one is a learner, as after a replacement', async () => {
+  it('fails over to another member when a learner rejects it', async () => {
     make({ ...login, endpoints: ['a', 'b'] });
     answers = [errors.notSupportedForLearner, { token: 't' }];
     await connection.login(100);
@@ -453,7 +453,7 @@ describe('a login', () => {
     expect(tokens().at(-1)).toBe('t');
   });
 
-  it('goes to another member when one is away, and ends when all are or one refuses', async () => {
+  it('fails over when a member is down, and fails when all are down or one rejects it', async () => {
     make({ ...login, endpoints: ['a', 'b'] });
     answers = [new Promise((resolve) => setTimeout(() => resolve(new RpcError(away)), 40)), { token: 't' }];
     const logged = connection.login(100);
@@ -475,7 +475,7 @@ describe('a login', () => {
   });
 });
 
-describe('a member that does not serve', () => {
+describe('FailoverConnection with a stalled or leaderless member', () => {
   const never = new Promise(() => undefined);
   const at = (ms: number, answer: object): Promise<unknown> =>
     new Promise((resolve) => setTimeout(() => resolve(answer), ms));
@@ -483,7 +483,7 @@ describe('a member that does not serve', () => {
   const calls = (): string[] => methods().filter((call) => !call.endsWith('MemberList'));
   beforeEach(() => void make({ endpoints: ['a', 'b'] }));
 
-  it('loses its read to another member, and gets no calls until it serves a probe', async () => {
+  it('retries a read elsewhere, and avoids the member until it answers a probe', async () => {
     answers = [never, silentProbe(), {}, { count: 1 }];
     const reading = read();
     await vi.advanceTimersByTimeAsync(2500);
@@ -499,7 +499,7 @@ describe('a member that does not serve', () => {
     expect(calls()).toContain('a Put');
   });
 
-  it('loses its read to a member that has served a probe, not to a second frozen one', async () => {
+  it('retries a read on a member that answered a probe, not on another stalled one', async () => {
     make({ endpoints: ['a', 'b', 'c', 'd', 'e'], balance: 'least-pending' });
     answers = [never, silentProbe(), silentProbe(4000)];
     const reading = read();
@@ -508,7 +508,7 @@ describe('a member that does not serve', () => {
     expect(calls()).toEqual(['a Range', 'c Range']);
   });
 
-  it('fails its write within 5 s, without repeating it', async () => {
+  it('fails a write within 5 s, without retrying it', async () => {
     answers = [never, silentProbe(), {}, {}, silentProbe(4100)];
     const writing = failure(put());
     await vi.advanceTimersByTimeAsync(4500);
@@ -519,7 +519,7 @@ describe('a member that does not serve', () => {
   it.each([
     [3, 'timeout'],
     [2, 'applied'],
-  ])('ends a slow write from term 2 early only after an election (term %i)', async (raftTerm, outcome) => {
+  ])('aborts a slow write from term 2 only if the term has changed (now term %i)', async (raftTerm, outcome) => {
     answers = [{ header: { raftTerm: 2 } }, at(6000, {}), { header: { raftTerm } }];
     await read();
     const writing = put().then(
@@ -531,7 +531,7 @@ describe('a member that does not serve', () => {
     expect(calls()).toEqual(['a Range', 'b Put']);
   });
 
-  it('keeps a write if it serves the second probe', async () => {
+  it('keeps waiting for a write if the member answers the second probe', async () => {
     answers = [at(9000, { late: true }), silentProbe()];
     const writing = put();
     await vi.advanceTimersByTimeAsync(9000);
@@ -540,10 +540,10 @@ describe('a member that does not serve', () => {
   });
 
   it.each([
-    ['it answers probes', () => [{ code: Code.Unimplemented, message: 'unknown' }], 0],
+    ['the member answers probes', () => [{ code: Code.Unimplemented, message: 'unknown' }], 0],
     ['the other member is slow too', () => [silentProbe(), silentProbe(4000)], 0],
     ['a large response is still arriving', () => [silentProbe()], 100_000],
-  ])('keeps a slow read if %s', async (_, probes, bytes) => {
+  ])('keeps waiting for a slow read if %s', async (_, probes, bytes) => {
     answers = [at(9000, { late: true }), ...probes()];
     const reading = read();
     await vi.advanceTimersByTimeAsync(2000);
@@ -553,7 +553,7 @@ describe('a member that does not serve', () => {
     expect(calls()).toEqual(['a Range']);
   });
 
-  it('may answer first after all, which cancels the call to the other member', async () => {
+  it('cancels the retry on another member if the original read completes first', async () => {
     answers = [at(3000, { late: true }), silentProbe(), {}, never];
     const reading = read();
     await vi.advanceTimersByTimeAsync(3000);
@@ -562,7 +562,7 @@ describe('a member that does not serve', () => {
     connection.close();
   });
 
-  it('loses a write that it refused for lack of a leader, but not one that timed out', async () => {
+  it('retries a write elsewhere after "no leader", but not after a timeout', async () => {
     answers = [errors.noLeader, {}, errors.timeout];
     await put();
     expect(asked[0]?.options.metadata).toEqual({ hasleader: 'true' });
@@ -578,7 +578,7 @@ describe('a member that does not serve', () => {
     expect((asked.at(-1)?.at ?? 0) - (asked[0]?.at ?? 0)).toBeGreaterThanOrEqual(7000);
   });
 
-  it('keeps a write if it holds back a new token too, as during a defragmentation', async () => {
+  it('keeps waiting for a write if a fresh token stalls too, as during a defragmentation', async () => {
     make(login);
     answers = [
       { token: 'old' },
@@ -593,7 +593,7 @@ describe('a member that does not serve', () => {
     expect(await writing).toEqual({ late: true });
   });
 
-  it('gets a new login if it holds back only the calls with a token, as etcd does after a restore', async () => {
+  it('logs in again if only calls with the old token stall, as in etcd after a restore', async () => {
     make(login);
     answers = [
       { token: 'old' },
@@ -635,7 +635,7 @@ it('the timeout of a login or a stream covers a password function that hangs', a
   expect(await results).toMatchObject(Array(2).fill({ reason: { code: Code.DeadlineExceeded } }));
 });
 
-it('a learner’s refusal is taken for an answer by one endpoint alone', async () => {
+it('a call fails with notSupportedForLearner when the only endpoint is a learner', async () => {
   make();
   answers = [errors.notSupportedForLearner];
   expect((await failure(connection.call(Cluster.memberList, {}))).reason).toBe('notSupportedForLearner');

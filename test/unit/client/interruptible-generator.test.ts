@@ -15,8 +15,8 @@ it.each<[string, (loop: Loop, caller: AbortController) => Promise<unknown>]>([
   ['return', (loop) => loop.return()],
   ['throw', (loop) => expect(loop.throw(new Error('mine'))).rejects.toThrow('mine')],
   ['dispose', async (loop) => (loop as unknown as AsyncDisposable)[Symbol.asyncDispose]()],
-  ['the signal', (_, caller) => Promise.resolve(caller.abort())],
-])('ends by %s, also a wait', async (_, leave) => {
+  ['abort', (_, caller) => Promise.resolve(caller.abort())],
+])('interruptibleGenerator ends a pending next() and removes its listener on %s', async (_, leave) => {
   const caller = new AbortController();
   const listeners = (): number => getEventListeners(caller.signal, 'abort').length;
   const loop = interruptibleGenerator(caller.signal, one);
@@ -26,7 +26,7 @@ it.each<[string, (loop: Loop, caller: AbortController) => Promise<unknown>]>([
   expect([await waiting, listeners()]).toEqual([{ done: true, value: undefined }, 0]);
 });
 
-it('ends by itself, or with a failure', async () => {
+it('interruptibleGenerator removes its abort listener when it finishes or throws', async () => {
   const caller = new AbortController();
   const failure = new Error('no luck');
   const loops = [

@@ -40,26 +40,26 @@ async function pass(ms: number, answered: number | undefined): Promise<void> {
   }
 }
 
-it('a lease that is renewed outlives its first TTL, at three renewals a TTL', async () => {
+it('LeaseKeeper keeps a lease alive with about three keepalives per TTL', async () => {
   await pass(10 * ttl * 1000, ttl);
   expect(lost).toEqual([]);
   expect(renewals).toBeGreaterThanOrEqual(25);
   expect(renewals).toBeLessThanOrEqual(31);
 });
 
-it('a lease without answers is lost at the end of its TTL, once', async () => {
+it('LeaseKeeper reports a lease lost once when no response arrives within its TTL', async () => {
   await pass(ttl * 1000 - 200, undefined);
   expect(lost).toEqual([]);
   await pass(10_000, undefined);
   expect(lost).toEqual(['lease could not be renewed within its TTL']);
 });
 
-it('a lease that the member does not know is lost at once', async () => {
+it('LeaseKeeper reports a lease lost immediately when the member does not find it', async () => {
   await pass(200, 0);
   expect(lost).toEqual(['etcdserver: requested lease not found']);
 });
 
-it('renewals go on over a new stream when one breaks', async () => {
+it('LeaseKeeper continues on a new stream when its stream breaks', async () => {
   await pass(1000, ttl);
   script.last.break();
   await pass(5 * ttl * 1000, ttl);
@@ -68,7 +68,7 @@ it('renewals go on over a new stream when one breaks', async () => {
   expect(lost).toEqual([]);
 });
 
-it('one that is stopped is neither renewed nor lost', async () => {
+it('LeaseKeeper neither renews a stopped lease nor reports it lost', async () => {
   await pass(1000, ttl);
   kept.stop();
   const before = renewals;
@@ -77,7 +77,7 @@ it('one that is stopped is neither renewed nor lost', async () => {
   expect([lost, renewals]).toEqual([[], before]);
 });
 
-it('a single renewal goes on over lost members and an old token, and ends with what the member says', async () => {
+it('LeaseKeeper.once retries connection and token errors, but not permanent errors', async () => {
   script.endpoints = ['learner', 'voter'];
   const answer = keeper.once(9n);
   const ends = [
@@ -106,7 +106,7 @@ it('a single renewal goes on over lost members and an old token, and ends with w
 const ids = (): (bigint | undefined)[] => script.last.sent.splice(0).map(({ ID }) => ID);
 const renew = (ID: bigint, TTL = ttl): void => script.last.answer({ header: undefined, ID, TTL });
 
-it('a renewal without an answer is sent again on the same stream after a third of the TTL, and at once on the next one', async () => {
+it('LeaseKeeper resends an unanswered keepalive after TTL/3, and on a new stream', async () => {
   expect(ids()).toEqual([7n]);
   await vi.advanceTimersByTimeAsync(900);
   expect(ids()).toEqual([]);
@@ -117,7 +117,7 @@ it('a renewal without an answer is sent again on the same stream after a third o
   expect(ids()).toEqual([7n]);
 });
 
-it('the next renewal is due after a third of the TTL that the member gave', async () => {
+it('LeaseKeeper schedules the next keepalive at a third of the TTL in the response', async () => {
   ids();
   renew(7n, 30);
   await vi.advanceTimersByTimeAsync(9_999);
@@ -131,7 +131,7 @@ it('the next renewal is due after a third of the TTL that the member gave', asyn
   expect([lost.length, vi.getTimerCount(), script.last.cancelled]).toEqual([1, 0, true]);
 });
 
-it('a lease that two keep is renewed once for both, until the last stops', async () => {
+it('LeaseKeeper shares one keepalive between two holders of a lease until both stop', async () => {
   const told: string[] = [];
   const other = keeper.keep(7n, ttl);
   const third = keeper.keep(8n, ttl);
@@ -155,7 +155,7 @@ it('a lease that two keep is renewed once for both, until the last stops', async
   expect([script.last.onEnd, script.last.onMessage]).toEqual([undefined, undefined]);
 });
 
-it('a broken stream: half a second later, elsewhere and with a new login, all leases at once', async () => {
+it('LeaseKeeper reconnects after 500 ms with a new login, and renews all leases', async () => {
   keeper.keep(8n, ttl);
   // Neither would be due for a long time.
   for (const id of [7n, 8n]) renew(id, 300);
@@ -167,14 +167,14 @@ it('a broken stream: half a second later, elsewhere and with a new login, all le
   expect([script.streams.length, new Set(ids())]).toEqual([2, new Set([7n, 8n])]);
 });
 
-it('what nobody renewed is lost when its TTL is over, not before', async () => {
+it('LeaseKeeper reports an unrenewed lease lost exactly when its TTL expires', async () => {
   await vi.advanceTimersByTimeAsync(ttl * 1000 - 2);
   expect(lost).toEqual([]);
   await vi.advanceTimersByTimeAsync(1);
   expect(lost.length).toBe(1);
 });
 
-it('leases that are kept while a stream is opened share it; after the last there is a new one', async () => {
+it('LeaseKeeper shares a stream that is still opening, and opens a new one after all stop', async () => {
   const other = new LeaseKeeper(script.layer);
   const both = [other.keep(1n, ttl), other.keep(2n, ttl)];
   await vi.advanceTimersByTimeAsync(1);
@@ -186,8 +186,8 @@ it('leases that are kept while a stream is opened share it; after the last there
   other.close();
 });
 
-describe('a member that has lost its power', () => {
-  it('says nothing: renewals go on elsewhere, well within the TTL, and more than once', async () => {
+describe('LeaseKeeper with an unresponsive member', () => {
+  it('tries several other endpoints before the TTL expires', async () => {
     script.endpoints = ['one', 'two', 'three'];
     kept.stop();
     kept = keeper.keep(7n, 10);
@@ -204,7 +204,7 @@ describe('a member that has lost its power', () => {
     expect([script.failures, script.streams[before - 1]?.cancelled, lost.length]).toEqual([6, true, 1]);
   });
 
-  it('is no different from a slow one: the first answer counts, whoever gives it', async () => {
+  it('keeps the lease when all members are slow, by accepting the first response', async () => {
     script.endpoints = ['one', 'two', 'three'];
     kept.stop();
     kept = keeper.keep(7n, 10);
@@ -222,12 +222,12 @@ describe('a member that has lost its power', () => {
     expect(script.streams.filter((s) => !s.cancelled).length).toBeLessThanOrEqual(2);
   });
 
-  it('is left alone when there is no other', async () => {
+  it('keeps its stream when there is no other endpoint', async () => {
     await pass(2900, undefined);
     expect([script.streams.length, script.failures]).toEqual([1, 0]);
   });
 
-  it('costs no lease when another answers', async () => {
+  it('keeps the lease when another member responds', async () => {
     script.endpoints = ['one', 'two'];
     await pass(1000, 10);
     for (let i = 0; i < 5; i++) {
@@ -239,7 +239,7 @@ describe('a member that has lost its power', () => {
   });
 });
 
-it('a lease whose answers take half its TTL is kept: they wait behind a large one over a slow link', async () => {
+it('LeaseKeeper keeps a lease whose responses take half its TTL', async () => {
   const late: { readonly at: number; readonly id: bigint }[] = [];
   let asked = 0;
   for (let ms = 0; ms < 20 * ttl * 1000; ms += 100) {
@@ -255,7 +255,7 @@ it('a lease whose answers take half its TTL is kept: they wait behind a large on
   expect(asked).toBeLessThanOrEqual(61);
 });
 
-it('a late answer does not lengthen the lease: the member renewed it before', async () => {
+it('LeaseKeeper counts the TTL from when a keepalive was sent, not from its response', async () => {
   await vi.advanceTimersByTimeAsync(900);
   expect(ids()).toEqual([7n]);
   renew(7n);
@@ -265,7 +265,7 @@ it('a late answer does not lengthen the lease: the member renewed it before', as
   expect(lost.length).toBe(1);
 });
 
-it('a member that answers thousands of renewals one after the other is not silent', async () => {
+it('LeaseKeeper does not fail over while a member works through a backlog of keepalives', async () => {
   script.endpoints = ['one', 'two'];
   for (let id = 100n; id < 200n; id++) keeper.keep(id, 30);
   await vi.advanceTimersByTimeAsync(1);
@@ -276,8 +276,8 @@ it('a member that answers thousands of renewals one after the other is not silen
   expect([script.streams.length, script.failures, lost]).toEqual([1, 0, []]);
 });
 
-describe('closing', () => {
-  it('tells all whose lease nobody renews any more, and leaves no timer', async () => {
+describe('LeaseKeeper shutdown', () => {
+  it('reports all leases lost and leaves no timer', async () => {
     const told: string[] = [];
     keeper.keep(8n, ttl).onLost = (error) => told.push(error.message);
     keeper.close();
@@ -285,14 +285,14 @@ describe('closing', () => {
     expect([script.last.cancelled, vi.getTimerCount()]).toEqual([true, 0]);
   });
 
-  it('after a broken stream ends the pause too', async () => {
+  it('cancels the reconnect timer of a broken stream', async () => {
     script.last.break();
     keeper.close();
     await vi.advanceTimersByTimeAsync(0);
     expect([lost.length, vi.getTimerCount()]).toEqual([1, 0]);
   });
 
-  it('the connection below ends it as well, with the stream or without', async () => {
+  it('reports leases lost when the underlying connection is closed', async () => {
     script.closed = true;
     script.last.break();
     expect([lost, script.failures]).toEqual([['the client was closed'], 0]);
@@ -303,7 +303,7 @@ describe('closing', () => {
     expect(told).toEqual(['the client was closed']);
   });
 
-  it('while the stream is opened leaves none behind', async () => {
+  it('cancels a stream that was still opening when the last lease stopped', async () => {
     const other = new LeaseKeeper(script.layer);
     other.keep(9n, ttl).stop();
     await vi.advanceTimersByTimeAsync(1);
@@ -311,7 +311,7 @@ describe('closing', () => {
   });
 });
 
-it('a lease outlives members that cannot be reached for less than its TTL', async () => {
+it('LeaseKeeper keeps a lease through an outage shorter than its TTL', async () => {
   const away = new RpcError({ code: Code.Unavailable, message: 'away' });
   script.last.break();
   script.refusals.push(away, away);
@@ -320,10 +320,10 @@ it('a lease outlives members that cannot be reached for less than its TTL', asyn
   expect(ids()).toContain(7n);
 });
 
-describe('a single renewal', () => {
+describe('LeaseKeeper.once', () => {
   const away = { code: Code.Unavailable, message: 'connection reset' };
 
-  it('leaves its stream when it is answered', async () => {
+  it('cancels its stream after the response', async () => {
     const answer = keeper.once(9n, { metadata: { a: 'b' } });
     await vi.advanceTimersByTimeAsync(0);
     expect(script.asked.at(-1)?.options).toEqual({ metadata: { a: 'b' } });
@@ -332,10 +332,10 @@ describe('a single renewal', () => {
   });
 
   it.each([
-    ['a lost member', away, [1, 0]],
-    ['a failure within', { code: Code.Internal, message: 'oops' }, [1, 0]],
-    ['an old token', errors.invalidAuthToken, [0, 1]],
-  ])('is tried again 50 ms after %s', async (_, status, [failures, logins]) => {
+    ['an Unavailable error', away, [1, 0]],
+    ['an Internal error', { code: Code.Internal, message: 'oops' }, [1, 0]],
+    ['an invalid token', errors.invalidAuthToken, [0, 1]],
+  ])('retries 50 ms after %s', async (_, status, [failures, logins]) => {
     const answer = keeper.once(9n);
     await vi.advanceTimersByTimeAsync(0);
     const before = script.streams.length;
@@ -348,7 +348,7 @@ describe('a single renewal', () => {
     await answer;
   });
 
-  it('is tried again, too, when nobody is reached at first, or a learner refuses the login', async () => {
+  it('retries when the stream cannot be opened, or a learner rejects the login', async () => {
     script.endpoints = ['learner', 'voter'];
     script.refusals.push(
       new EtcdError(new RpcError(away), 'voter'),
@@ -378,7 +378,7 @@ describe('a single renewal', () => {
 
   beforeEach(() => kept.stop());
 
-  it('ends after a hundred tries, and at once where another would not help', async () => {
+  it('gives up after 100 attempts, or immediately if a retry cannot help', async () => {
     expect(await failing(away)).toMatchObject({ error: { message: away.message, endpoint: 'script' }, tries: 100 });
     script.canLogin = false;
     expect(await failing(errors.invalidAuthToken)).toMatchObject({ error: { reason: 'invalidAuthToken' }, tries: 1 });
@@ -386,12 +386,12 @@ describe('a single renewal', () => {
     expect(await failing(away)).toMatchObject({ error: { message: away.message }, tries: 1 });
   });
 
-  it('ends in its own time, of which each try gets what is left', async () => {
+  it('stops at its timeout, and gives each attempt the remaining time', async () => {
     expect(await failing(away, { timeoutMs: 200 })).toMatchObject({ error: { message: away.message }, tries: 4 });
     expect(script.asked.slice(-4).map(({ options }) => options?.timeoutMs)).toEqual([200, 150, 100, 50]);
   });
 
-  it('ends when no member was reached for as long as the client looks for one', async () => {
+  it('fails as unreachable when no member is reached within reachTimeoutMs', async () => {
     script.reachTimeoutMs = 150;
     const { error, tries } = await failing(away);
     expect(error).toEqual(withReason('unreachable', 'script', '0.15 s'));
@@ -400,7 +400,7 @@ describe('a single renewal', () => {
     expect((await failing(errors.invalidAuthToken)).tries).toBe(100);
   });
 
-  it('ends with its signal', async () => {
+  it('fails when its signal is aborted', async () => {
     const abort = new AbortController();
     const ended = expect(keeper.once(9n, { signal: abort.signal })).rejects.toThrow('context canceled');
     await vi.advanceTimersByTimeAsync(0);
@@ -411,7 +411,7 @@ describe('a single renewal', () => {
   });
 });
 
-it('thousands of leases are looked through together, not once for each answer', async () => {
+it('LeaseKeeper renews 2,000 leases without setting a timer for each response', async () => {
   const timers = vi.spyOn(globalThis, 'setTimeout');
   for (let id = 100n; id < 2100n; id++) keeper.keep(id, ttl).onLost = (error) => lost.push(error.message);
   await pass(4 * ttl * 1000, ttl);
@@ -420,7 +420,7 @@ it('thousands of leases are looked through together, not once for each answer', 
   timers.mockRestore();
 });
 
-it('a lease of a hundred days is renewed in time, with timers that Node can keep', async () => {
+it("LeaseKeeper caps its timer at Node's maximum delay for a 100-day lease", async () => {
   kept.stop();
   const timers = vi.spyOn(globalThis, 'setTimeout');
   keeper.keep(8n, 100 * 86_400);

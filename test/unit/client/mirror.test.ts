@@ -30,7 +30,7 @@ async function base(options: SyncerOptions): Promise<{ syncer: Syncer; asked: un
   return { syncer, asked, pages };
 }
 
-it('the second page begins right behind the first, at the revision of that', async () => {
+it("Syncer reads later pages at the first page's revision, then watches from the next one", async () => {
   script.answers.push(page(9, true, 'p/a', 'p/b'), page(12, false, 'p/c'));
   const { syncer, asked, pages } = await base({ prefix: 'p/' });
   expect(asked).toEqual([
@@ -48,14 +48,14 @@ it('the second page begins right behind the first, at the revision of that', asy
 it.each<[string, SyncerOptions, string]>([
   ['every key', {}, '\0 to \0'],
   ['every key of an empty prefix', { prefix: new Uint8Array(0) }, '\0 to \0'],
-  ['bytes', { prefix: Buffer.from('a') }, 'a to b'],
-])('%s, as of a revision that is named', async (_, options, range) => {
+  ['a binary prefix', { prefix: Buffer.from('a') }, 'a to b'],
+])('Syncer reads %s at the given revision', async (_, options, range) => {
   // A page that says that there is more and has nothing is the last one.
   script.answers.push(page(9, true));
   const { syncer, asked, pages } = await base({ ...options, revision: 5 });
   expect([asked, pages, syncer.revision]).toEqual([[[range, 5, 1000]], 1, 5]);
 });
 
-it('there are no updates before a base', () => {
+it('Syncer.updates throws before the initial keys have been read', () => {
   expect(() => new Syncer(client).updates()).toThrow(TypeError);
 });

@@ -5,7 +5,7 @@ import { Client } from '../../../src/client/client.ts';
 import { observe } from '../../../src/client/concurrency/election.ts';
 import { ScriptLayer } from './script-layer.ts';
 
-it('a compaction is no end: who leads is read again, and told if that is news', async () => {
+it('an election observer rereads the leader after a compaction, and yields only changes', async () => {
   const script = new ScriptLayer<WatchRequest, WatchResponse>();
   const leads = (modRevision: number): void => {
     const kv = { key: Buffer.from('e/1'), value: Buffer.from(`v${modRevision}`), modRevision };

@@ -13,11 +13,11 @@ it.each([
   ['http://[::1]:1/x', false, '[::1]:1 plain'],
   ['unix:///tmp/a@b?c', false, '/tmp/a@b?c plain unix'],
   ['unixs:a/b', false, 'a/b secure unix'],
-])('%s (TLS: %s) is %s', (text, tls, meant) => {
+])('parseEndpoint reads %s (TLS: %s) as %s', (text, tls, meant) => {
   const { address, secure, unix } = parseEndpoint(text, tls);
   expect(`${address} ${secure ? 'secure' : 'plain'}${unix ? ' unix' : ''}`).toBe(meant);
 });
 
-it.each(['', ' ', 'http://', 'https:///path'])('%j is no endpoint', (text) => {
+it.each(['', ' ', 'http://', 'https:///path'])('parseEndpoint rejects %j', (text) => {
   expect(() => parseEndpoint(text, false)).toThrow(TypeError);
 });

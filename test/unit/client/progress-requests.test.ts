@@ -44,7 +44,7 @@ async function watch(watchId: number, startRevision: number): Promise<string[]> 
   return log;
 }
 
-it('one that a confirmation has overtaken does not cover the new watch', async () => {
+it('a progress notification requested before a watch was created does not advance that watch', async () => {
   const standing = await watch(0, 5);
   await request();
   const late = await watch(1, 3);
@@ -59,7 +59,7 @@ it('one that a confirmation has overtaken does not cover the new watch', async (
 it.each([
   ['an event of the watch', () => event(1, 4), 9],
   ['a revision after its confirmation', () => undefined, 10],
-])('after requests that were ignored, %s shows that one is new', async (_, happen, revision) => {
+])('after ignored progress requests, a new watch accepts a notification given %s', async (_, happen, revision) => {
   await watch(0, 5);
   for (let i = 0; i < 3; i++) await request();
   const late = await watch(1, 3);
@@ -72,8 +72,8 @@ it.each([
 it.each([
   ['an old member', '3.4.23', 2],
   ['a member that does not report its version in time', new RpcError(errors.contextDeadlineExceeded), 2],
-  ['a member that reports it only to root', new RpcError(errors.permissionDenied), 9],
-])('from %s', async (_, reported, revision) => {
+  ['a member that reports its version only to root', new RpcError(errors.permissionDenied), 9],
+])('a watch drops no event that follows a progress notification from %s', async (_, reported, revision) => {
   version = reported;
   const log = await watch(0, 3);
   await request();
@@ -83,7 +83,7 @@ it.each([
   expect(log).toEqual([`progress ${revision}`, 'event 4']);
 });
 
-it('are in order from 3.4.25 and 3.5.8 on', () => {
+it('sendsProgressAfterEvents is true from etcd 3.4.25 and 3.5.8 on', () => {
   expect(['3.3.27', '3.4.24', '3.4.25', '3.5.0', '3.5.7', '3.5.8', '3.6.0'].filter(sendsProgressAfterEvents)).toEqual([
     '3.4.25',
     '3.5.8',

@@ -27,7 +27,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-describe('a change', () => {
+describe('waitForState', () => {
   const changes: WatchedRange[] = [
     { key: Buffer.from('a'), only: 'put' },
     { key: Buffer.from('b'), rangeEnd: Buffer.from('c'), only: 'delete' },
@@ -49,7 +49,7 @@ describe('a change', () => {
   });
   afterEach(() => expect(script.last.cancelled).toBe(true));
 
-  it('is looked for behind the revision, each of its kind, and no mark of progress is one', async () => {
+  it('watches from the next revision, and wakes on an event but not on a progress notification', async () => {
     const [put, removal] = script.last.sent.map((m) => m.createRequest);
     expect(put).toMatchObject({ key: Buffer.from('a'), startRevision: 8, filters: [1] });
     expect(removal).toMatchObject({
@@ -70,19 +70,19 @@ describe('a change', () => {
     expect(outcome).toBe('over');
   });
 
-  it('may have come about when its history is gone', async () => {
+  it('rereads the state when its watch is compacted', async () => {
     answer({ watchId: 0, canceled: true, compactRevision: 20 });
     await settled();
     expect(outcome).toBe('over');
   });
 
-  it('is not waited for where it may not be seen', async () => {
+  it('fails when the server cancels its watch', async () => {
     answer({ watchId: 0, canceled: true, cancelReason: 'no' });
     await settled();
     expect(outcome).toEqual(expect.any(WatchCanceledError));
   });
 
-  it('is waited for no longer than the caller wants', async () => {
+  it('fails with the abort reason when its signal is aborted', async () => {
     const why = new Error('enough');
     abort.abort(why);
     await settled();
@@ -90,7 +90,7 @@ describe('a change', () => {
   });
 });
 
-it('who has given up before is told why, and nothing is asked', async () => {
+it('waitForState rejects without opening a watch if its signal is already aborted', async () => {
   const why = new Error('enough');
   await expect(waitForReread([], AbortSignal.abort(why))).rejects.toBe(why);
   expect(script.asked).toEqual([]);

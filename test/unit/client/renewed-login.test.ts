@@ -37,7 +37,7 @@ const asks = (connection: FailoverConnection): Promise<string> =>
     (error: RpcError) => (error.code === Code.DeadlineExceeded ? 'timeout' : error.message),
   );
 
-it('after three timeouts in a row', async () => {
+it('the client logs in again after three consecutive timeouts', async () => {
   const { connection, logins, restore } = restored();
   const answers = [await asks(connection)];
   restore();
@@ -51,7 +51,7 @@ it('after three timeouts in a row', async () => {
   connection.close();
 });
 
-it('at once with a token from an earlier command, and the next command gets the new one', async () => {
+it('the client replaces a cached token after a single timeout, and saves the new one', async () => {
   let token = 't0';
   const { connection } = restored({ load: () => token, save: (next) => (token = next) });
   expect([await asks(connection), token, await asks(connection)]).toEqual(['timeout', 't1', 'answered']);

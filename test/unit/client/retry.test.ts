@@ -43,26 +43,26 @@ const failure = async (p: Promise<unknown>): Promise<EtcdError> => {
   throw new Error('no failure');
 };
 
-describe('failover', () => {
-  it('takes a read elsewhere when a member is away', async () => {
+describe('client failover', () => {
+  it('retries a read on another member when one is unavailable', async () => {
     const { made, calls } = connection({ a: () => away(false), b: () => ok });
     await made.call(KV.range, { key: Buffer.from('k') });
     expect(calls).toEqual(['a Range', 'b Range']);
   });
 
-  it('never repeats a write that may have arrived', async () => {
+  it('never retries a write that may have reached the member', async () => {
     const { made, calls } = connection({ a: () => away(false), b: () => ok });
     expect((await failure(made.call(KV.put, { key: Buffer.from('k') }))).code).toBe(Code.Unavailable);
     expect(calls).toEqual(['a Put']);
   });
 
-  it('repeats a write that surely never left', async () => {
+  it('retries a write that was never sent', async () => {
     const { made, calls } = connection({ a: () => away(true), b: () => ok });
     await made.call(KV.put, { key: Buffer.from('k') });
     expect(calls).toEqual(['a Put', 'b Put']);
   });
 
-  it('takes any call to another member when a learner refuses it', async () => {
+  it('retries on another member when a learner rejects the call', async () => {
     const refused = new RpcError(errors.notSupportedForLearner);
     const { made, calls } = connection({ a: () => refused, b: () => ok });
     await made.call(KV.put, { key: Buffer.from('k') });
@@ -74,7 +74,7 @@ describe('failover', () => {
     expect(alone.calls.length).toBe(1);
   });
 
-  it('repeats what was refused because users changed on its way', async () => {
+  it('retries a call that was rejected for an old auth revision', async () => {
     const { made, calls } = connection({ a: (n) => (n < 4 ? new RpcError(errors.authOldRevision) : ok) });
     await made.call(KV.put, { key: Buffer.from('k') });
     expect(calls.length).toBe(4);
@@ -84,7 +84,7 @@ describe('failover', () => {
     expect(nobody.calls.length).toBe(1);
   });
 
-  it('tells a deadline that passed with the reason why', async () => {
+  it('reports an exceeded deadline with the connection error as its cause', async () => {
     const { made } = connection({ a: () => away(true) });
     const error = await failure(made.call(KV.range, { key: Buffer.from('k') }, { timeoutMs: 60 }));
     expect(error.message).toBe(errors.contextDeadlineExceeded.message);
@@ -124,14 +124,14 @@ describe('failover', () => {
       return { made, calls };
     }
 
-    it('waits for none that is away while another is there', async () => {
+    it('does not wait for an unreachable endpoint once another has connected', async () => {
       const { made, calls } = dialled({ dead: undefined, slow: 20_000, alive: 5 }, 20_000);
       await made.call(KV.put, { key: Buffer.from('k') });
       await made.call(KV.range, { key: Buffer.from('k') });
       expect(calls).toEqual(['alive', 'alive']);
     });
 
-    it('goes back to one that refused rather than wait for one that is away', async () => {
+    it('retries an endpoint that rejected the call instead of waiting for an unreachable one', async () => {
       const calls: string[] = [];
       const made = new FailoverConnection({
         endpoints: ['away', 'stopping', 'busy'],
@@ -154,7 +154,7 @@ describe('failover', () => {
       expect([calls.length, calls.includes('away')]).toEqual([3, false]);
     });
 
-    it('uses those that come later', async () => {
+    it('also uses endpoints that connect later', async () => {
       const { made, calls } = dialled({ a: 1, b: 2 });
       await made.call(KV.range, { key: Buffer.from('k') });
       await sleep(20);
@@ -162,13 +162,13 @@ describe('failover', () => {
       expect(new Set(calls)).toEqual(new Set(['a', 'b']));
     });
 
-    it('tells a call whose time is over before anybody is there', async () => {
+    it('fails as DeadlineExceeded and unsent if no endpoint connects in time', async () => {
       const { made } = dialled({ a: undefined, b: undefined }, 20_000);
       const error = await failure(made.call(KV.put, { key: Buffer.from('k') }, { timeoutMs: 30 }));
       expect([error.code, error.unsent, error.endpoint]).toEqual([Code.DeadlineExceeded, true, 'a,b']);
     });
 
-    it('goes on trying while all are away', async () => {
+    it('keeps retrying until the deadline while all endpoints are unreachable', async () => {
       const { made } = dialled({ a: undefined, b: undefined }, 10);
       const error = await failure(made.call(KV.put, { key: Buffer.from('k') }, { timeoutMs: 300 }));
       expect(error.message).toBe(errors.contextDeadlineExceeded.message);
@@ -176,7 +176,7 @@ describe('failover', () => {
     });
   });
 
-  it('knows what writes', () => {
+  it('isWriteRequest detects writes, also in nested transactions', () => {
     expect(isWriteRequest(KV.put, {})).toBe(true);
     expect(isWriteRequest(KV.range, {})).toBe(false);
     expect(isWriteRequest(KV.txn, { success: [{ requestRange: {} }] })).toBe(false);
@@ -184,7 +184,7 @@ describe('failover', () => {
   });
 });
 
-it('these calls change nothing, and all others do', () => {
+it('isWriteRequest treats every RPC as a write except the known read-only ones', () => {
   const reads = new Set([
     'Range',
     'RangeStream',
@@ -218,7 +218,7 @@ it('these calls change nothing, and all others do', () => {
   expect(methods.length).toBeGreaterThan(40);
 });
 
-it('a call is sent again where that does no harm', () => {
+it('decideRecovery retries a call only when that is safe', () => {
   const again = (error: unknown, write: boolean, endpoints: number): boolean =>
     decideRecovery(error, write ? 'write' : 'read', endpoints) === 'retry';
   expect([again(away(false), false, 1), again(away(false), true, 1), again(away(true), true, 1)]).toEqual([

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { fetchRevisionTimesAndUsers } from '../../../src/client/revision-metadata.ts';
 
-it('tells the user of a revision also when its time is unknown', async () => {
+it("fetchRevisionTimesAndUsers returns a revision's user even if its time is unknown", async () => {
   const written = [
     { revision: 2, time: 1_700_000_000, user: '' },
     { revision: 3, time: 0, user: 'ann' },

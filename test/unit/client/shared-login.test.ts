@@ -36,7 +36,7 @@ function cluster(logins: Readonly<Record<string, Login>>): {
   return { options, asked };
 }
 
-it('asks the next member when one holds the login, and when one fails', async () => {
+it('loginToAnyMember tries the next member when one hangs or is unavailable', async () => {
   const { options, asked } = cluster({
     a: 'hangs',
     b: { code: Code.Unavailable, message: 'etcdserver: request timed out' },
@@ -52,13 +52,13 @@ it('asks the next member when one holds the login, and when one fails', async ()
   ]);
 });
 
-it('a refusal is final', async () => {
+it('loginToAnyMember tries no other member after the password is rejected', async () => {
   const { options, asked } = cluster({ a: errors.authFailed, b: { token: 't' } });
   const { client, refused } = await loginToAnyMember(options, 60_000);
   expect([client.token, refused, asked]).toEqual([undefined, errors.authFailed.message, ['a']]);
 });
 
-it('runs the command for the password once', async () => {
+it('loginToAnyMember calls the password function only once', async () => {
   let times = 0;
   const { options } = cluster({ a: 'hangs', b: { token: 't' } });
   const password = (): Promise<string> => Promise.resolve(`secret ${++times}`);
@@ -66,7 +66,7 @@ it('runs the command for the password once', async () => {
   expect(times).toBe(1);
 });
 
-it('without an answer goes on as a stranger', async () => {
+it('loginToAnyMember returns an unauthenticated client when no member responds', async () => {
   const { options, asked } = cluster({ a: 'hangs', b: 'hangs' });
   const { client, refused } = await loginToAnyMember(options, 1500);
   expect([client.token, client.username, refused, asked]).toEqual([undefined, undefined, undefined, ['a', 'b']]);

@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events';
 import { expect, it } from 'vitest';
 import { combineAbortSignals } from '../../../src/client/signals.ts';
 
-it('fires with the first of them and its reason, and then hangs on none', () => {
+it('combineAbortSignals aborts with the reason of the first signal that aborts', () => {
   const [a, b] = [new AbortController(), new AbortController()];
   const { signal } = combineAbortSignals(a.signal, undefined, b.signal);
   expect(signal.aborted).toBe(false);
@@ -13,7 +13,7 @@ it('fires with the first of them and its reason, and then hangs on none', () => 
   expect(combineAbortSignals(undefined, a.signal).signal.reason).toBe('a');
 });
 
-it('a released one neither fires nor stays', () => {
+it('combineAbortSignals removes its listeners and never aborts after release()', () => {
   const a = new AbortController();
   const both = combineAbortSignals(a.signal, new AbortController().signal);
   expect(getEventListeners(a.signal, 'abort').length).toBe(1);
@@ -23,7 +23,7 @@ it('a released one neither fires nor stays', () => {
   expect(both.signal.aborted).toBe(false);
 });
 
-it('takes a signal of another class, as test runners have them', () => {
+it('combineAbortSignals accepts a signal that is not an AbortSignal instance', () => {
   const foreign = {
     aborted: false,
     addEventListener: () => undefined,
@@ -32,7 +32,7 @@ it('takes a signal of another class, as test runners have them', () => {
   combineAbortSignals(foreign).release();
 });
 
-it('one that has fired before leaves nothing on the others', () => {
+it('combineAbortSignals leaves no listeners when one signal is already aborted', () => {
   const live = new AbortController();
   expect(combineAbortSignals(live.signal, AbortSignal.abort('b')).signal.reason).toBe('b');
   expect(getEventListeners(live.signal, 'abort')).toEqual([]);

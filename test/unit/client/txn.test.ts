@@ -6,12 +6,12 @@ import { typeError } from './type-error.ts';
 
 const layer = { call: () => Promise.resolve('sent') } as unknown as CallLayer;
 
-it('an await on a transaction ends with the reason', async () => {
+it('awaiting a Txn without commit() throws a TypeError that mentions commit()', async () => {
   const made = new Txn(layer).then(op.put('a', '1')) as unknown;
   await expect((async () => await made)()).rejects.toThrow(typeError('commit()'));
   expect(() => new Txn(layer).then((() => undefined) as never)).toThrow(typeError('Txn', 'commit()'));
 });
 
-it('a transaction that is committed is sent', async () => {
+it('Txn.commit sends the transaction', async () => {
   expect(await new Txn(layer).if().then(op.put('a', '1')).else().commit()).toBe('sent');
 });

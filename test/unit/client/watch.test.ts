@@ -54,7 +54,7 @@ async function reconnected(): Promise<void> {
 }
 const startOf = (): number | undefined => script.last.sent[0]?.createRequest?.startRevision;
 
-it('from now on: what is written while the connection is away is seen', async () => {
+it('a watch without a start revision resumes after its creation revision on reconnect', async () => {
   await watch();
   expect(startOf()).toBe(0);
   created(41);
@@ -62,7 +62,7 @@ it('from now on: what is written while the connection is away is seen', async ()
   expect(startOf()).toBe(42);
 });
 
-it('goes to another endpoint when a learner refuses it, and ends if there is no other', async () => {
+it('a watch fails over when a learner rejects it, and ends if there is no other endpoint', async () => {
   script.endpoints = ['learner', 'voter'];
   const watcher = await watch(5);
   const ended = vi.fn();
@@ -76,7 +76,7 @@ it('goes to another endpoint when a learner refuses it, and ends if there is no 
   expect(ended).toHaveBeenCalledOnce();
 });
 
-it('begins again behind the last event, and drops what it had', async () => {
+it('a watch resumes after its last event on reconnect, and drops duplicates', async () => {
   await watch(5);
   created(41);
   events(['a@6', 'b@7']);
@@ -88,7 +88,7 @@ it('begins again behind the last event, and drops what it had', async () => {
   expect(seen).toEqual(['a@6 b@7', 'c@8']);
 });
 
-it('begins again behind the last progress mark, which only those see who asked for it', async () => {
+it('a watch resumes after the last progress notification, which it hides unless requested', async () => {
   await watch(5);
   created(41);
   expect(script.last.sent[0]?.createRequest?.progressNotify).toBe(true);
@@ -98,7 +98,7 @@ it('begins again behind the last progress mark, which only those see who asked f
   expect(startOf()).toBe(91);
 });
 
-it('fragments of a revision come once, though the stream broke between them', async () => {
+it('a watch delivers a fragmented revision once if the stream breaks between fragments', async () => {
   await watch(5);
   created(41);
   events(['a@6', 'b@6'], { fragment: true });
@@ -115,7 +115,7 @@ const refuse = (cancelReason: string): void =>
   answer({ header: { revision: 50 }, watchId: -1, created: true, canceled: true, cancelReason });
 const stale = 'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token';
 
-it('an old token makes place for a new one, and every watch goes on', async () => {
+it('all watches resume with a new token when the old one is rejected', async () => {
   await watch(5);
   created(41);
   events(['a@6']);
@@ -131,7 +131,7 @@ it('an old token makes place for a new one, and every watch goes on', async () =
   expect(seen).toEqual(['a@6', 'b@7']);
 });
 
-it('a watch ends when no login helps, at once when there is none', async () => {
+it('a watch with a rejected token fails after ten logins, or immediately without credentials', async () => {
   for (const [canLogin, streams] of [
     [true, 11],
     [false, 1],
@@ -151,7 +151,7 @@ it('a watch ends when no login helps, at once when there is none', async () => {
   }
 });
 
-it('a refusal for another reason ends the watch that it names', async () => {
+it('a watch ends with an error when its creation is denied', async () => {
   const watcher = await watch();
   let error: Error | undefined;
   watcher.onEnd = (e) => (error = e);
@@ -159,7 +159,7 @@ it('a refusal for another reason ends the watch that it names', async () => {
   expect(error?.message).toContain('permission denied');
 });
 
-it('a stream that a proxy cancels is opened again', async () => {
+it('a watch stream is reopened when a proxy cancels it', async () => {
   const watcher = await watch();
   created(41);
   script.last.onEnd?.({ code: Code.Canceled, message: 'stream terminated by RST_STREAM with error code: CANCEL' });
@@ -174,7 +174,7 @@ const confirm = (watchId: number, revision = 41): void => answer({ header: { rev
 const requests = (): unknown[] =>
   script.last.sent.map((m) => m.cancelRequest ?? m.progressRequest ?? String(m.createRequest?.key as Uint8Array));
 /** A watch of a key by this name, and how it ended. */
-it('a member that knows no leader any more is left for another one, however long none knows one', async () => {
+it('a watch keeps failing over for as long as members report no leader', async () => {
   script.reachTimeoutMs = 1000;
   await watch();
   expect(script.asked[0]?.options).toEqual({ metadata: { hasleader: 'true' } });
@@ -192,7 +192,7 @@ it('a member that knows no leader any more is left for another one, however long
   expect(late.ended).toBe(false);
 });
 
-it('whoever chooses what happens without a leader is told', async () => {
+it('a watch fails with noLeader when the caller manages the leader requirement itself', async () => {
   client = new WatchClient({ ...script.layer, choosesLeader: true });
   const watcher = await watch();
   expect(script.asked[0]?.options).toEqual({});
@@ -212,8 +212,8 @@ function named(
   return { watcher, ends, got };
 }
 
-describe('one stream', () => {
-  it('serves all watches, asked for as the caller wants them', async () => {
+describe('WatchClient', () => {
+  it("creates all watches on one stream, with the caller's options", async () => {
     client = new WatchClient(script.layer, { metadata: { hasleader: 'true' } });
     client.watch({ key: Buffer.from('a'), prevKv: true, startRevision: 3 });
     client.watch({ key: Buffer.from('b') });
@@ -228,7 +228,7 @@ describe('one stream', () => {
     });
   });
 
-  it('tells each watch its own, until it is cancelled', async () => {
+  it('routes events to each watch until it is cancelled', async () => {
     const [a, b] = [named('a'), named('b')];
     const created: number[] = [];
     b.watcher.onCreated = (m) => created.push(m.watchId);
@@ -248,7 +248,7 @@ describe('one stream', () => {
     expect([script.last.cancelled, script.last.onEnd, script.last.onMessage]).toEqual([true, undefined, undefined]);
   });
 
-  it('asks for 256 watches at once, and for the next when one is confirmed', async () => {
+  it('keeps at most 256 create requests in flight', async () => {
     const all = Array.from({ length: 259 }, (_, i) => named(`k${i}`));
     await settled();
     expect([requests().length, requests().at(-1)]).toEqual([256, 'k255']);
@@ -264,7 +264,7 @@ describe('one stream', () => {
     expect([script.streams.length, requests().length, requests()[0]]).toEqual([2, 256, 'k0']);
   });
 
-  it('is closed at the confirmation of a watch that nobody wants any more', async () => {
+  it('closes the stream once the server has confirmed watches that were all cancelled', async () => {
     const [a, b] = [named('a'), named('b')];
     b.watcher.onCreated = () => b.got.push('created');
     await settled();
@@ -277,7 +277,7 @@ describe('one stream', () => {
     expect([requests(), script.last.cancelled, b.got]).toEqual([['a', 'b', { watchId: 0 }, { watchId: 1 }], true, []]);
   });
 
-  it('stays for the others when one is cancelled before its confirmation', async () => {
+  it('keeps the stream for other watches when one is cancelled before its confirmation', async () => {
     const [a, b] = [named('a'), named('b')];
     await settled();
     a.watcher.cancel();
@@ -288,7 +288,7 @@ describe('one stream', () => {
     expect([script.last.cancelled, a.got, b.got]).toEqual([false, [], ['for b']]);
   });
 
-  it('is not kept when all were cancelled before it came', async () => {
+  it('closes a new stream if all watches were cancelled while it was opening', async () => {
     named('a').watcher.cancel();
     await settled();
     expect([script.streams.length, script.last.cancelled, script.last.sent]).toEqual([1, true, []]);
@@ -297,7 +297,7 @@ describe('one stream', () => {
     expect([script.streams.length, requests()]).toEqual([2, ['b']]);
   });
 
-  it('brings progress to all, who then begin behind it', async () => {
+  it('delivers a stream-wide progress notification to all watches, which resume after it', async () => {
     const [a, b] = [named('a'), named('b', { startRevision: 90 })];
     await settled();
     confirm(0);
@@ -317,17 +317,17 @@ describe('one stream', () => {
   });
 });
 
-describe('a stream that ends', () => {
+describe('WatchClient when its stream ends', () => {
   it.each([
-    ['a lost member', away, true],
-    ['an orderly end', { code: Code.OK, message: '' }, true],
-    ['a failure within', { code: Code.Internal, message: 'oops' }, true],
-    ['an unknown failure', { code: Code.Unknown, message: 'oops' }, true],
-    ['a proxy that cancels', { code: Code.Canceled, message: 'RST_STREAM' }, true],
-    ['the connection closed here', channelClosedStatus, false],
-    ['no leader', errors.noLeader, true],
-    ['a refusal', errors.permissionDenied, false],
-  ])('by %s: watches go on or are told', async (_, status, goesOn) => {
+    ['resumes its watches after Unavailable', away, true],
+    ['resumes its watches after status OK', { code: Code.OK, message: '' }, true],
+    ['resumes its watches after an Internal error', { code: Code.Internal, message: 'oops' }, true],
+    ['resumes its watches after an Unknown error', { code: Code.Unknown, message: 'oops' }, true],
+    ['resumes its watches after a cancellation by a proxy', { code: Code.Canceled, message: 'RST_STREAM' }, true],
+    ['fails its watches if the connection was closed locally', channelClosedStatus, false],
+    ['resumes its watches after "no leader"', errors.noLeader, true],
+    ['fails its watches after "permission denied"', errors.permissionDenied, false],
+  ])('%s', async (_, status, goesOn) => {
     const { watcher, ends } = named('a');
     await settled();
     confirm(0);
@@ -338,7 +338,7 @@ describe('a stream that ends', () => {
     if (!goesOn) expect(ends[0]).toMatchObject({ code: status.code, message: status.message, endpoint: 'script' });
   });
 
-  it('is not opened again once its own signal has fired', async () => {
+  it('does not reconnect after its signal is aborted', async () => {
     const abort = new AbortController();
     client = new WatchClient(script.layer, { signal: abort.signal });
     const { ends } = named('a');
@@ -349,7 +349,7 @@ describe('a stream that ends', () => {
     expect([script.streams.length, ends.length]).toEqual([1, 1]);
   });
 
-  it('for its token: another login, ten times in a row', async () => {
+  it('logs in again after an invalid token, up to ten times in a row', async () => {
     const { ends } = named('a');
     await settled();
     for (let i = 0; i < 10; i++) {
@@ -361,7 +361,7 @@ describe('a stream that ends', () => {
     expect([script.logins, ends.length]).toEqual([10, 1]);
   });
 
-  it('leaves nothing that was waiting to be confirmed', async () => {
+  it("discards the old stream's pending confirmations", async () => {
     const [a, b] = [named('a'), named('b')];
     await settled();
     confirm(0);
@@ -374,7 +374,7 @@ describe('a stream that ends', () => {
     expect([a.got, b.got]).toEqual([['for a'], ['for b']]);
   });
 
-  it('is replaced once, also when somebody asks for another watch meanwhile', async () => {
+  it('opens only one new stream, even if a watch is added in the meantime', async () => {
     named('a');
     await settled();
     script.last.break();
@@ -383,7 +383,7 @@ describe('a stream that ends', () => {
     expect([script.streams.length, requests()]).toEqual([2, ['a', 'b']]);
   });
 
-  it('is not replaced for nobody', async () => {
+  it('does not reconnect if all watches are cancelled', async () => {
     const { watcher } = named('a');
     await settled();
     script.last.break();
@@ -393,10 +393,10 @@ describe('a stream that ends', () => {
   });
 });
 
-describe('while no member can be reached', () => {
+describe('WatchClient when it cannot open a stream', () => {
   const refuse = (n: number): number => script.refusals.push(...Array.from({ length: n }, () => new RpcError(away)));
 
-  it('it is tried after 25 ms, then after twice as long each time, up to a second', async () => {
+  it('retries with exponential backoff from 25 ms to 1 s', async () => {
     vi.spyOn(Math, 'random').mockReturnValue(0.25);
     refuse(8);
     named('a');
@@ -414,7 +414,7 @@ describe('while no member can be reached', () => {
     vi.restoreAllMocks();
   });
 
-  it('a watch that never found one ends when its time is up; one that did goes on', async () => {
+  it('fails a new watch after reachTimeoutMs, but keeps an established one', async () => {
     vi.spyOn(Math, 'random').mockReturnValue(0.5);
     script.reachTimeoutMs = 50;
     const old = named('old');
@@ -434,7 +434,7 @@ describe('while no member can be reached', () => {
     vi.restoreAllMocks();
   });
 
-  it('nor when the stream that it was to be on is lost', async () => {
+  it('fails an unconfirmed watch if the stream ends as Unavailable after reachTimeoutMs', async () => {
     script.reachTimeoutMs = 100;
     const { ends } = named('a');
     await vi.advanceTimersByTimeAsync(200);
@@ -445,7 +445,7 @@ describe('while no member can be reached', () => {
     expect(ends).toEqual([expect.any(EtcdError)]);
   });
 
-  it('a learner that refuses the login ends none, if there are other endpoints', async () => {
+  it('tries another endpoint if a learner rejects the login', async () => {
     script.endpoints = ['learner', 'voter'];
     script.refusals.push(new EtcdError(new RpcError(errors.notSupportedForLearner), 'learner'));
     const { ends } = named('a');
@@ -453,7 +453,7 @@ describe('while no member can be reached', () => {
     expect([ends, requests()]).toEqual([[], ['a']]);
   });
 
-  it('what does not pass, such as a login that is refused, ends all watches', async () => {
+  it('fails all watches on a permanent error, such as a wrong password', async () => {
     const wrong = new EtcdError(new RpcError(errors.authFailed), 'script');
     script.refusals.push(wrong);
     const [a, b] = [named('a'), named('b')];
@@ -465,8 +465,8 @@ describe('while no member can be reached', () => {
   });
 });
 
-describe('a token that is refused', () => {
-  it('is replaced at once, then after a pause, and counts from the last watch that was taken', async () => {
+describe('WatchClient when its token is rejected', () => {
+  it('logs in immediately, then with backoff, which resets once a watch is confirmed', async () => {
     const { watcher, ends } = named('a');
     for (let round = 0; round < 3; round++) {
       named(`b${round}`);
@@ -484,7 +484,7 @@ describe('a token that is refused', () => {
     expect(ends).toEqual([]);
   });
 
-  it('takes what waited on the old stream along, in order', async () => {
+  it('recreates confirmed and pending watches on the new stream, in order', async () => {
     const [a, b, c] = [named('a'), named('b'), named('c')];
     await settled();
     confirm(0);
@@ -498,12 +498,12 @@ describe('a token that is refused', () => {
   });
 });
 
-describe('a watch that the server ends', () => {
+describe('a watch that the server cancels', () => {
   it.each<[{ compactRevision?: number; cancelReason?: string }, string]>([
     [{ compactRevision: 7 }, 'etcdserver: mvcc: required revision has been compacted'],
     [{ cancelReason: 'because' }, 'because'],
     [{}, 'watch is canceled by the server'],
-  ])('says why: %j', async (why, message) => {
+  ])('ends with an error that gives the reason: %j', async (why, message) => {
     const [a, b] = [named('a'), named('b')];
     await settled();
     confirm(0);
@@ -520,7 +520,7 @@ describe('a watch that the server ends', () => {
   });
 });
 
-it('a stream whose last watch the server ended is closed, unless another is asked for at once', async () => {
+it('a stream closes when the server cancels its last watch, unless onEnd starts another', async () => {
   const { watcher } = named('a');
   await settled();
   confirm(0);
@@ -532,19 +532,19 @@ it('a stream whose last watch the server ended is closed, unless another is aske
   expect(script.last.cancelled).toBe(true);
 });
 
-describe('a watch that overlaps', () => {
+describe('a watch with the overlap option', () => {
   it.each([
     [0, 0],
     [1, 1],
     [2, 1],
     [9, 8],
-  ])('wants revision %i and asks for %i', async (startRevision, asked) => {
+  ])('and start revision %i requests revision %i', async (startRevision, asked) => {
     named('a', { startRevision, overlap: true });
     await settled();
     expect(startOf()).toBe(asked);
   });
 
-  it('does without when only the revision that nobody wants is compacted, once', async () => {
+  it('retries once without overlap if only the extra revision is compacted', async () => {
     const { watcher, ends } = named('a', { startRevision: 9, overlap: true });
     const compacted = (compactRevision: number): void =>
       answer({ header: { revision: 50 }, watchId: 0, canceled: true, compactRevision });
@@ -557,7 +557,7 @@ describe('a watch that overlaps', () => {
     expect(ends).toEqual([expect.any(WatchCanceledError)]);
   });
 
-  it('ends when what it wants is compacted, or for another reason', async () => {
+  it('fails if its start revision is compacted, or the server cancels it', async () => {
     for (const why of [{ compactRevision: 10 }, { cancelReason: 'because' }]) {
       const { ends } = named('a', { startRevision: 9, overlap: true });
       await settled();
@@ -568,8 +568,8 @@ describe('a watch that overlaps', () => {
   });
 });
 
-describe('fragments', () => {
-  it('are joined once, be it only one event', async () => {
+describe('watch response fragments', () => {
+  it('are joined into one batch that is delivered once', async () => {
     await watch(5);
     created(41);
     events(['a@6'], { fragment: true });
@@ -578,7 +578,7 @@ describe('fragments', () => {
     expect(seen).toEqual(['a@6 b@6', 'c@7']);
   });
 
-  it('of many revisions are delivered as soon as a revision is whole', async () => {
+  it('are delivered as soon as a revision is complete', async () => {
     const watcher = await watch(5);
     const revisions: number[] = [];
     const { onBatch } = watcher;
@@ -602,8 +602,8 @@ describe('fragments', () => {
   });
 });
 
-describe('a loop over a watch', () => {
-  it('brings what came before it ended, then why it ended, to each who waits', async () => {
+describe("a watch's async iterator", () => {
+  it('yields buffered events, then throws the cancel reason to every consumer', async () => {
     const watcher = client.watch({ key: Buffer.from('k') });
     const [one, two] = [watcher[Symbol.asyncIterator](), watcher[Symbol.asyncIterator]()];
     const waiting = [one.next(), two.next()];
@@ -621,7 +621,7 @@ describe('a loop over a watch', () => {
     ['return', async (loop) => expect(await loop.return()).toEqual({ done: true, value: undefined })],
     ['throw', async (loop) => expect(loop.throw(new Error('mine'))).rejects.toThrow('mine')],
     ['dispose', async (loop) => (loop as unknown as AsyncDisposable)[Symbol.asyncDispose]()],
-  ])('ends it when it is left by %s', async (how, leave) => {
+  ])('cancels the watch when it is closed by %s', async (how, leave) => {
     const watcher = client.watch({ key: Buffer.from('k') });
     const loop = watcher[Symbol.asyncIterator]();
     await settled();
@@ -635,7 +635,7 @@ describe('a loop over a watch', () => {
   });
 });
 
-it('a signal ends a watch, and keeps nothing of one that has ended', async () => {
+it('cancelOn cancels a watch on abort, and removes its listener when the watch ends', async () => {
   const abort = new AbortController();
   const [a, b] = [named('a'), named('b')];
   for (const { watcher } of [a, b]) watcher.cancelOn(abort.signal);
@@ -649,7 +649,7 @@ it('a signal ends a watch, and keeps nothing of one that has ended', async () =>
   expect(late.ends).toEqual([undefined]);
 });
 
-it('a client that is closed ends its watches, opens no stream and leaves no timer', async () => {
+it('WatchClient.close ends its watches, opens no further stream and leaves no timer', async () => {
   const { ends } = named('a');
   await settled();
   client.close();
@@ -666,7 +666,7 @@ it('a client that is closed ends its watches, opens no stream and leaves no time
   expect([script.streams.length, vi.getTimerCount()]).toEqual([2, 0]);
 });
 
-describe('a slow consumer', () => {
+describe('a watch with a slow consumer', () => {
   const mebibytes = (n: number): Uint8Array => ({ length: n * 2 ** 20 }) as Uint8Array;
   const none = mebibytes(0);
   /** Events whose bytes are only claimed. */
@@ -686,25 +686,28 @@ describe('a slow consumer', () => {
     });
   };
 
-  it.each(['key', 'value', 'before'])('rests from 64 MiB on, counted by %s, and goes on at the half', async (part) => {
-    const slow = client.watch({ key: Buffer.from('slow') });
-    const other = named('other');
-    await settled();
-    confirm(0);
-    confirm(1);
-    for (let i = 0; i < 7; i++) heavy(0, 50 + i, { [part]: mebibytes(8) });
-    expect(slow.resting).toBe(false);
-    heavy(0, 57, { [part]: mebibytes(8) });
-    expect([slow.resting, slow.id, requests().at(-1)]).toEqual([true, -1, { watchId: 0 }]);
-    const loop = slow[Symbol.asyncIterator]();
-    for (let i = 0; i < 4; i++) expect((await loop.next()).done).toBe(false);
-    expect(slow.resting).toBe(true);
-    await loop.next();
-    expect([slow.resting, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([false, 58]);
-    expect(other.ends).toEqual([]);
-  });
+  it.each(['key', 'value', 'before'])(
+    'pauses at 64 MiB of buffered events and resumes at half of that (large field: %s)',
+    async (part) => {
+      const slow = client.watch({ key: Buffer.from('slow') });
+      const other = named('other');
+      await settled();
+      confirm(0);
+      confirm(1);
+      for (let i = 0; i < 7; i++) heavy(0, 50 + i, { [part]: mebibytes(8) });
+      expect(slow.resting).toBe(false);
+      heavy(0, 57, { [part]: mebibytes(8) });
+      expect([slow.resting, slow.id, requests().at(-1)]).toEqual([true, -1, { watchId: 0 }]);
+      const loop = slow[Symbol.asyncIterator]();
+      for (let i = 0; i < 4; i++) expect((await loop.next()).done).toBe(false);
+      expect(slow.resting).toBe(true);
+      await loop.next();
+      expect([slow.resting, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([false, 58]);
+      expect(other.ends).toEqual([]);
+    },
+  );
 
-  it('is opened once when the stream was lost meanwhile, and not at all when it was cancelled', async () => {
+  it('resumes once if the stream broke while it was paused, and not at all if cancelled', async () => {
     const slow = client.watch({ key: Buffer.from('slow') });
     const gone = client.watch({ key: Buffer.from('gone') });
     const other = named('other');

@@ -22,11 +22,14 @@ it.each([
   ['done', true, 'none', 'done'],
   ['interrupted', true, 'some', 'undo-interrupted'],
   ['undo-interrupted', true, 'all', 'undone'],
-] as const)('a job that is %s, after a run (undo: %s) that wrote %s, is %s', (before, isUndo, written, after) => {
-  expect(stateAfterRun(before, isUndo, written)).toBe(after);
-});
+] as const)(
+  'stateAfterRun moves a job from %s (undo: %s, keys written: %s) to %s',
+  (before, isUndo, written, after) => {
+    expect(stateAfterRun(before, isUndo, written)).toBe(after);
+  },
+);
 
-it('the jobs of one user leave room for others, and offered or running ones go last', () => {
+it('JobStore caps the jobs per user, and evicts running or offered jobs last', () => {
   const jobs = new JobStore();
   add(jobs, 'theirs', 'ann');
   add(jobs, 'running').state = 'running';
@@ -36,7 +39,7 @@ it('the jobs of one user leave room for others, and offered or running ones go l
   expect(jobs.all.slice(0, 4).map(({ spec }) => spec.id)).toEqual(['theirs', 'running', 'offered', '102']);
 });
 
-it('recorded changes take a limited amount of memory', () => {
+it('JobStore limits the memory used by recorded changes', () => {
   const jobs = new JobStore();
   const large = [planWrite(new Uint8Array([1]), undefined, { value: new Uint8Array(40 * 1024 * 1024) })];
   const [one, two, three] = [add(jobs, 'one'), add(jobs, 'two'), add(jobs, 'three')];

@@ -5,7 +5,7 @@ import type { Client } from '../../../src/client/client.ts';
 import { LoginVerifier } from '../../../src/console/login-verifier.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
-it('visitors go on with the last answer while the cluster is silent, and by the members that they have found', async () => {
+it('LoginVerifier uses the cached auth status during an outage, and adds discovered endpoints', async () => {
   const clock = new FakeClock();
   let answers = true;
   const client = {

@@ -8,15 +8,15 @@ const range = (key: string, rangeEnd: string): { key: Uint8Array; rangeEnd: Uint
 });
 
 it.each([
-  ['one key of itself', [range('a', '')], range('a', ''), true],
-  ['a longer key of a shorter one', [range('a', '')], range('ab', ''), false],
-  ['a key in a range', [range('a', 'c')], range('b', ''), true],
-  ['the end of a range', [range('a', 'c')], range('c', ''), false],
-  ['two ranges that touch', [range('b', 'c'), range('a', 'b')], range('a', 'c'), true],
-  ['two ranges with a gap', [range('a', 'b'), range('b0', 'c')], range('a', 'c'), false],
-  ['all keys behind one', [range('a', '\0')], range('b', '\0'), true],
-  ['no end by an end', [range('a', 'z')], range('b', '\0'), false],
-  ['nothing by nothing', [], range('b', ''), false],
-])('%s', (_name, granted, wanted, expected) => {
+  ['is true for the granted key itself', [range('a', '')], range('a', ''), true],
+  ['is false for a key that only starts with the granted key', [range('a', '')], range('ab', ''), false],
+  ['is true for a key inside a granted range', [range('a', 'c')], range('b', ''), true],
+  ['is false for the end key of a granted range', [range('a', 'c')], range('c', ''), false],
+  ['is true across two adjacent ranges', [range('b', 'c'), range('a', 'b')], range('a', 'c'), true],
+  ['is false across two ranges with a gap', [range('a', 'b'), range('b0', 'c')], range('a', 'c'), false],
+  ['is true inside an open-ended range', [range('a', '\0')], range('b', '\0'), true],
+  ['is false for an open-ended range if the grant is bounded', [range('a', 'z')], range('b', '\0'), false],
+  ['is false when nothing is granted', [], range('b', ''), false],
+])('rangesCover %s', (_name, granted, wanted, expected) => {
   expect(rangesCover(granted, wanted)).toBe(expected);
 });

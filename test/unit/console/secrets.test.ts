@@ -35,7 +35,7 @@ it.each([
   ['db/password', ''],
   ['config', '{"tokenTtl":60,"password":"","secret":{"name":"a"},"hint":"token: "}'],
   ['config', 'http://db:5432/x'],
-])('%s with %j is left alone', (key, value) => {
+])('the key %s with the value %j is not masked', (key, value) => {
   expect(maskSecrets(key, value)).toBe(value);
 });
 
@@ -60,6 +60,6 @@ it.each([
   ['app:p@ss:1@tcp(db:3306)/shop', 'app:••••••••@tcp(db:3306)/shop'],
   ['the basic plan', 'the basic plan'],
   ['app@tcp(db:3306)/shop', 'app@tcp(db:3306)/shop'],
-])('masks only the credentials in %s', (value, masked) => {
+])('maskSecrets masks only the credentials, if any, in %s', (value, masked) => {
   expect(maskSecrets('setting', value)).toBe(masked);
 });

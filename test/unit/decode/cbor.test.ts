@@ -20,18 +20,21 @@ it.each([
   ['7f61616162ff', '"ab"'],
   ['a242686942686901d6426869', '{"hi":"hi","1":"aGk="}'],
   ['41ff', '"/w=="'],
-])('%s is %s', (hex, json) => expect(stringifyDecodedJson(decodeCbor(bytes(hex)))).toBe(json));
+])('decodeCbor decodes %s as %s', (hex, json) => expect(stringifyDecodedJson(decodeCbor(bytes(hex)))).toBe(json));
 
 it.each(['', '18', '9bffffffffffffffff', '9f01', '0101', '1c', 'ff', '61ff', '7f01ff', 'a18000', '81'.repeat(2000)])(
-  'is refused (%#)',
+  'decodeCbor rejects malformed input (case %#)',
   (hex) => expect(() => decodeCbor(bytes(hex))).toThrow(ProtoDecodeError),
 );
 
-it.each(['auto', 'kubernetes'] as const)('%s recognises what an API server stores as CBOR, or encrypted', (form) => {
-  const decode = (text: string) => createValueDecoder(form)(Buffer.from(text, 'latin1'));
-  expect(decode('\xd9\xd9\xf7\xa1\x44kind\x46Widget').text()).toBe('kind: Widget');
-  expect(JSON.parse(decode('k8s:enc:aescbc:v1:key1:\xff\0:').json())).toEqual({
-    encrypted: { provider: 'aescbc', key: 'key1', bytes: 3 },
-  });
-  expect(decode('k8s:enc:kms:v2:vault:\n\xff').form).toBe('encrypted');
-});
+it.each(['auto', 'kubernetes'] as const)(
+  'the %s decoder recognises CBOR and encrypted values of a Kubernetes API server',
+  (form) => {
+    const decode = (text: string) => createValueDecoder(form)(Buffer.from(text, 'latin1'));
+    expect(decode('\xd9\xd9\xf7\xa1\x44kind\x46Widget').text()).toBe('kind: Widget');
+    expect(JSON.parse(decode('k8s:enc:aescbc:v1:key1:\xff\0:').json())).toEqual({
+      encrypted: { provider: 'aescbc', key: 'key1', bytes: 3 },
+    });
+    expect(decode('k8s:enc:kms:v2:vault:\n\xff').form).toBe('encrypted');
+  },
+);

@@ -11,8 +11,8 @@ import {
 
 const loose = (text: string): string => `{ ${text.slice(1, -1)} }\n`;
 
-describe('a JSON text', () => {
-  it('is laid out in pieces as in one', () => {
+describe('JSON layout', () => {
+  it('indentedJson matches JSON.stringify, in one piece or in chunks', () => {
     fc.assert(
       fc.property(fc.json(), fc.integer({ min: 0, max: 50 }), (text, length) => {
         expect([...indentedJsonChunks(text, length)].join('')).toBe(JSON.stringify(JSON.parse(text), null, 2));
@@ -22,7 +22,7 @@ describe('a JSON text', () => {
     );
   });
 
-  it('is stored in the form that it had, whatever was changed', () => {
+  it('restoreJsonWhitespace keeps the original compact or spaced style after any edit', () => {
     fc.assert(
       fc.property(
         fc.json({ maxDepth: 3 }),
@@ -38,7 +38,7 @@ describe('a JSON text', () => {
     );
   });
 
-  it('keeps what it said when it takes the form of any other', () => {
+  it('restoreJsonWhitespace never changes the edited content', () => {
     fc.assert(
       fc.property(fc.json({ maxDepth: 3 }), fc.json({ maxDepth: 3 }), (original, changed) => {
         const stored = restoreJsonWhitespace(original, indentedJson(original), indentedJson(changed));
@@ -49,13 +49,13 @@ describe('a JSON text', () => {
   });
 
   it.each([
-    ['a digit more', '{"a":12,"b":2}', '{"a":112,"b":2}'],
+    ['an added digit', '{"a":12,"b":2}', '{"a":112,"b":2}'],
     ['a first item', '{"a": 1, "b": []}', '{"a": 1, "b": [0]}'],
-    ['an item more', '{"a": 1}', '{"a": 1, "b": 2}'],
-    ['blanks of one sort', loose('{"a": 1, "b": 2}'), loose('{"a": 1, "b": 2, "c": 3}')],
-    ['blanks of many sorts', '{"a" : 1,"b": [1, 2 ] }', '{"a" : 1,"b": [1, 3 ] }'],
+    ['an added item', '{"a": 1}', '{"a": 1, "b": 2}'],
+    ['uniform whitespace', loose('{"a": 1, "b": 2}'), loose('{"a": 1, "b": 2, "c": 3}')],
+    ['mixed whitespace', '{"a" : 1,"b": [1, 2 ] }', '{"a" : 1,"b": [1, 3 ] }'],
     ['numbers that JavaScript cannot hold', '[12345678901234567890,1e400]', '[12345678901234567891,1e400]'],
-  ])('%s: the rest stays as it was', (_, original, wanted) => {
+  ])('restoreJsonWhitespace keeps the untouched text, given %s', (_, original, wanted) => {
     expect(restoreJsonWhitespace(original, indentedJson(original), indentedJson(wanted))).toBe(wanted);
   });
 });

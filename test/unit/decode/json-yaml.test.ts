@@ -6,25 +6,25 @@ import { jsonToYamlChunks } from '../../../src/decode/json-yaml.ts';
 
 const yamlOf = (json: string, length = Infinity): string => [...jsonToYamlChunks(json, length)].join('');
 
-describe('JSON as YAML', () => {
-  it('reads as lines', () => {
+describe('JSON to YAML conversion', () => {
+  it('writes nested values and multi-line strings in block style', () => {
     const json = '{"a":1,"list":["/x",[1,[2]],{"b":true,"c":[]},{}],"text":"one\\ntwo\\n","no":"no","empty":{}}';
     expect(yamlOf(json)).toBe(
       'a: 1\nlist:\n  - /x\n  - - 1\n    - - 2\n  - b: true\n    c: []\n  - {}\ntext: |\n  one\n  two\n"no": "no"\nempty: {}\n',
     );
   });
 
-  it('marks names that are too long for a line', () => {
+  it('produces valid YAML for a key of 2,000 characters', () => {
     const json = JSON.stringify({ ['n'.repeat(2_000)]: { a: [1] }, b: 2 });
     expect(JSON.stringify(parseDocument(yamlOf(json)).toJS())).toBe(json);
   });
 
-  it('keeps every digit', () => {
+  it('preserves every digit of numbers', () => {
     const json = '[12345678901234567890,1e400,0.12345678901234567890123,-0,1.0,1E5]';
     expect(yamlOf(json)).toBe(json.slice(1, -1).replaceAll(/(^|,)/g, '\n- ').slice(1) + '\n');
   });
 
-  it('says the same, in one piece and in many', () => {
+  it('round-trips random JSON, in one piece or in chunks', () => {
     const text = fc.oneof(
       fc.string({ unit: 'binary' }),
       fc

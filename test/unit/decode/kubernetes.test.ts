@@ -9,14 +9,14 @@ import { decodeKubernetes, isKubernetesProtobuf } from '../../../src/decode/kube
 const data = join(import.meta.dirname, '../../data/kubernetes');
 const names = readdirSync(data).flatMap((f) => (f.endsWith('.bin') ? [f.slice(0, -4)] : []));
 
-describe('an object of Kubernetes', () => {
-  it.each(names)('%s reads as its JSON', (name) => {
+describe('Kubernetes protobuf decoding', () => {
+  it.each(names)('decodes %s to the JSON that Kubernetes produces', (name) => {
     const stored = readFileSync(join(data, `${name}.bin`));
     expect(isKubernetesProtobuf(stored)).toBe(true);
     expect(decodeKubernetes(stored)).toEqual(JSON.parse(readFileSync(join(data, `${name}.json`), 'utf8')));
   });
 
-  it('that is cut off or damaged is refused, whatever is wrong with it', () => {
+  it('throws only ProtoDecodeError for truncated or corrupt input', () => {
     const stored = readFileSync(join(data, 'deployment.bin'));
     for (let i = 0; i < stored.length; i++)
       for (const damaged of [stored.subarray(0, i), Buffer.from(stored).fill(0xff, i, i + 1)]) {
@@ -28,21 +28,21 @@ describe('an object of Kubernetes', () => {
       }
   });
 
-  it('reads as well with the line end that a command has printed behind it', () => {
+  it('ignores a trailing newline', () => {
     const stored = readFileSync(join(data, 'deployment.bin'));
     const printed = Buffer.concat([stored, Buffer.from('\n')]);
     for (const form of ['auto', 'kubernetes'] as const)
       expect(createValueDecoder(form)(printed).json()).toBe(createValueDecoder(form)(stored).json());
   });
 
-  it('of an unknown kind is refused by name', () => {
+  it('rejects an unknown kind and names it', () => {
     const body = Buffer.from('k8s\0\x0a\x0f\x0a\x04x/v1\x12\x07Unknown', 'latin1');
     expect(() => decodeKubernetes(body)).toThrow(ProtoDecodeError);
     expect(() => decodeKubernetes(body)).toThrow('x/v1 Unknown');
   });
 });
 
-describe('a field whose name in protobuf is another', () => {
+describe('a Kubernetes field whose protobuf and JSON names differ', () => {
   const field = (number: number, ...parts: (string | Buffer)[]): Buffer => {
     const body = Buffer.concat(parts.map((part) => Buffer.from(part)));
     const tag = (number << 3) | 2;
@@ -56,7 +56,7 @@ describe('a field whose name in protobuf is another', () => {
       Buffer.concat([Buffer.from('k8s\0'), field(1, field(1, apiVersion), field(2, kind)), field(2, body)]),
     );
 
-  it("has the API's name", () => {
+  it('is decoded under its JSON name', () => {
     expect(
       decoded('admissionregistration.k8s.io/v1', 'ValidatingWebhookConfiguration', field(2, field(1, 'a'))),
     ).toMatchObject({
@@ -70,7 +70,7 @@ describe('a field whose name in protobuf is another', () => {
     });
   });
 
-  it('has it in the schema of a custom resource, too', () => {
+  it('is decoded under its JSON name in a CustomResourceDefinition schema', () => {
     const schema = Buffer.concat([
       field(3, 'r'),
       field(24, field(1, field(5, 'string'))),

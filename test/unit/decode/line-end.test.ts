@@ -12,6 +12,6 @@ it.each([
   ['a\r\nb\r', 'a\r\nc\r\n', 'a\r\nc\r'],
   ['a', 'b\r\n', 'b\r'],
   ['a', '', ''],
-])('%j that an editor saved as %j is %j', (before, saved, wanted) => {
+])('stripAddedFinalNewline with original %j and edited %j returns %j', (before, saved, wanted) => {
   expect(utf8Text(stripAddedFinalNewline(utf8Bytes(before), utf8Bytes(saved)))).toBe(wanted);
 });

@@ -41,7 +41,7 @@ const order = {
   other: { article: 'x' },
 };
 
-it('a value reads by the schema of its program', () => {
+it('decodeProto decodes a value with a user-supplied schema', () => {
   expect(listProtoMessageTypes(schema)).toEqual(['shop.v1.Order', 'shop.v1.Order.Line']);
   const type = protobuf.parse(schema.replace(/import [^;]*;/, ''), { keepCase: true }).root.lookupType('shop.v1.Order');
   const found = decodeProto(type.encode(type.create(order)).finish(), schema, 'shop.v1.Order');
@@ -54,37 +54,37 @@ it('a value reads by the schema of its program', () => {
 });
 
 it.each([
-  ['a schema that ends early', 'message {', 'Order'],
-  ['a schema that is none', 'message A { string = 1; }', 'A'],
-  ['a type that it has not', schema, 'Other'],
-])('%s is refused with its reason', (_name, text, type) => {
+  ['a truncated schema', 'message {', 'Order'],
+  ['a malformed schema', 'message A { string = 1; }', 'A'],
+  ['an unknown message type', schema, 'Other'],
+])('decodeProto throws ProtoSchemaError for %s', (_name, text, type) => {
   expect(() => decodeProto(Buffer.from([0x08, 1]), text, type)).toThrow(ProtoSchemaError);
 });
 
-it('a value of another type is refused', () => {
+it('decodeProto rejects a value whose wire type does not match the schema', () => {
   expect(() => decodeProto(Buffer.from([0x08, 1]), 'message A { string a = 1; }', 'A')).toThrow(ProtoDecodeError);
 });
 
-it('treats names of JavaScript as data, and refuses the one that protobufjs would drop', () => {
+it('decodeProto treats Object.prototype names as data, but rejects a field named __proto__', () => {
   const value = Buffer.from('\x12\x0e\x0a\x09__proto__\x12\x01y', 'latin1');
   const found = decodeProto(value, 'message toString { map<string, string> constructor = 2; }', 'toString');
   expect(JSON.stringify(found)).toBe('{"constructor":{"__proto__":"y"}}');
   expect(() => listProtoMessageTypes('message A {\n string __proto__ = 1; }')).toThrow(/__proto__.*line 2/);
 });
 
-it('reports a missing semicolon with its line', () => {
+it('a schema error reports a missing semicolon with its line number', () => {
   expect(() => listProtoMessageTypes('message A {\n string a = 1\n string b = 2;\n}')).toThrow(/';'.*line 3/);
 });
 
-it('counts the lines of an option value in an error', () => {
+it('a schema error has the right line number after a multi-line option', () => {
   expect(() => listProtoMessageTypes('option (a) = {\n b: "}" /* ]\n */ };\nmessage {')).toThrow(/line 4/);
 });
 
-it('says that a schema has no message, instead of offering the well-known types', () => {
+it('createProtoDecoder reports a schema that defines no message', () => {
   expect(() => createProtoDecoder('enum A { B = 0; }')).toThrow('the schema has no message');
 });
 
-it('gives omitted map keys and values their defaults', () => {
+it('decodeProto gives omitted map keys and values their defaults', () => {
   const found = decodeProto(Buffer.from('0a0210010a020807', 'hex'), 'message A { map<int32,bool> m = 1; }', 'A');
   expect(found).toEqual({ m: { 0: true, 7: false } });
 });
@@ -93,11 +93,11 @@ it.each([
   'message A { required int32 a = 1; }',
   '// a required field\nmessage A { int32 a = 1; bool required = 2; }',
   'edition = "2023"; message A { int32 a = 1; }',
-])('reads a schema without a syntax statement: %j', (text) => {
+])('decodeProto accepts a schema without a syntax statement: %j', (text) => {
   expect(decodeProto(Buffer.from([8, 1]), text, 'A')).toEqual({ a: 1 });
 });
 
-it('options with braces of their own are passed over', () => {
+it('decodeProto ignores schema options that contain braces', () => {
   const text = `syntax = "proto3"; package acme.v1;
     message User {
       option (buf.validate.message).cel = { id: "x", expression: "this.a > 0 ? '' : 'no'" };
@@ -115,7 +115,7 @@ it('options with braces of their own are passed over', () => {
   });
 });
 
-it('the types that every library brings are known, and of others the bytes are shown', () => {
+it('decodeProto decodes well-known types, and shows unknown imported types as bytes', () => {
   const fields = [
     ...[
       'Timestamp at',

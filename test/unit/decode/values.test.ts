@@ -19,8 +19,8 @@ const shown = (form: ValueFormat, value: string | Uint8Array): readonly [string,
 
 const long = '{"z":12345678901234567890,"10":[],"2":{"a\\"b, c: d":[1,-0.5,{}]},"__proto__":null}';
 
-describe('JSON', () => {
-  it('keeps digits and order in every layout', () => {
+describe('JSON values', () => {
+  it('keep their digits and key order in every layout', () => {
     const indented = indentedJson(long);
     expect(JSON.parse(indented)).toEqual(JSON.parse(long));
     expect(indented).toBe(
@@ -33,7 +33,7 @@ describe('JSON', () => {
     expect(stringifyDecodedJson(parseJsonTree(indented))).toBe(long);
   });
 
-  it('that is deep is refused or stays on one line, and none that holds itself is followed', () => {
+  it('are rejected or left unindented when too deep, and rejected when cyclic', () => {
     const deep = '['.repeat(5000) + '1,'.repeat(20_000) + '1' + ']'.repeat(5000);
     expect(() => parseJsonTree(deep)).toThrow(ProtoDecodeError);
     expect(indentedJson(deep)).toBe(deep);
@@ -43,7 +43,7 @@ describe('JSON', () => {
   });
 });
 
-describe('MessagePack', () => {
+describe('the MessagePack codec', () => {
   // From the table of formats in its specification.
   it.each([
     ['82 a7 636f6d70616374 c3 a6 736368656d61 00', '{"compact":true,"schema":0}'],
@@ -56,13 +56,13 @@ describe('MessagePack', () => {
     ['d6ff 00000001', '"1970-01-01T00:00:01Z"'],
     ['d7ff 0000000400000001', '"1970-01-01T00:00:01.000000001Z"'],
     ['c70cff 00000001 ffffffffffffffff', '"1969-12-31T23:59:59.000000001Z"'],
-  ])('%s', (hex, json) => {
+  ])('decodes %s', (hex, json) => {
     const all =
       '[127,-1,128,65535,4294967295,18446744073709551615,-128,-32768,-2147483648,-9223372036854775808,null,false]';
     expect(stringifyDecodedJson(decodeMsgpack(bytes(hex)))).toBe(json ?? all);
   });
 
-  it('is written in its shortest form', () => {
+  it('encodes values in their shortest form', () => {
     const texts = ['x'.repeat(31), 'x'.repeat(32), 'x'.repeat(256), 'x'.repeat(65_536)];
     const numbers =
       '[0,127,128,255,256,65535,65536,4294967296,18446744073709551615,-1,-32,-33,-128,-129,-32769,-2147483649,0.5]';
@@ -75,7 +75,7 @@ describe('MessagePack', () => {
     expect(() => encodeMsgpack(2n ** 64n)).toThrow(ProtoDecodeError);
   });
 
-  it('that is cut off, too deep or of other bytes is refused', () => {
+  it('rejects truncated, too deeply nested or invalid input', () => {
     const whole = bytes('82 a7 636f6d70616374 c3 a6 736368656d61 dd00000001 00');
     for (let i = 0; i < whole.length; i++) expect(() => decodeMsgpack(whole.subarray(0, i))).toThrow(ProtoDecodeError);
     for (const wrong of ['c1', '0000', 'ddffffffff', 'a1ff', '91'.repeat(100_000)])
@@ -83,8 +83,8 @@ describe('MessagePack', () => {
   });
 });
 
-describe('what a value is', () => {
-  it('is recognised by its beginning', () => {
+describe('value decoding', () => {
+  it('detects the format automatically from the content', () => {
     expect(shown('auto', ` ${long}\n`)).toEqual(['json', long]);
     expect(shown('auto', '{no json}')).toEqual(['text', '"{no json}"']);
     expect(shown('auto', '42')).toEqual(['text', '"42"']);
@@ -99,7 +99,7 @@ describe('what a value is', () => {
     expect(shown('auto', stored)[0]).toBe('kubernetes');
   });
 
-  it('YAML with anchors is followed as far as is reasonable', () => {
+  it('resolves YAML anchors, but rejects cyclic or exponential aliases', () => {
     expect(shown('yaml', 'a: &a {x: 1}\nb: {<<: *a, y: 2}\n')).toEqual(['yaml', '{"a":{"x":1},"b":{"x":1,"y":2}}']);
     expect(shown('yaml', 'a: 1\n---\nb: 2\n')).toEqual(['yaml', '[{"a":1},{"b":2}]']);
     const laughs = [
@@ -110,7 +110,7 @@ describe('what a value is', () => {
     expect(() => shown('yaml', '&a [*a, *a]')).toThrow(ProtoDecodeError);
   });
 
-  it('a message of a schema may be named by its end, or not at all when it is alone', () => {
+  it('selects a protobuf message by its short name, or by default if it is the only one', () => {
     const one = 'syntax = "proto3"; package a.b; message One { string name = 1; }';
     expect(createProtoDecoder(one)(bytes('0a0178'))).toEqual({ name: 'x' });
     const two = `${one} message Two { uint32 n = 1; }`;
@@ -120,7 +120,7 @@ describe('what a value is', () => {
   });
 });
 
-describe('a changed text', () => {
+describe('an edited value', () => {
   const edited = (value: string | Uint8Array, change: (text: string) => string): string => {
     const stored = Buffer.from(value);
     const form = toEditableValue(stored, createValueDecoder('auto')(stored));
@@ -132,19 +132,19 @@ describe('a changed text', () => {
     ['{\n\t"a": 1\n}', '{\n\t"a": 7\n}'],
     ['a: 1 # one\nb: 2', 'a: 7 # one\nb: 2'],
     ['1 word', '7 word'],
-  ])('%j keeps its form', (before, after) => {
+  ])('keeps the formatting of %j', (before, after) => {
     // Editors end the last line.
     expect(edited(before, (text) => `${text.replace('1', '7').replace(/\n$/, '')}\n`)).toBe(after);
     expect(edited(before, (text) => text)).toBe(before);
   });
 
-  it('is MessagePack again, unless that holds what JSON cannot say', () => {
+  it('is re-encoded as MessagePack, or is read-only if it would not round-trip', () => {
     expect(edited(bytes('81a16101'), (text) => text.replace('1', '200'))).toBe(bytes('81a161ccc8').toString('latin1'));
     const wide = bytes('81a161cc01');
     expect(toEditableValue(wide, createValueDecoder('auto')(wide)).readOnly).toContain('MessagePack');
   });
 
-  it('that is no JSON any more is refused', () => {
+  it('is rejected if it is no longer valid JSON or YAML', () => {
     expect(() => edited('{"a":1}', (text) => text.replace('}', ''))).toThrow(ProtoDecodeError);
     expect(() => edited('a: 1\nb: 2', (text) => `${text}: [`)).toThrow(ProtoDecodeError);
   });

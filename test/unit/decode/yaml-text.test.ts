@@ -5,7 +5,7 @@ import { toYaml } from '../../../src/commands/printers/yaml.ts';
 import { stringifyYamlDocument } from '../../../src/decode/yaml-text.ts';
 import { random } from '../../support/random.ts';
 
-it('every mixture of blanks, line ends and a letter', () => {
+it('YAML output round-trips strings with any mix of whitespace and line endings', () => {
   const next = random(3);
   const pieces = [
     ' ',

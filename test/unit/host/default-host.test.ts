@@ -26,8 +26,8 @@ function found(routes: readonly string[], routes6: readonly string[] = []): stri
   return findDefaultRouteAddress({ readFile: (path) => `${files[path]?.join('\n')}\n`, interfaces: () => interfaces });
 }
 
-describe('the default host', () => {
-  it('is unknown where the system does not tell its addresses', () => {
+describe('findDefaultRouteAddress', () => {
+  it('returns undefined when the network interfaces cannot be listed', () => {
     const readFile = (path: string): string => (path === '/proc/net/route' ? `${head}\n${v4('eth0')}` : '');
     const interfaces = (): never => {
       throw new Error('uv_interface_addresses returned Unknown system error 97');
@@ -35,17 +35,17 @@ describe('the default host', () => {
     expect(findDefaultRouteAddress({ readFile, interfaces })).toBeUndefined();
   });
 
-  it('is the first address of the interface with the default route', () => {
+  it('returns the first address of the interface with the default route', () => {
     expect(found([v4('eth0'), v4('eth0', '000200C0', '00FFFFFF')])).toBe('192.0.2.2');
     expect(found([v4('eth0')], [v6('eth1')])).toBe('192.0.2.2');
   });
 
-  it('is an IPv6 address where there is no other', () => {
+  it('falls back to IPv6 when there is no IPv4 address', () => {
     expect(found([], [v6('eth1'), v6('lo', '00200200')])).toBe('fd00::3');
     expect(found([v4('eth1')], [v6('eth1')])).toBe('fd00::3');
   });
 
-  it('is unknown without a default route, and where there are no such tables', () => {
+  it('returns undefined without a default route or routing tables', () => {
     expect(found([v4('eth0', '000200C0', '00FFFFFF')], [v6('lo', '00200200')])).toBeUndefined();
     const absent = (): never => {
       throw new Error('ENOENT');

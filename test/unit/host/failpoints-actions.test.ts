@@ -36,11 +36,11 @@ it.each<[string, string, string | undefined, number, number]>([
   ['3*0.5%print("x)(")', 'print', 'x)(', 3, 0.5],
   ['sleep(5)', 'sleep', '5', Infinity, 100],
   ['sleep("0s")', 'sleep', '0s', Infinity, 100],
-])('the term %s', (text, action, value, left, percent) => {
+])('parseFailpointTerms parses %s', (text, action, value, left, percent) => {
   expect(parseFailpointTerms(text)).toEqual([{ action, value, left, percent }]);
 });
 
-it('a time may not be negative, and a text that is a list is no value', () => {
+it('failpoint parsing rejects invalid arguments, and handles spaces and quoted semicolons', () => {
   for (const bad of ['sleep("-1s")', 'sleep(-1)', 'sleep()', 'return(["a"])', 'return(1.5)', 'sleep(true)'])
     expect(() => parseFailpointTerms(bad), bad).toThrow(FailpointError);
   expect([...parseFailpoints(' a = off ; ;b=return("\\";")')]).toEqual([
@@ -49,7 +49,7 @@ it('a time may not be negative, and a text that is a list is no value', () => {
   ]);
 });
 
-it('a point that is passed gives the value of a return alone', () => {
+it('a failpoint yields a value only for the return action', () => {
   const points = new Failpoints({ names: ['a'] });
   const passed = (terms: string): unknown[] => {
     points.enable('a', terms);
@@ -65,13 +65,13 @@ it('a point that is passed gives the value of a return alone', () => {
   expect(points.status('a')?.count).toBe(2);
 });
 
-it('a sleep gives nothing to who waits for it', async () => {
+it('a sleep failpoint calls back without a value', async () => {
   const points = new Failpoints({ names: ['a'] });
   points.enable('a', 'sleep(1)');
   expect(await new Promise((resolve) => points.pass('a', (value) => resolve([value])))).toEqual([undefined]);
 });
 
-it('a print goes to standard error', () => {
+it('a print failpoint writes to standard error', () => {
   const lines = told();
   const points = new Failpoints({ names: ['a'] });
   points.enable('a', '1*print("text")->print');
@@ -79,7 +79,7 @@ it('a print goes to standard error', () => {
   expect(lines).toEqual(['2: failpoint print: a text\n', '2: failpoint print: a \n']);
 });
 
-it('a panic ends the process as Go’s does, and lets nobody write or close anything', () => {
+it('a panic failpoint exits with status 2 without running exit handlers', () => {
   const lines = told();
   const gone = vi.spyOn(process, 'removeAllListeners').mockReturnValue(process);
   const exit = vi.spyOn(process, 'exit').mockImplementation((code) => {
@@ -95,7 +95,7 @@ it('a panic ends the process as Go’s does, and lets nobody write or close anyt
   ]);
 });
 
-it('names are listed in order, and this machine has one', () => {
+it('Failpoints sorts its names, and parseLoopbackAddress accepts localhost', () => {
   expect(new Failpoints({ names: ['b', 'c', 'a'] }).names).toEqual(['a', 'b', 'c']);
   expect(parseLoopbackAddress('localhost:7')).toEqual({ host: 'localhost', port: 7 });
 });

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { limitMallocRetention, type MallocFfi } from '../../../src/host/malloc.ts';
 
-it('free memory stays small, and goes back when it is asked for', () => {
+it('limitMallocRetention sets the malloc thresholds, and trims on demand', () => {
   const asked: unknown[] = [];
   const ffi: MallocFfi = {
     dlopen: (path, functions) => {
@@ -26,6 +26,6 @@ it('free memory stays small, and goes back when it is asked for', () => {
   expect(asked).toEqual([...told, 0n]);
 });
 
-it('without Node’s interface to C functions nothing is done', () => {
+it('limitMallocRetention does nothing when FFI is unavailable', () => {
   expect(limitMallocRetention()).not.toThrow();
 });

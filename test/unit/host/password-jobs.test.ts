@@ -7,7 +7,7 @@ const hash = (password: string, cost = 4): ReturnType<typeof runPasswordJob> =>
 const compare = (password: string, made: string): ReturnType<typeof runPasswordJob> =>
   runPasswordJob({ id: 6, kind: 'compare', password, hash: made });
 
-it('a hash has Go’s form and a salt of its own, and is known again', () => {
+it("a password job produces a salted bcrypt hash in Go's format, and verifies it", () => {
   const [one, two] = [hash('pässword'), hash('pässword')];
   expect(one).toEqual({
     id: 5,
@@ -20,7 +20,7 @@ it('a hash has Go’s form and a salt of its own, and is known again', () => {
   expect(compare('other', one.hash)).toEqual({ id: 6, matches: false, hash: '', failure: undefined });
 });
 
-it('what bcrypt would cut is refused, and what is no hash or no text matches nothing', () => {
+it('a password job rejects a password over 72 bytes, and handles non-string input', () => {
   expect(hash('x'.repeat(73))).toEqual({ id: 5, matches: false, hash: '', failure: 'too-long' });
   expect(compare(5 as never, hash('5').hash)).toEqual({ id: 6, matches: false, hash: '', failure: undefined });
   expect(hash(5 as never)).toEqual({ id: 5, matches: false, hash: '', failure: 'stopped' });

@@ -27,7 +27,7 @@ const compare = (w: PasswordWorker, password: string, made: string): Promise<boo
   });
 
 describe('the bcrypt worker', () => {
-  it('makes hashes in Go’s form and knows them again', async () => {
+  it("produces hashes in Go's format and verifies them", async () => {
     const w = make();
     const made = await hash(w, 'pässword');
     expect(made.hash).toMatch(/^\$2a\$04\$.{53}$/);
@@ -37,7 +37,7 @@ describe('the bcrypt worker', () => {
     expect((await hash(w, 'pässword')).hash).not.toBe(made.hash);
   });
 
-  it('S-090: knows hashes that Go’s library made', async () => {
+  it("S-090: verifies hashes made by Go's bcrypt", async () => {
     const w = make();
     const byEtcd = '$2a$10$yE/jr55U2ezL2Aj9PMncpe/jOtuQpm5rhJSDFrT8ZETaKfOCYrZ8q';
     expect(await compare(w, 'x', byEtcd)).toBe(true);
@@ -45,13 +45,13 @@ describe('the bcrypt worker', () => {
     expect(await compare(w, 'anything', 'not a hash')).toBe(false);
   });
 
-  it('S-090: refuses what bcrypt would cut', async () => {
+  it('S-090: rejects a password over 72 bytes', async () => {
     const w = make();
     expect((await hash(w, 'x'.repeat(72))).failure).toBeUndefined();
     expect((await hash(w, 'x'.repeat(73))).failure).toBe('too-long');
   });
 
-  it('S-091: turns away at once what does not fit the queue', async () => {
+  it('S-091: rejects a job immediately when its queue is full', async () => {
     const w = make(2);
     const running = [hash(w, 'a'), hash(w, 'b')];
     const refused = await hash(w, 'c');
@@ -61,7 +61,7 @@ describe('the bcrypt worker', () => {
     expect(w.stats).toEqual({ served: 3, refused: 1 });
   });
 
-  it('compares the same password of many callers once', async () => {
+  it('runs one comparison for concurrent checks of the same password', async () => {
     const w = make(2);
     const made = await hash(w, 'right');
     const answers = await Promise.all(Array.from({ length: 500 }, () => compare(w, 'right', made.hash)));
@@ -70,7 +70,7 @@ describe('the bcrypt worker', () => {
     expect(w.stats).toEqual({ served: 3, refused: 0 });
   });
 
-  it('fails what it had when it is closed', async () => {
+  it('fails pending and later jobs when it is closed', async () => {
     const w = make();
     const running = hash(w, 'a', 12);
     w.close();

@@ -12,26 +12,26 @@ function block(ms: number): void {
   while (performance.now() < end);
 }
 
-describe('the process', () => {
-  it('has its memory in bytes', () => {
+describe('process metrics', () => {
+  it('report resident memory in bytes', () => {
     const { rss } = process.memoryUsage();
     expect(processMetricReaders.residentBytes() / rss).toBeGreaterThan(0.5);
     expect(processMetricReaders.residentBytes() / rss).toBeLessThan(2);
   });
 
-  it.runIf(process.platform === 'linux')('has the size of its address space', () => {
+  it.runIf(process.platform === 'linux')('report virtual memory and its limit', () => {
     expect(processMetricReaders.virtualBytes()).toBeGreaterThan(processMetricReaders.residentBytes());
     expect(processMetricReaders.virtualBytesMax()).toBeGreaterThan(processMetricReaders.virtualBytes());
   });
 
-  it('has its time in seconds', () => {
+  it('report CPU time and start time in seconds', () => {
     const before = processMetricReaders.cpuSeconds();
     const { user, system } = process.cpuUsage();
     expect(before).toBeCloseTo((user + system) / 1e6, 0);
     expect(Math.abs(processMetricReaders.startSeconds() - performance.timeOrigin / 1000)).toBeLessThan(0.011);
   });
 
-  it.skipIf(process.platform === 'win32')('counts the files that it has open', async () => {
+  it.skipIf(process.platform === 'win32')('count open file descriptors', async () => {
     // Others of this process may open and close files meanwhile.
     await until('five more', () => {
       const before = processMetricReaders.openFds();
@@ -44,7 +44,7 @@ describe('the process', () => {
     expect(processMetricReaders.threads()).toBeGreaterThan(process.platform === 'linux' ? 1 : 0);
   });
 
-  it.runIf(process.platform === 'linux')('knows its memory and its limit on descriptors without /proc', () => {
+  it.runIf(process.platform === 'linux')('report memory and the descriptor limit without /proc', () => {
     const limit = processMetricReaders.maxFds();
     const fail = (): never => {
       throw Object.assign(new Error('no /proc'), { code: 'ENOENT' });
@@ -61,7 +61,7 @@ describe('the process', () => {
   });
 });
 
-it('the event loop tells how late it runs and how busy it is, since the last look', async () => {
+it('runtime metrics report event loop delay, utilization and heap use', async () => {
   const figures = startRuntimeMetrics();
   expect(figures.loopDelay()).toMatchObject({
     count: 0,

@@ -47,8 +47,8 @@ afterEach(() => {
 });
 
 // Windows cannot send signals.
-describe.skipIf(process.platform === 'win32')('a signal', () => {
-  it('waits for a stop of any length, and says so', async () => {
+describe.skipIf(process.platform === 'win32')('signal handling', () => {
+  it('waits for a slow shutdown, and logs that it is still stopping', async () => {
     let stopped: () => void = () => undefined;
     onStopSignal(log, () => new Promise<void>((resolve) => (stopped = resolve)));
     process.emit('SIGTERM', 'SIGTERM');
@@ -69,7 +69,7 @@ describe.skipIf(process.platform === 'win32')('a signal', () => {
     ['SIGTERM', 'terminated', 143],
     ['SIGINT', 'interrupt', 130],
   ] as const)(
-    '%s ends the process by itself, after the last line; the next one finds nobody who holds it up',
+    're-raises %s after flushing the log, and exits if the process survives it',
     async (signal, name, code) => {
       onStopSignal(log, () => Promise.resolve());
       expect([added('SIGTERM').length, added('SIGINT').length]).toEqual([1, 1]);
@@ -87,7 +87,7 @@ describe.skipIf(process.platform === 'win32')('a signal', () => {
     },
   );
 
-  it('that comes twice at once is one; a later one ends the process in the middle of its stop', async () => {
+  it('treats signals in quick succession as one, then lets a later one kill the process', async () => {
     onStopSignal(log, () => new Promise<void>(() => undefined));
     for (const signal of ['SIGTERM', 'SIGTERM', 'SIGINT'] as const) process.emit(signal, signal);
     expect(lines).toHaveLength(1);
@@ -100,7 +100,7 @@ describe.skipIf(process.platform === 'win32')('a signal', () => {
   it.each([
     [true, ['info: received signal; shutting down {"signal":"hangup"}', 'flush']],
     [false, []],
-  ])('of a terminal that ends counts where there is one (%s)', async (terminal, said) => {
+  ])('shuts down on SIGHUP only with a terminal (terminal: %s)', async (terminal, said) => {
     vi.spyOn(tty, 'isatty').mockReturnValue(terminal);
     syncBuiltinESMExports();
     try {
@@ -115,7 +115,7 @@ describe.skipIf(process.platform === 'win32')('a signal', () => {
     }
   });
 
-  it('ends the process also when the stop fails', async () => {
+  it('terminates the process even if the graceful shutdown fails', async () => {
     onStopSignal(log, () => Promise.reject(new Error('stuck')));
     process.emit('SIGINT', 'SIGINT');
     await vi.advanceTimersByTimeAsync(0);
@@ -124,18 +124,18 @@ describe.skipIf(process.platform === 'win32')('a signal', () => {
     expect(lines.filter((line) => line.includes('still stopping'))).toEqual([]);
   });
 
-  it('that would open the debugger is noted and ignored', () => {
+  it('logs and ignores SIGUSR1 instead of opening the debugger', () => {
     disableDebuggerSignal(log);
     process.emit('SIGUSR1', 'SIGUSR1');
     expect([lines.length, lines[0], exit.mock.calls]).toEqual([1, expect.stringContaining('ignored'), []]);
   });
 });
 
-describe('what nobody caught', () => {
+describe('exitOnUncaughtError', () => {
   it.each([
     ['uncaughtException', new Error('why'), '"error":"why"'],
     ['unhandledRejection', 'text', '"error":"text"'],
-  ])('ends the process (%s), with a code for it', (event, error, shown) => {
+  ])('logs an %s and exits with the mapped status', (event, error, shown) => {
     exitOnUncaughtError(log, (e) => (e === error ? 22 : 1));
     added(event)[0]?.(error);
     expect([lines[0]?.startsWith('fatal: stopping after an unhandled error'), lines[0]?.includes(shown)]).toEqual([
@@ -145,7 +145,7 @@ describe('what nobody caught', () => {
     expect(exit).toHaveBeenCalledExactlyOnceWith(22);
   });
 
-  it('ends it without a log too', () => {
+  it('exits even if logging throws', () => {
     const broken = {
       ...log,
       fatal: () => {
@@ -158,7 +158,7 @@ describe('what nobody caught', () => {
   });
 });
 
-it('the last lines are out before the process ends', () => {
+it('flushLogAndExit flushes the log before exiting', () => {
   exit.mockImplementation((code) => {
     throw new Error(`exit ${code}`);
   });

@@ -5,8 +5,8 @@ import { sleep } from '../../support/wait.mjs';
 
 afterEach(() => vi.restoreAllMocks());
 
-describe('an interval', () => {
-  it('goes on at its beat after a late tick, and leaves out what was missed', () => {
+describe('RealClock.every', () => {
+  it('stays on schedule after a late tick, and skips missed ticks', () => {
     let now = 1000;
     const armed: { readonly fn: () => void; readonly ms: number }[] = [];
     vi.spyOn(performance, 'now').mockImplementation(() => now);
@@ -34,7 +34,7 @@ describe('an interval', () => {
     expect(ticks).toBe(5);
   });
 
-  it('stops when it is told to, also by itself', async () => {
+  it('stops when cancelled from its own callback', async () => {
     const clock = new RealClock();
     let ticks = 0;
     await new Promise<void>((resolve) => {
@@ -51,10 +51,10 @@ describe('an interval', () => {
   });
 });
 
-describe('a single timer', () => {
+describe('RealClock', () => {
   const most = 2 ** 31 - 1;
 
-  it('waits longer than Node’s own can', () => {
+  it('supports delays beyond the maximum of setTimeout', () => {
     vi.useFakeTimers();
     const clock = new RealClock();
     const fired: string[] = [];
@@ -73,7 +73,7 @@ describe('a single timer', () => {
     vi.useRealTimers();
   });
 
-  it('keeps no process alive, nor does an interval', () => {
+  it('does not keep the process alive with its timers or intervals', () => {
     const clock = new RealClock();
     const count = (): number => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
     const before = count();
@@ -86,7 +86,7 @@ describe('a single timer', () => {
     for (const timer of timers) timer.cancel();
   });
 
-  it('and the clocks tell the time in ms', async () => {
+  it('reports time in milliseconds, and runs deferred callbacks asynchronously', async () => {
     const clock = new RealClock();
     expect(Math.abs(clock.wall() - Date.now())).toBeLessThan(1000);
     expect(clock.mono()).toBeLessThanOrEqual(performance.now());
@@ -98,7 +98,7 @@ describe('a single timer', () => {
   });
 });
 
-it('an interval of no time has a beat of 1 ms, and none is longer than Node’s timers', () => {
+it('RealClock.every clamps its interval between 1 ms and the maximum of setTimeout', () => {
   vi.useFakeTimers();
   const clock = new RealClock();
   let [quick, slow] = [0, 0];

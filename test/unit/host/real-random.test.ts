@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { RealRandom } from '../../../src/host/real-random.ts';
 
-it('no number comes twice, whatever kinds are drawn', () => {
+it('RealRandom repeats no 64-bit value when 32-bit and 64-bit draws are mixed', () => {
   const random = new RealRandom();
   const seen = new Set<string>();
   for (let i = 0; i < 2000; i++) {
@@ -13,7 +13,7 @@ it('no number comes twice, whatever kinds are drawn', () => {
   expect(seen.size).toBe(2000);
 });
 
-it('all bits are drawn, evenly', () => {
+it('RealRandom produces uniformly distributed bits', () => {
   const random = new RealRandom();
   const n = 4096;
   const ones = new Array<number>(32).fill(0);

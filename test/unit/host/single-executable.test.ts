@@ -4,7 +4,7 @@ import { readEmbeddedAsset } from '../../../src/host/single-executable.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
-it('carries nothing outside a single executable, nor where there can be none', () => {
+it('readEmbeddedAsset returns undefined outside a single executable, or without node:sea', () => {
   expect(readEmbeddedAsset('workers/disk.cjs')).toBeUndefined();
   vi.spyOn(process, 'getBuiltinModule').mockReturnValue(undefined as never);
   expect(readEmbeddedAsset('workers/disk.cjs')).toBeUndefined();

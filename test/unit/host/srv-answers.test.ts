@@ -26,7 +26,7 @@ it.each([
   ['ETIMEOUT', 'i/o timeout'],
   ['ECONNREFUSED', 'connection refused'],
   ['EREFUSED', 'querySrv EREFUSED x'],
-])('%s is %s', async (code, words) => {
+])('lookupSrv reports %s as "%s"', async (code, words) => {
   resolveSrv.mockRejectedValue(failure(code));
   await expect(lookupSrv('etcd-server', 'test')).rejects.toThrow(
     `lookup _etcd-server._tcp.test on 192.0.2.1:54: ${words}`,
@@ -37,13 +37,13 @@ it.each([
   ['192.0.2.9', '192.0.2.9:53'],
   ['[2001:db8::1]', '[2001:db8::1]:53'],
   ['[2001:db8::1]:54', '[2001:db8::1]:54'],
-])('the server %s is named as %s', async (server, named) => {
+])('lookupSrv errors name the DNS server %s as %s', async (server, named) => {
   process.env.TSETCD_DNS_SERVERS = server;
   resolveSrv.mockRejectedValue(failure('ENODATA'));
   await expect(lookupSrv('a', 'b')).rejects.toThrow(`lookup _a._tcp.b on ${named}: no such host`);
 });
 
-it('within a priority the dice say who comes first, by weight', async () => {
+it('lookupSrv orders records by priority, then randomly by weight', async () => {
   const record = (
     name: string,
     priority: number,
@@ -72,7 +72,7 @@ it('within a priority the dice say who comes first, by weight', async () => {
   ]);
 });
 
-it('one kind of endpoints is enough, and a failure of one kind alone is none', async () => {
+it('discoverClients succeeds when only one of its two SRV lookups fails', async () => {
   resolveSrv.mockImplementation((name) =>
     name === '_etcd-client-ssl._tcp.d'
       ? Promise.reject(failure('ESERVFAIL'))
@@ -85,7 +85,7 @@ it('one kind of endpoints is enough, and a failure of one kind alone is none', a
   expect(await discoverClients('d', '')).toEqual([]);
 });
 
-it('a host has all of its addresses', async () => {
+it('lookupHost returns all addresses, and reports an unknown host as Go does', async () => {
   const lookup = vi.spyOn(dns, 'lookup');
   syncBuiltinESMExports();
   try {

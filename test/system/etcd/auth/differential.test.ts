@@ -10,7 +10,7 @@ import { Steps, Subject, type Step } from './steps.ts';
 const count = Number(process.env['TSETCD_AUTH_STEPS'] ?? 700);
 const seed = Number(process.env['TSETCD_SEED'] ?? 11);
 
-describe.skipIf(reference('etcd') === undefined)('S-083, S-096: auth beside a real etcd', () => {
+describe.skipIf(reference('etcd') === undefined)('S-083, S-096: auth compared with etcd', () => {
   const members: (MemberProcess & { remove(): Promise<void> })[] = [];
   const channels: Channel[] = [];
   const subjects: Subject[] = [];
@@ -39,7 +39,7 @@ describe.skipIf(reference('etcd') === undefined)('S-083, S-096: auth beside a re
     for (const m of members) await m.remove();
   });
 
-  it(`answers ${count} requests alike`, async () => {
+  it(`returns the same responses to ${count} random requests`, async () => {
     const steps = new Steps(new SeededRandom(seed), Math.ceil(count / 350));
     const [theirs, ours] = subjects as [Subject, Subject];
     const outcomes = new Map<string, number>();

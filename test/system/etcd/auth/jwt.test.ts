@@ -141,9 +141,9 @@ function tokens(m: Method, revision: number): [string, string][] {
 /** The one difference that is meant. */
 const endless = new Set(['no end', 'an end of zero']);
 
-describe.skipIf(reference('etcd') === undefined)('JWTs beside a real etcd', () => {
+describe.skipIf(reference('etcd') === undefined)('JWT validation compared with etcd', () => {
   it.each(methods.slice(0, process.env['TSETCD_JWT'] === 'all' ? 4 : 2).map((m) => [m.name, m] as const))(
-    'of %s',
+    'accepts and rejects the same unusual %s tokens',
     async (_name, m) => {
       const channels: Channel[] = [];
       let revision = 0;

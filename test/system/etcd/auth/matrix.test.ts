@@ -312,7 +312,7 @@ function backToBytes(_key: string, value: unknown): unknown {
   return value;
 }
 
-describe('S-001, S-003, S-006, S-049: the table of rules', () => {
+describe('S-001, S-003, S-006, S-049: the authorization matrix', () => {
   const servers: Server[] = [];
   afterAll(async () => {
     for (const s of servers) {
@@ -321,12 +321,12 @@ describe('S-001, S-003, S-006, S-049: the table of rules', () => {
     }
   });
 
-  it('has a question for every method', () => {
+  it('has a test request for every RPC', () => {
     expect(methods.map((m) => m.name).filter((name) => !questions.some((q) => q.method === name))).toEqual([]);
   });
 
   it.each((['tsetcd', 'etcd'] as const).filter((k) => k === 'tsetcd' || reference('etcd') !== undefined))(
-    'is what %s does, for everybody, in every form',
+    'matches what %s allows for every user and request form',
     async (kind) => {
       const server = new Server(
         await oneMember({ kind, args: ['--bcrypt-cost', '4', '--auth-token-ttl', '3000', '--log-level', 'error'] }),

@@ -29,7 +29,7 @@ for (const release of releases)
   );
 
 it.skipIf(reference('etcd') === undefined)(
-  'a long history is read from etcd only on request',
+  'du and history read a long history from etcd only when explicitly requested',
   async ({ onTestFinished }) => {
     const cluster = await startRelease('etcd', 1);
     onTestFinished(cluster.remove);

@@ -13,15 +13,18 @@ const targets = [
 ] as const;
 
 for (const [i, [title, server, proxy]] of targets.entries())
-  describe.skipIf(server === 'etcd' && reference('etcd') === undefined)(`${title}, seed ${seed}`, () => {
-    const sample = Object.keys(columns).filter(
-      (_, n, all) => process.env['TSETCD_FULL'] === '1' || n === (seed + 2 * i) % all.length,
-    );
-    it.concurrent.each(sample)(
-      'every object recovers from %s, or fails as documented',
-      { timeout: 180_000 },
-      async (column) => {
-        expect(await runColumn(column, (options) => startProcessTarget(server, proxy, options))).toEqual([]);
-      },
-    );
-  });
+  describe.skipIf(server === 'etcd' && reference('etcd') === undefined)(
+    `client recovery: ${title}, seed ${seed}`,
+    () => {
+      const sample = Object.keys(columns).filter(
+        (_, n, all) => process.env['TSETCD_FULL'] === '1' || n === (seed + 2 * i) % all.length,
+      );
+      it.concurrent.each(sample)(
+        'every client object recovers from %s, or fails as documented',
+        { timeout: 180_000 },
+        async (column) => {
+          expect(await runColumn(column, (options) => startProcessTarget(server, proxy, options))).toEqual([]);
+        },
+      );
+    },
+  );

@@ -9,7 +9,7 @@ const rounds = Number(process.env['TSETCD_VIEW_ROUNDS'] ?? 4);
 const kinds: Kind[] = reference('etcd') === undefined ? ['tsetcd'] : ['tsetcd', 'etcd'];
 
 it.each(kinds)(
-  'a view equals the store of %s under kills and partitions',
+  'a client view matches the store of %s under kills and partitions',
   { timeout: 120_000 + rounds * 20_000 },
   async (kind) => {
     const args = ['--heartbeat-interval=50', '--election-timeout=500', '--unsafe-no-fsync'];

@@ -34,7 +34,7 @@ const names = [
 
 describe.skipIf(!prepared)("etcd's own tests", () => {
   it.each(names)(
-    '%s',
+    '%s passes against tsetcd',
     async (name) => {
       let last: Result | undefined;
       for (let attempt = 0; attempt < 3 && last?.outcome !== 'pass'; attempt++)

@@ -13,7 +13,7 @@ const clusters: readonly (readonly Kind[])[] = [
   ['tsetcd', 'etcd', 'etcd'],
 ];
 
-describe.skipIf(etcd === undefined).each(clusters)('%s, %s, %s', (...kinds) => {
+describe.skipIf(etcd === undefined).each(clusters)('a mixed cluster of %s, %s, %s', (...kinds) => {
   let cluster: ProcessCluster;
   let key = 0;
   beforeAll(async () => {
@@ -64,7 +64,7 @@ describe.skipIf(etcd === undefined).each(clusters)('%s, %s, %s', (...kinds) => {
     for (const m of cluster.running) expect(await cluster.client(m).alarms()).toEqual([]);
   };
 
-  it('writes and reads on every side, whoever leads', async () => {
+  it('serves reads, writes and leases on every member under either kind of leader', async () => {
     for (const kind of ['etcd', 'tsetcd'] as const) {
       await cluster.moveLeader(first(kind));
       await writes(10);
@@ -81,7 +81,7 @@ describe.skipIf(etcd === undefined).each(clusters)('%s, %s, %s', (...kinds) => {
     await noAlarms();
   }, 60_000);
 
-  it('hashes alike at a compacted revision, with the leader on either side checking', async () => {
+  it('passes the hash check after a compaction under either kind of leader', async () => {
     for (const kind of ['etcd', 'tsetcd'] as const) {
       await cluster.moveLeader(first(kind));
       await writes(5);
@@ -104,7 +104,7 @@ describe.skipIf(etcd === undefined).each(clusters)('%s, %s, %s', (...kinds) => {
     await noAlarms();
   }, 60_000);
 
-  it('alarms nobody when everything is deleted and compacted away', async () => {
+  it('raises no alarm when all keys are deleted and compacted', async () => {
     for (const kind of ['etcd', 'tsetcd'] as const) {
       await cluster.moveLeader(first(kind));
       await writes(2);
@@ -124,7 +124,7 @@ describe.skipIf(etcd === undefined).each(clusters)('%s, %s, %s', (...kinds) => {
     await noAlarms();
   }, 60_000);
 
-  it('members of tsetcd know when each change was made, whoever took it, and an etcd does not', async () => {
+  it('records revision times on tsetcd members only, whichever member took the write', async () => {
     const revisions: number[] = [];
     for (const m of cluster.members)
       revisions.push((await cluster.client(m).put('timed', String(m.options.kind))).header?.revision ?? 0);
@@ -137,7 +137,7 @@ describe.skipIf(etcd === undefined).each(clusters)('%s, %s, %s', (...kinds) => {
     }
   }, 60_000);
 
-  it('catches up by log and by snapshot, both ways', async () => {
+  it('catches up a follower by log and by snapshot under either kind of leader', async () => {
     for (const kind of ['etcd', 'tsetcd'] as const) {
       const behind = first(kind);
       await cluster.moveLeader(first(kind === 'etcd' ? 'tsetcd' : 'etcd'));
@@ -165,7 +165,7 @@ describe.skipIf(etcd === undefined).each(clusters)('%s, %s, %s', (...kinds) => {
     await noAlarms();
   }, 120_000);
 
-  it('replaces a member of one kind by the other', async () => {
+  it('replaces a member with one of the other implementation', async () => {
     const old = cluster.member(0);
     const other = cluster.member(1);
     await until('the removal', () =>

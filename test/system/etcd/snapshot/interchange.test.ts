@@ -186,7 +186,7 @@ async function restored(tool: typeof util, kind: Kind, snapshot: string, dir: st
   return member.start();
 }
 
-describe.skipIf(etcd === undefined)('snapshots and directories between etcd and tsetcd', () => {
+describe.skipIf(etcd === undefined)('snapshot and data directory interchange with etcd', () => {
   const origin = {} as Record<Kind, { readonly seen: Seen; readonly snapshot: string; readonly dir: string }>;
 
   beforeAll(async () => {
@@ -209,7 +209,7 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
     for (const m of members) await m.stop('SIGKILL');
   });
 
-  it('starts from equal stores', () => {
+  it('etcd and tsetcd hold the same content after the same writes', () => {
     // Transactions came in another order, so that hashes differ; all else is the same.
     const { hash: a, ...etcdSeen } = origin.etcd.seen;
     const { hash: b, ...ours } = origin.tsetcd.seen;
@@ -224,7 +224,7 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
   });
 
   it.each(['etcd', 'tsetcd'] as const)(
-    'status and hashkv of a snapshot of %s are told alike by both tools',
+    "snapshot status and hashkv match etcdutl's for a snapshot of %s",
     async (kind) => {
       const { snapshot, seen } = origin[kind];
       const before = readFileSync(path(snapshot));
@@ -250,7 +250,7 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
     },
   );
 
-  it('a snapshot of tsetcd restores into an etcd, which goes on with it', async () => {
+  it('etcd restores and serves a snapshot of tsetcd', async () => {
     const { snapshot, seen } = origin.tsetcd;
     const member = await restored(realUtil, 'etcd', snapshot, 'to-etcd');
     expect(content(await look(member))).toEqual(content(seen));
@@ -261,7 +261,7 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
   }, 120_000);
 
   it.each(['etcd', 'tsetcd'] as const)(
-    'a snapshot of %s restores into a tsetcd, which goes on with it',
+    'tsetcd restores and serves a snapshot of %s',
     async (kind) => {
       const { snapshot, seen } = origin[kind];
       const member = await restored(util, 'tsetcd', snapshot, `to-tsetcd-from-${kind}`);
@@ -272,7 +272,7 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
     120_000,
   );
 
-  it('what our tool and the real one restore is one cluster', async () => {
+  it('snapshot restore produces the same cluster and member IDs as etcdutl', async () => {
     const ids: unknown[] = [];
     for (const [tool, kind] of [
       [util, 'tsetcd'],
@@ -357,7 +357,7 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
     for (const m of three) await stop(m);
   }, 120_000);
 
-  it('a member of etcd moves to tsetcd and back, as itself', async () => {
+  it('an etcd member migrates to tsetcd and back with its ID and data', async () => {
     const { dir, seen } = origin.etcd;
     const before = readFileSync(join(path(dir), 'member/snap/db'));
     expect(await ok(util('migrate-from-etcd', '--data-dir', dir, '--to', 'moved'))).toContain(
@@ -379,7 +379,7 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
     await stop(theirs);
   }, 120_000);
 
-  it('a directory that etcdutl restored moves before it was ever started', async () => {
+  it('migrate-from-etcd accepts a restored directory that was never started', async () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     await ok(
       realUtil('snapshot', 'restore', origin.etcd.snapshot, '--data-dir', 'fresh', ...restoreFlags({ peerPort })),
@@ -392,7 +392,7 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
     await stop(member);
   }, 120_000);
 
-  it('goes from program to program, by a stop and a start', async () => {
+  it('etcd and tsetcd can take turns running on one data directory', async () => {
     const { dir } = origin.tsetcd;
     let member = await start('tsetcd', dir);
     for (const kind of ['etcd', 'tsetcd', 'etcd', 'tsetcd'] as const) {
@@ -405,7 +405,7 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
     await stop(member);
   }, 240_000);
 
-  it('refuses a directory that is in use, or half made', async () => {
+  it('rejects a data directory that is in use or only partly migrated', async () => {
     for (const kind of ['etcd', 'tsetcd'] as const) {
       const running = await start(kind, origin[kind].dir);
       const name = kind === 'etcd' ? 'migrate-from-etcd' : 'migrate-to-etcd';
@@ -430,7 +430,7 @@ describe.skipIf(etcd === undefined)('snapshots and directories between etcd and 
     expect(half.log).toContain('incomplete');
   }, 120_000);
 
-  it('refuses altered and truncated snapshots by name', async () => {
+  it('rejects corrupt and truncated snapshots, and names the file', async () => {
     for (const kind of ['etcd', 'tsetcd'] as const) {
       const bytes = readFileSync(path(origin[kind].snapshot));
       for (const [name, change, told] of [

@@ -8,7 +8,7 @@ beforeEach(async () => {
 });
 afterEach(() => member.close());
 
-test('a program talks to a member of its own', async () => {
+test('the example program runs against an embedded member', async () => {
   expect(await tour(member.endpoints[0] ?? '')).toEqual(['hello', 'hello again']);
 });
 

@@ -56,7 +56,7 @@ class PutLoad {
   }
 }
 
-describe('catching up', () => {
+describe('snapshot catch-up under load', () => {
   let cluster: ProcessCluster | undefined;
   let load: PutLoad | undefined;
   afterEach(async () => {
@@ -111,7 +111,7 @@ describe('catching up', () => {
     await cluster!.client(member).put('caught/up', 'x');
   }
 
-  it('a member that was away', async () => {
+  it("brings a restarted member up to date without stalling the leader's puts", async () => {
     const there = (cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args }));
     const leader = await there.leader();
     const away = there.members.find((m) => m !== leader) as MemberProcess;
@@ -126,7 +126,7 @@ describe('catching up', () => {
     });
   }, 400_000);
 
-  it('a member that has nothing', async () => {
+  it("brings a new learner up to date without stalling the leader's puts", async () => {
     const there = (cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args }));
     const leader = await there.leader();
     const client = there.client(leader);

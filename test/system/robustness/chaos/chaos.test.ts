@@ -23,7 +23,7 @@ const electionMs = 1000;
 
 describe(`a cluster under faults (seed ${seed})`, () => {
   it.each(clusters)(
-    '%s',
+    'keeps a consistent history and recovers its leader with %s members',
     async (cluster) => {
       const [first, second, third] = cluster.split('+') as [Kind, Kind?, Kind?];
       const r = await experiment({

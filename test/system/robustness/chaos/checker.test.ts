@@ -59,38 +59,44 @@ const others = (...more: Operation[]): Operation[] => [...sound(), ...more];
 const without = (i: number, ...more: Operation[]): Operation[] =>
   [...sound().filter((_, n) => n !== i), ...more].sort((x, y) => x.began - y.began);
 
-describe('accepts', () => {
+describe('history checker on valid histories', () => {
   it.each<[string, Operation[], Revision[]?]>([
-    ['what was told', sound()],
-    ['reads of the state they were told', others(get('a', 4, 41, [a3]), get('b', 5, 50, []), get('b', 5, 50, []))],
-    ['a read beside a write', others(get('a', 3, 29.5, [a1]))],
-    ['an old read of one member alone', others(get('a', 2, 60, [a1], { kind: 'serializable' }))],
+    ['acknowledged writes that match the log', sound()],
     [
-      'a write without an answer that happened later',
+      'reads that match the state at their revision',
+      others(get('a', 4, 41, [a3]), get('b', 5, 50, []), get('b', 5, 50, [])),
+    ],
+    ['a read concurrent with a write', others(get('a', 3, 29.5, [a1]))],
+    ['a stale serializable read', others(get('a', 2, 60, [a1], { kind: 'serializable' }))],
+    [
+      'an unacknowledged write that was applied later',
       without(2, put('a', 'v3', 0, 5, { outcome: 'unknown', ended: Infinity })),
     ],
-    ['one that never happened', others(put('a', 'v9', 0, 5, { outcome: 'unknown', ended: Infinity }))],
-    ['a delete without an answer', without(3, remove('b', 0, 5, { outcome: 'unknown', ended: Infinity }))],
-    ['a delete of nothing', others(remove('c', 5, 60, { deleted: false }))],
     [
-      'what others write',
+      'an unacknowledged write that was never applied',
+      others(put('a', 'v9', 0, 5, { outcome: 'unknown', ended: Infinity })),
+    ],
+    ['an unacknowledged delete', without(3, remove('b', 0, 5, { outcome: 'unknown', ended: Infinity }))],
+    ['a delete of a missing key', others(remove('c', 5, 60, { deleted: false }))],
+    [
+      'writes by clients outside the history',
       sound(),
       [...log, { revision: 6, events: [{ key: 'other', value: 'x', createRevision: 6, version: 1 }] }],
     ],
     [
-      'a comparison that held',
+      'a txn whose comparison succeeded',
       without(2, put('a', 'v3', 4, 30, { kind: 'cas', expects: { key: 'a', modRevision: 2 }, succeeded: true })),
     ],
     [
-      'one that did not',
+      'a txn whose comparison failed',
       others(put('a', 'v9', 5, 60, { kind: 'cas', expects: { key: 'a', modRevision: 2 }, succeeded: false })),
     ],
-  ])('%s', (_name, operations, there = log) => {
+  ])('accepts %s', (_name, operations, there = log) => {
     expect(check(operations, there, (key) => key === 'other')).toEqual([]);
   });
 });
 
-describe('finds', () => {
+describe('history checker on invalid histories', () => {
   it.each<[string, RegExp, Operation[], Revision[]?]>([
     [
       'an acknowledged write that is lost',
@@ -98,12 +104,12 @@ describe('finds', () => {
       others(put('c', 'v9', 6, 60)),
     ],
     [
-      'one at another revision',
+      'a write applied at another revision than acknowledged',
       /of "a" .* is not in the log at its revision, but at 4/,
       without(2, put('a', 'v3', 5, 30)),
     ],
     [
-      'a refused one that happened',
+      'a rejected write that was applied',
       /of "a" .* was not done and is in the log at 4/,
       without(2, put('a', 'v3', 0, 30, { outcome: 'refused' })),
     ],
@@ -116,15 +122,15 @@ describe('finds', () => {
       [...log, { revision: 6, events: [{ key: 'a', value: 'v3', createRevision: 2, version: 3 }] }],
     ],
     ['a stale read', /is stale: 5 had been told before it began/, others(get('a', 2, 60, [a1]))],
-    ['a read of a state that never was', /read .*"v1".* where there was .*"v3"/, others(get('a', 5, 60, [a1]))],
+    ['a read of a state that never existed', /read .*"v1".* where there was .*"v3"/, others(get('a', 5, 60, [a1]))],
     ['a read that misses a key', /read \[\] where there was .*"v3"/, others(get('a', 5, 60, []))],
     [
-      'a write before one that was told earlier',
+      'a write ordered before one that was acknowledged earlier',
       /value v1.* took place at 2, after 3 had been told/,
       [put('b', 'v2', 3, 10), put('a', 'v1', 2, 20), put('a', 'v3', 4, 30), remove('b', 5, 40)],
     ],
     [
-      'an unanswered write in the past',
+      'an unacknowledged write applied before it was sent',
       /unknown, value v1.* took place at 2, after 4 had been told/,
       without(0, put('a', 'v1', 0, 35, { outcome: 'unknown', ended: Infinity })),
     ],
@@ -134,17 +140,17 @@ describe('finds', () => {
       others(get('a', 4, 15, [a3])),
     ],
     [
-      'a comparison that did not hold',
+      'a txn that succeeded despite a false comparison',
       /expected a of 3, met 2 and succeeded/,
       without(2, put('a', 'v3', 4, 30, { kind: 'cas', expects: { key: 'a', modRevision: 3 }, succeeded: true })),
     ],
     [
-      'one that held and failed',
+      'a txn that failed despite a true comparison',
       /expected a of 4, met 4 and failed/,
       others(put('a', 'v9', 5, 60, { kind: 'cas', expects: { key: 'a', modRevision: 4 }, succeeded: false })),
     ],
     [
-      'half of a transaction',
+      'a partly applied transaction',
       /was done in parts/,
       without(1, {
         ...put('b', 'v2', 3, 20),
@@ -154,7 +160,7 @@ describe('finds', () => {
         ],
       }),
     ],
-    ['a gap', /the log goes from 2 to 4/, sound(), log.filter((r) => r.revision !== 3)],
+    ['a gap in the revisions', /the log goes from 2 to 4/, sound(), log.filter((r) => r.revision !== 3)],
     [
       'a wrong version',
       /has create revision 2 and version 1, not 2 and 2/,
@@ -162,11 +168,11 @@ describe('finds', () => {
       log.map((r) => (r.revision === 4 ? { ...r, events: r.events.map((e) => ({ ...e, version: 1 })) } : r)),
     ],
     [
-      'a revision from nowhere',
+      'a revision that is not in the log',
       /has a revision that is not in the log, which ends at 5/,
       others(get('a', 9, 60, [a3])),
     ],
-  ])('%s', (_name, rule, operations, there = log) => {
+  ])('detects %s', (_name, rule, operations, there = log) => {
     // Others may follow from it.
     expect(check(operations, there, (key) => key === 'other')[0]).toMatch(rule);
   });

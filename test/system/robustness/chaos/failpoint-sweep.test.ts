@@ -91,13 +91,13 @@ const places: Readonly<Record<string, Place>> = {
   rewriteAfterSwap: { role: 'leader', cause: 'defrag' },
 };
 
-it('knows every place', () => {
+it('the failpoint sweep has a scenario for each crash failpoint', () => {
   expect([...failpointNames].filter((n) => n !== 'beforeCheckpointInLeaseRenew').sort()).toEqual(
     Object.keys(places).sort(),
   );
 });
 
-describe.each([1, 3])(`%d members, one dies (seed ${seed})`, (size) => {
+describe.each([1, 3])(`a cluster of %d with a crashing member (seed ${seed})`, (size) => {
   const random = new SeededRandom(seed);
   const names = Object.entries(places).flatMap(([name, p]) =>
     (size === 1 && p.three === true) || (!all && (p.sample !== true || (size === 1 && p.cause === 'traffic')))
@@ -231,7 +231,7 @@ describe.each([1, 3])(`%d members, one dies (seed ${seed})`, (size) => {
   };
 
   it.each(names)(
-    '%s',
+    'recovers with equal hashes after a panic at %s',
     async (name) => {
       const place = places[name] as Place;
       // After a failed case.
@@ -282,7 +282,7 @@ describe.each([1, 3])(`%d members, one dies (seed ${seed})`, (size) => {
   }
 
   it(
-    'has lost nothing and invented nothing',
+    'has no lost or phantom writes after all crashes',
     async () => {
       const began = performance.now();
       await traffic.stop();

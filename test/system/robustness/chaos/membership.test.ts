@@ -10,7 +10,7 @@ import { prefix, Traffic, WatchLog } from './traffic.ts';
 
 const seed = Number(process.env['TSETCD_SEED'] ?? Date.now() % 1_000_000);
 
-describe(`members that change under load (seed ${seed})`, () => {
+describe(`membership changes under load (seed ${seed})`, () => {
   let cluster: ProcessCluster;
   let traffic: Traffic;
   let watch: WatchLog;
@@ -68,7 +68,7 @@ describe(`members that change under load (seed ${seed})`, () => {
       if (there) await client.call(rpc.Cluster.memberRemove, { ID });
     });
 
-  it('a learner comes and is promoted', async () => {
+  it('writes continue when a learner is added and promoted', async () => {
     await written(300);
     const joiner = await add('m3', true);
     const ID = await cluster.id(joiner);
@@ -80,7 +80,7 @@ describe(`members that change under load (seed ${seed})`, () => {
     await written(100);
   }, 180_000);
 
-  it('the leader is removed', async () => {
+  it('writes continue when the leader is removed', async () => {
     const leader = await cluster.leader();
     await removed(await cluster.id(leader));
     expect((await leader.exit)?.code).toBe(0);
@@ -90,7 +90,7 @@ describe(`members that change under load (seed ${seed})`, () => {
     await written(100);
   }, 180_000);
 
-  it('a dead member is replaced', async () => {
+  it('writes continue when a dead member is replaced', async () => {
     const dead = cluster.members.find((m) => m.options.name !== 'm3') as MemberProcess;
     const ID = await cluster.id(dead);
     await dead.stop('SIGKILL');
@@ -103,7 +103,7 @@ describe(`members that change under load (seed ${seed})`, () => {
     await written(100);
   }, 180_000);
 
-  it('and nothing is lost', async () => {
+  it('no write or watch event is lost across the changes', async () => {
     // A change may let some requests down, however few or many the machine gets through meanwhile; afterwards none fails.
     const failed = (): number => [...traffic.errors.values()].reduce((sum, n) => sum + n, 0);
     await until(

@@ -36,7 +36,7 @@ const spans = (files: readonly StorageFileInfo[], after: number): string =>
     .map(({ from, to }) => `${from}-${to}`)
     .join(' ');
 
-it('leads on without a gap, over the pieces of two machines', () => {
+it('a backup chain follows overlapping segments and stops at a gap', () => {
   expect(spans([file(11, 20), file(1, 10), file(31, 40)], 4)).toBe('1-10 11-20');
   expect(spans([file(1, 10), file(11, 20)], 20)).toBe('');
   expect(spans([file(1, 10), file(8, 15), file(11, 20), file(16, 17), file(16, 30), file(21, 25)], 3)).toBe(
@@ -45,7 +45,7 @@ it('leads on without a gap, over the pieces of two machines', () => {
   expect(spans([file(5, 10)], 3)).toBe('');
 });
 
-it('goes as far as any way through the pieces', () => {
+it('a backup chain reaches the highest revision that any path through its segments does', () => {
   const next = random(1);
   for (let round = 0; round < 300; round++) {
     const files = Array.from({ length: 12 }, () => {
@@ -69,7 +69,7 @@ it('goes as far as any way through the pieces', () => {
 const base = (name: string, revision: number, timeMs: number, of = line): Manifest =>
   ({ name, revision, timeMs, line: of, clusterId: 'c' }) as unknown as Manifest;
 
-it('keeps every moment for as long as the part of --keep that reaches least far says', () => {
+it('chain retention keeps point-in-time recovery for the shortest --keep period', () => {
   const days = Array.from({ length: 10 }, (_, i) => i);
   const entries = days.map((i) => base(`day ${i}`, i * 10, now - (9 - i) * day));
   const files = days.map((i) => file(i * 10 + 1, i * 10 + 10, now - (9 - i) * day + day / 2));
@@ -81,7 +81,7 @@ it('keeps every moment for as long as the part of --keep that reaches least far 
   expect(needs.expired.map((piece) => piece.to)).toEqual([10, 20, 30, 40, 50, 60]);
 });
 
-it('keeps the newest state of every line, whatever the clocks say', () => {
+it('chain retention keeps the latest state of every chain, whatever its timestamps', () => {
   const other = '11111111';
   const entries = [
     base('lost', 5, now - 900 * day),
@@ -100,7 +100,7 @@ it('keeps the newest state of every line, whatever the clocks say', () => {
   expect(needs.expired).toEqual([]);
 });
 
-it('lets no moment go because a clock was years ahead for a day', () => {
+it('chain retention keeps the recovery window if the clock was years ahead for a day', () => {
   const days = Array.from({ length: 5 }, (_, i) => i);
   const entries = [...days.map((i) => base(`day ${i}`, i * 10, now + i * day)), base('ahead', 55, now + 1000 * day)];
   const files = [
@@ -116,7 +116,7 @@ it('lets no moment go because a clock was years ahead for a day', () => {
   ]);
 });
 
-it('lets no moment go because the clock was behind for one backup, or ahead for some days', () => {
+it('chain retention keeps the recovery window if the clock was briefly behind or ahead', () => {
   const days = Array.from({ length: 8 }, (_, i) => i);
   const files = days.map((i) => file(i * 10 + 1, i * 10 + 10, now + i * day + day / 2));
   const entries = days.map((i) => base(`day ${i}`, i * 10, now + i * day));
@@ -132,7 +132,7 @@ it('lets no moment go because the clock was behind for one backup, or ahead for 
   expect([...planChainRetention(ahead, files, keep).bases]).toEqual(kept);
 });
 
-it('any moment of three days can be restored on each of 60 days, though one backup in five has a wrong clock', () => {
+it('chain retention keeps a 3-day window for 60 days when one backup in five is misdated', () => {
   const next = random(7);
   const below = (n: number): number => Math.floor(next() * n);
   let files: StorageFileInfo[] = [];
@@ -162,7 +162,7 @@ it('any moment of three days can be restored on each of 60 days, though one back
   expect([entries.length, files.length].every((n) => n < 60)).toBe(true);
 });
 
-it('keeps the changes behind a backup whose entry was not copied', async () => {
+it('chain retention keeps the segments that follow a backup without a manifest', async () => {
   const lone = 'etcd-20260102T030405Z-0000000a.db';
   const place = new MemoryPlace('place', () => 0);
   const state = {
@@ -181,7 +181,7 @@ it('keeps the changes behind a backup whose entry was not copied', async () => {
   expect(await needs()).toBe(0);
 });
 
-it('keeps the base of a chain although its manifest was rebuilt without the chain', async () => {
+it('chain retention keeps a base backup whose rebuilt manifest lacks the chain ID', async () => {
   const place = new MemoryPlace('place', () => 0);
   const [first] = [now, now + 10 * day].map((timeMs, i) => {
     const id = newBackupId(timeMs);
@@ -202,7 +202,7 @@ it('keeps the base of a chain although its manifest was rebuilt without the chai
   expect(await findExpired()).toEqual([]);
 });
 
-it('tells that old changes made room when every whole backup stays', async () => {
+it('pruneBackups counts removed segments even when it keeps every full backup', async () => {
   const place = new MemoryPlace('place', () => 0);
   for (const [i, timeMs] of [now, now + 10 * day, now + 11 * day].entries()) {
     const stem = newBackupId(timeMs);
@@ -230,14 +230,14 @@ it('tells that old changes made room when every whole backup stays', async () =>
   expect([...place.files.keys()].filter((name) => name.endsWith('.db'))).toHaveLength(3);
 });
 
-it('keeps the changes before the backup of a corrupt member', () => {
+it('chain retention keeps the segments before the backup of a corrupt member', () => {
   const entries = [base('sound', 5, now), { ...base('corrupt', 20, now + day), corrupt: true }];
   const files = [file(6, 20, now + day - 1), file(21, 30, now + 9 * day), file(31, 40, now + 10 * day)];
   const needs = planChainRetention(entries, files, [{ unit: 'd', count: 1 }]);
   expect([[...needs.bases], needs.expired]).toEqual([['sound', 'corrupt'], []]);
 });
 
-it('lets the backups of a cluster go in which nothing changes', () => {
+it('chain retention expires the old backups of an idle cluster', () => {
   const entries = Array.from({ length: 30 }, (_, i) => base(`day ${i}`, 5, now + i * (day + 1000))).reverse();
   expect([...planChainRetention(entries, [], [{ unit: 'd', count: 2 }]).bases].sort()).toEqual([
     'day 27',
@@ -246,7 +246,7 @@ it('lets the backups of a cluster go in which nothing changes', () => {
   ]);
 });
 
-it('lets old changes go at any hour when --keep reaches back less than a day', () => {
+it('chain retention expires old backups at any time of day when --keep is a day or less', () => {
   const days = Array.from({ length: 9 }, (_, i) => i);
   const entries = days.map((i) => base(`day ${i}`, i * 10, now + i * (day + 1000) + 0.6 * day));
   for (const files of [[], days.slice(0, 8).map((i) => file(i * 10 + 1, i * 10 + 10, now + (i + 1.5) * day))])
@@ -258,12 +258,12 @@ it('lets old changes go at any hour when --keep reaches back less than a day', (
       expect([...planChainRetention(entries, files, [rule]).bases].length, JSON.stringify(rule)).toBeLessThanOrEqual(3);
 });
 
-it('keeps a backup whose first changes are on their way', () => {
+it('chain retention keeps a base backup whose first segment is not yet written', () => {
   const entries = [base('first', 5, now - 1000), base('second', 9, now)];
   expect([...planChainRetention(entries, [], [{ unit: 'h', count: 1 }]).bases]).toEqual(['first', 'second']);
 });
 
-it('names changes that no listed backup leads to', () => {
+it('describeOrphanedChains reports segments that have no listed base backup', () => {
   const files = [file(6, 9), file(10, 12)];
   expect(describeOrphanedChains(files, [base('other', 5, now, '11111111')])).toEqual([
     `changes from revision 6 to 12 cannot be restored: no listed backup leads to them; if the full backup that they follow has lost its .json manifest, run \`backup relist\` and add "line": "${line}" to the new manifest`,
@@ -271,14 +271,14 @@ it('names changes that no listed backup leads to', () => {
   expect(describeOrphanedChains(files, [base('first', 5, now)])).toEqual([]);
 });
 
-it('ends the recovery window at the present when files of two days are dated in the future', () => {
+it('chain retention ends the recovery window at the present if backups are future-dated', () => {
   const days = [-7, 358, 359, -3, -2, -1, 0];
   const entries = days.map((offset, i) => base(`day ${offset}`, i * 10, now + offset * day));
   const { bases } = planChainRetention(entries, [], [{ unit: 'd', count: 1 }], new Set(), now);
   expect([...bases]).toEqual(['day -1', 'day 0']);
 });
 
-it('keeps the base that the planner needs for the start of the window when the next base is dated in the future', () => {
+it("chain retention keeps the window's first base backup if the next one is future-dated", () => {
   const entries = [base('needed', 10, now - 3 * day), base('ahead', 20, now + 300 * day)];
   const files = [file(11, 20, now - 2.5 * day), file(21, 30, now - 2 * day), file(31, 40, now)];
   const { bases, expired } = planChainRetention(entries, files, [{ unit: 'd', count: 1 }], new Set(), now);

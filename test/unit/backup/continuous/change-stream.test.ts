@@ -49,7 +49,7 @@ async function follow(): Promise<{ readonly end: Promise<unknown> }> {
 }
 const startOf = (): number | undefined => script.last.sent[0]?.createRequest?.startRevision;
 
-it('takes whole revisions, however the member divides them', async () => {
+it('ChangeStream delivers complete revisions, however the member fragments them', async () => {
   const { end } = await follow();
   expect(startOf()).toBe(10);
   answer({ created: true });
@@ -73,7 +73,7 @@ it('takes whole revisions, however the member divides them', async () => {
   expect([await end, script.last.cancelled, follower.isOpen]).toEqual(['over', true, false]);
 });
 
-it('counts the bytes of a message that is still arriving', async () => {
+it('ChangeStream counts the bytes of a partly received message', async () => {
   await follow();
   answer({ created: true });
   link.bytesRead += 100_000;
@@ -83,7 +83,7 @@ it('counts the bytes of a message that is still arriving', async () => {
   follower.stop();
 });
 
-it('ends with its connection, and the next watch goes to another member and compares the last revisions', async () => {
+it('ChangeStream fails over after a disconnect, and checks the history for divergence', async () => {
   const first = await follow();
   answer({ created: true });
   events([11, 12]);
@@ -105,7 +105,7 @@ it.each([
   ],
   ['the connection is lost first', () => setTimeout(() => script.last.break())],
   ['no member answers', () => undefined],
-])('fails if %s', async (_, fail) => {
+])('ChangeStream fails with Unavailable if %s', async (_, fail) => {
   fail();
   const { end } = await follow();
   await vi.advanceTimersByTimeAsync(10_000);
@@ -113,14 +113,14 @@ it.each([
   expect(follower.isOpen).toBe(false);
 });
 
-it('moves on from a member that delivers nothing', async () => {
+it('ChangeStream.switchMember ends the watch and marks the endpoint as failed', async () => {
   const { end } = await follow();
   answer({ created: true });
   follower.switchMember();
   expect([await end, script.failures]).toEqual(['over', 1]);
 });
 
-it('leaves a silent member within seconds, if it gives no sign of life and there is another one', async () => {
+it('ChangeStream leaves an unresponsive member within seconds if there is another endpoint', async () => {
   /** Follows for a minute. Returns how long it took until the watch ended. */
   const msUntilLeft = async (endpoints: readonly string[], isAlive: boolean, bytesAMs = 0): Promise<number> => {
     script = new ScriptLayer();
@@ -153,7 +153,7 @@ it('leaves a silent member within seconds, if it gives no sign of life and there
   expect(await msUntilLeft(['one'], false)).toBe(Infinity);
 });
 
-it('asks for undivided messages if no changes arrive, until they do', async () => {
+it('ChangeStream retries without fragmentation when no events arrive', async () => {
   const isDivided: (boolean | undefined)[] = [];
   const next = async (): ReturnType<typeof follow> => {
     const following = await follow();
@@ -181,7 +181,7 @@ it('asks for undivided messages if no changes arrive, until they do', async () =
   expect([follower.retryUnfragmented(), script.last.cancelled]).toEqual([true, true]);
 });
 
-it('gets a new token once', async () => {
+it('ChangeStream logs in again once when its token is rejected', async () => {
   const { end } = await follow();
   const refuse = (): void =>
     answer({
@@ -196,7 +196,7 @@ it('gets a new token once', async () => {
   expect(await end).toMatchObject({ reason: 'invalidAuthToken' });
 });
 
-it('goes on at the compacted revision, if the changes before it were read', async () => {
+it('ChangeStream resumes at the compacted revision if it has read all earlier changes', async () => {
   const first = await follow();
   answer({ created: true });
   events([11, 12, 13]);
@@ -213,9 +213,9 @@ it('goes on at the compacted revision, if the changes before it were read', asyn
 });
 
 it.each([
-  ['goes on if the compacted revision is the recorded one', 'k', 'over'],
+  ['continues if the compacted revision matches the recorded one', 'k', 'over'],
   ['ends the chain if the compacted revision, the only one left to compare, differs', 'other', 'line-ended'],
-])('%s', async (_what, key, result) => {
+])('ChangeStream %s', async (_what, key, result) => {
   const first = await follow();
   answer({ created: true });
   events([11, 12]);

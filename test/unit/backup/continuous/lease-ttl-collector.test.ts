@@ -10,7 +10,7 @@ import { sleep } from '../../../support/wait.mjs';
 
 afterEach(() => vi.useRealTimers());
 
-it('asks for the leases of changed keys first, and for the others of a large cluster little by little', async () => {
+it('LeaseTtlCollector fetches the leases of changed keys first, and the rest gradually', async () => {
   const alive = Array.from({ length: 2000 }, (_, i) => BigInt(i + 1));
   let isAway = false;
   const call = async (method: unknown, { ID }: { ID: bigint }): Promise<unknown> => {
@@ -39,7 +39,7 @@ it('asks for the leases of changed keys first, and for the others of a large clu
   expect([found.get(7n), found.get(8n), found.get(3000n)]).toEqual([undefined, 1008, 4000]);
 });
 
-it('does not hold up changes if more leases are granted than the cluster answers for', async () => {
+it('LeaseTtlCollector does not delay changes when leases are granted faster than it fetches', async () => {
   vi.useFakeTimers();
   const answerMs = 900;
   const asked: bigint[] = [];
@@ -70,7 +70,7 @@ it('does not hold up changes if more leases are granted than the cluster answers
   expect(asked).toHaveLength(1000);
 });
 
-it('learns a TTL before the changes are stored, and invents none for an expired lease', async () => {
+it('LeaseTtlCollector prefetches TTLs, and records none for an expired lease', async () => {
   const alive = new Set([1n]);
   const call = async (_: unknown, { ID }: { ID: bigint }): Promise<unknown> => ({
     grantedTTL: alive.has(ID) ? 3600 : 0,

@@ -18,12 +18,12 @@ it.each([
   [{ isBufferFull: true, hasProblem: true }, 'storage-full'],
   [{ isStopRequested: true, isBufferFull: true }, 'draining'],
   [{ hasEnded: true, isStopRequested: true }, 'stopped'],
-] as const)('with %j, the recorder is %s', (facts, state) => {
+] as const)('nextRecorderState with %j returns %s', (facts, state) => {
   expect(nextRecorderState('following', { ...healthy, ...facts })).toBe(state);
   expect(nextRecorderState('stopped', { ...healthy, ...facts })).toBe('stopped');
 });
 
-it('gives up a watch only if it delivers nothing although there are changes', () => {
+it('classifyWatchProgress reports a stuck watch only if pending changes do not arrive', () => {
   const before = { revision: 5, partialBytes: 2, atMs: 0 };
   expect([5000, 10_000, 25_000].map((atMs) => classifyWatchProgress(before, { ...before, atMs }, false))).toEqual([
     'waiting',

@@ -9,7 +9,7 @@ afterEach(() => void vi.useRealTimers());
 
 const row = { tombstone: false, value: new Uint8Array(8) };
 
-it('is complete until a recent time, although the cluster is always some changes ahead', () => {
+it('ReplicationLag advances its covered time although the cluster is always slightly ahead', () => {
   const tail = new ChainTailChecksums(10);
   const standing = new ReplicationLag(tail, 0, new RealClock());
   for (let second = 1; second <= 100; second++) {
@@ -26,7 +26,7 @@ it('is complete until a recent time, although the cluster is always some changes
   expect(standing.coveredMs).toBe(101_000);
 });
 
-it('tells each failure of an outage once, and ends the outage when all that it held up has arrived', () => {
+it('ReplicationLag reports each failure of an outage once, and clears it after catching up', () => {
   const tail = new ChainTailChecksums(10);
   const standing = new ReplicationLag(tail, 0, new RealClock());
   expect(standing.tryClearProblem(true)).toBe(false);
@@ -50,7 +50,7 @@ it('tells each failure of an outage once, and ends the outage when all that it h
   ]);
 });
 
-it('goes by the present time after the clock was set back', () => {
+it('ReplicationLag uses the current time after the clock is set back', () => {
   const day = 86_400_000;
   const tail = new ChainTailChecksums(10);
   const standing = new ReplicationLag(tail, 0, new RealClock());
@@ -65,7 +65,7 @@ it('goes by the present time after the clock was set back', () => {
   expect(standing.tryClearProblem(true)).toBe(true);
 });
 
-it('knows which changes arrive late from a member that hung', () => {
+it('ReplicationLag marks changes as late when they come from a member that hung', () => {
   const tail = new ChainTailChecksums(10);
   const standing = new ReplicationLag(tail, 0, new RealClock());
   for (const [revision, answerMs, nowMs, late] of [
@@ -84,7 +84,7 @@ it('knows which changes arrive late from a member that hung', () => {
   }
 });
 
-it('does not take changes for late because the cluster tells its revision to users only', () => {
+it('ReplicationLag does not mark changes as late just because a revision probe is denied', () => {
   const standing = new ReplicationLag(new ChainTailChecksums(10), 0, new RealClock());
   vi.setSystemTime(60_000);
   standing.beat();
@@ -96,7 +96,7 @@ it('does not take changes for late because the cluster tells its revision to use
   expect(standing.lastLateRevision(12)).toBe(12);
 });
 
-it('takes changes for late that arrive after the process was suspended', () => {
+it('ReplicationLag marks changes as late after the process was suspended', () => {
   const standing = new ReplicationLag(new ChainTailChecksums(10), 0, new RealClock());
   vi.setSystemTime(60_000);
   standing.saw(10, 60_000);

@@ -67,7 +67,7 @@ async function restorable(place: MemoryPlace): Promise<number> {
   return last;
 }
 
-it('loses no revision that was written, however often the writer is killed', { timeout: 60_000 }, async () => {
+it('SegmentWriter loses no written revision when it is killed repeatedly', { timeout: 60_000 }, async () => {
   const next = random(3);
   const place = new MemoryPlace('place', () => 0);
   let fewest = Infinity;
@@ -135,7 +135,7 @@ const writerOf = (
     ...(stored && { recovered: stored }),
   });
 
-it('soon stores what was changed while no run watched', async () => {
+it('SegmentWriter promptly stores changes that were made while no backup was running', async () => {
   const place = new MemoryPlace('place', () => 0);
   const tail = new ChainTailChecksums(10);
   const writer = writerOf(place, tail);
@@ -147,7 +147,7 @@ it('soon stores what was changed while no run watched', async () => {
   await vi.waitFor(() => expect([...place.files.keys()]).toEqual([expect.stringMatching(/11-11\.changes$/)]), 10_000);
 });
 
-it('gathers what is changed while the place does not answer into few files', async () => {
+it('SegmentWriter batches changes into few files while the storage is unresponsive', async () => {
   const place = new MemoryPlace('place', () => 0);
   let answer = (): void => undefined;
   const back = new Promise<void>((resolve) => (answer = resolve));
@@ -170,7 +170,7 @@ it('gathers what is changed while the place does not answer into few files', asy
   expect(place.files.size).toBe(2);
 });
 
-it('writes no changes to an empty folder in place of the one that has the earlier ones', async () => {
+it('SegmentWriter writes nothing while its directory is replaced by an empty one', async () => {
   const place = new MemoryPlace('place', () => 0);
   const tail = new ChainTailChecksums(10);
   let refused: (error: unknown) => void = () => undefined;
@@ -190,7 +190,7 @@ it('writes no changes to an empty folder in place of the one that has the earlie
   expect(await restorable(place)).toBe(11);
 });
 
-it('writes the changes soon after the place is back, however long it was away', async () => {
+it('SegmentWriter stores pending changes within 5 s after a long storage outage', async () => {
   const place = new MemoryPlace('place', () => 0);
   const tail = new ChainTailChecksums(10);
   let refused: () => void = () => undefined;
@@ -218,7 +218,7 @@ it('writes the changes soon after the place is back, however long it was away', 
   await writer.end(new AbortController().signal);
 });
 
-it('says at the end which changes the place has not stored', async () => {
+it('SegmentWriter.end reports changes that could not be stored', async () => {
   const place = new MemoryPlace('place', () => 0);
   const tail = new ChainTailChecksums(10);
   const writer = writerOf(place, tail, [], () => undefined);
@@ -230,7 +230,7 @@ it('says at the end which changes the place has not stored', async () => {
   await expect(writer.end(AbortSignal.abort())).rejects.toThrow(why);
 });
 
-it('writes no changes behind a gap, to an older copy of the disk', async () => {
+it('SegmentWriter writes nothing to an outdated copy of the storage, which would leave a gap', async () => {
   const place = new MemoryPlace('place', () => 0);
   const tail = new ChainTailChecksums(10);
   let refused: (error: unknown) => void = () => undefined;
@@ -260,7 +260,7 @@ it('writes no changes behind a gap, to an older copy of the disk', async () => {
   expect(await restorable(place)).toBe(13);
 });
 
-it('goes on when its last piece was removed, since a later backup contains it', async () => {
+it('SegmentWriter continues when its last segment was pruned because a backup contains it', async () => {
   const place = new MemoryPlace('place', () => 0);
   const tail = new ChainTailChecksums(10);
   const writer = writerOf(place, tail);
@@ -298,7 +298,7 @@ it('goes on when its last piece was removed, since a later backup contains it', 
   await writer.end(new AbortController().signal);
 });
 
-it('never says that changes are complete until a time before the last one', async () => {
+it('SegmentWriter never records a covered time earlier than its last change', async () => {
   const place = new MemoryPlace('place', () => 0);
   const tail = new ChainTailChecksums(10);
   const writer = writerOf(place, tail);
@@ -310,14 +310,14 @@ it('never says that changes are complete until a time before the last one', asyn
   expect((await readChainStates(place, await place.list())).get(line)?.timeMs).toBeGreaterThanOrEqual(beganMs);
 });
 
-it('names the backups of all machines that write the line, so that each can be listed again', async () => {
+it('SegmentWriter merges the base backups of all writers into the chain state', async () => {
   const place = new MemoryPlace('place', () => 0);
   for (const bases of [['a'], ['a', 'c'], ['a', 'b']])
     await writerOf(place, new ChainTailChecksums(10), bases).cover(0);
   expect((await readChainStates(place, await place.list())).get(line)?.bases).toEqual(['a', 'b', 'c']);
 });
 
-it('writes new changes while the merge of earlier ones takes long', { timeout: 60_000 }, async () => {
+it('SegmentWriter stores new changes during a slow merge of earlier segments', { timeout: 60_000 }, async () => {
   const place = new MemoryPlace('place', () => 0);
   const tail = new ChainTailChecksums(10);
   let written = (): void => undefined;
@@ -347,43 +347,47 @@ it('writes new changes while the merge of earlier ones takes long', { timeout: 6
   expect([place.files.size, await restorable(place)]).toEqual([4, 213]);
 });
 
-it('goes on merging after a failure that passed, and where nothing may be removed', { timeout: 60_000 }, async () => {
-  const filesAfter = async (
-    count: number,
-    fails: (what: 'write' | 'remove', merges: number) => boolean,
-  ): Promise<number> => {
-    const place = new MemoryPlace('place', () => 0);
-    const tail = new ChainTailChecksums(10);
-    let merges = 0;
-    let goOn = (): void => undefined;
-    const failing = Object.assign(Object.create(place) as MemoryPlace, {
-      write: async (name: string, bytes: Uint8Array) => {
-        const { from = 0, to = 0 } = parseSegmentName(name) ?? {};
-        if (from < to && fails('write', ++merges)) throw Object.assign(new Error('full'), { code: 'ENOSPC' });
-        await place.write(name, bytes);
-        if (to >= tail.last) goOn();
-      },
-      remove: async (name: string) => {
-        if (fails('remove', merges)) throw Object.assign(new Error('denied'), { code: 'EACCES' });
-        await place.remove(name);
-      },
-    });
-    const writer = writerOf(failing, tail);
-    for (let pieces = 0; pieces < count; pieces++) {
-      const main = tail.last + 1;
-      tail.add(rowsOf(main));
-      writer.add(main, rowsOf(main));
-      const isWritten = new Promise<void>((resolve) => (goOn = resolve));
-      vi.advanceTimersByTime(pieceMs);
-      await isWritten;
-    }
-    await writer.end(new AbortController().signal);
-    expect(await restorable(place)).toBe(10 + count);
-    return place.files.size;
-  };
-  expect(await filesAfter(400, (what, merges) => merges === 1 && what === 'write')).toBe(201);
-  expect(await filesAfter(400, (what, merges) => merges === 1 && what === 'remove')).toBe(202);
-  refusedRemovals.length = 0;
-  expect(await filesAfter(800, (what) => what === 'remove')).toBe(804);
-  expect(refusedRemovals).toHaveLength(1);
-});
+it(
+  'SegmentWriter keeps merging after a transient failure, or when deletion is denied',
+  { timeout: 60_000 },
+  async () => {
+    const filesAfter = async (
+      count: number,
+      fails: (what: 'write' | 'remove', merges: number) => boolean,
+    ): Promise<number> => {
+      const place = new MemoryPlace('place', () => 0);
+      const tail = new ChainTailChecksums(10);
+      let merges = 0;
+      let goOn = (): void => undefined;
+      const failing = Object.assign(Object.create(place) as MemoryPlace, {
+        write: async (name: string, bytes: Uint8Array) => {
+          const { from = 0, to = 0 } = parseSegmentName(name) ?? {};
+          if (from < to && fails('write', ++merges)) throw Object.assign(new Error('full'), { code: 'ENOSPC' });
+          await place.write(name, bytes);
+          if (to >= tail.last) goOn();
+        },
+        remove: async (name: string) => {
+          if (fails('remove', merges)) throw Object.assign(new Error('denied'), { code: 'EACCES' });
+          await place.remove(name);
+        },
+      });
+      const writer = writerOf(failing, tail);
+      for (let pieces = 0; pieces < count; pieces++) {
+        const main = tail.last + 1;
+        tail.add(rowsOf(main));
+        writer.add(main, rowsOf(main));
+        const isWritten = new Promise<void>((resolve) => (goOn = resolve));
+        vi.advanceTimersByTime(pieceMs);
+        await isWritten;
+      }
+      await writer.end(new AbortController().signal);
+      expect(await restorable(place)).toBe(10 + count);
+      return place.files.size;
+    };
+    expect(await filesAfter(400, (what, merges) => merges === 1 && what === 'write')).toBe(201);
+    expect(await filesAfter(400, (what, merges) => merges === 1 && what === 'remove')).toBe(202);
+    refusedRemovals.length = 0;
+    expect(await filesAfter(800, (what) => what === 'remove')).toBe(804);
+    expect(refusedRemovals).toHaveLength(1);
+  },
+);

@@ -39,30 +39,33 @@ const written = (): Buffer => {
   return writer.take();
 };
 
-it('reads the records that were written', () => {
+it('decodeSegmentRecords returns the records that were written', () => {
   expect([...decodeSegmentRecords(written(), 'x')]).toEqual(records);
 });
 
-it.each([1, 127, 128, 2 ** 28 - 1, 2 ** 28, 2 ** 35 + 5, Number.MAX_SAFE_INTEGER])('reads revision %i', (main) => {
-  const rows = [0, 1, 300].map((length) => ({ tombstone: length === 1, value: Buffer.alloc(length, 7) }));
-  const writer = new SegmentRecordWriter();
-  writer.addRevision(main, 1_797_981_162_302, rows);
-  expect([...decodeSegmentRecords(writer.take(), 'x')]).toEqual([
-    { type: SegmentRecordType.revision, main, timeMs: 1_797_981_162_302, rows },
-  ]);
-});
+it.each([1, 127, 128, 2 ** 28 - 1, 2 ** 28, 2 ** 35 + 5, Number.MAX_SAFE_INTEGER])(
+  'decodeSegmentRecords round-trips revision %i',
+  (main) => {
+    const rows = [0, 1, 300].map((length) => ({ tombstone: length === 1, value: Buffer.alloc(length, 7) }));
+    const writer = new SegmentRecordWriter();
+    writer.addRevision(main, 1_797_981_162_302, rows);
+    expect([...decodeSegmentRecords(writer.take(), 'x')]).toEqual([
+      { type: SegmentRecordType.revision, main, timeMs: 1_797_981_162_302, rows },
+    ]);
+  },
+);
 
-it('passes over records of a later version', () => {
+it('decodeSegmentRecords skips records of an unknown type', () => {
   expect([...decodeSegmentRecords(Buffer.concat([Buffer.from([9, 3, 1, 2, 3]), written()]), 'x')]).toEqual(records);
 });
 
-it('refuses records that are cut short', () => {
+it('decodeSegmentRecords rejects truncated records', () => {
   const whole = written();
   for (const end of [1, 5, 12, 30, 100_010, whole.length - 1])
     expect(() => [...decodeSegmentRecords(whole.subarray(0, end), 'x')]).toThrow(BackupError);
 });
 
-it('refuses a file when any byte of it changed', async () => {
+it('parseSegmentFile rejects a file in which any byte was changed', async () => {
   const state = buildChainState(new ChainTailChecksums(7, ['00000001']), false, { clusterId: 'c', idle: 3, timeMs: 5 });
   const file = encodeSegmentFile([await compressSegmentRecords(written())], state, undefined);
   expect(parseSegmentFile(file, 'x').note).toEqual(state);
@@ -74,7 +77,7 @@ it('refuses a file when any byte of it changed', async () => {
   expect(() => parseSegmentFile(file.subarray(0, -1), 'x')).toThrow(BackupError);
 });
 
-it('tells line, revisions and time by the name', () => {
+it("a segment's file name encodes its chain ID, revision range and time", () => {
   const piece = { line: '0a1b2c3d', from: 5, to: 1234567, timeMs: Date.UTC(2026, 0, 2, 3, 4, 5) };
   const name = formatSegmentName(piece);
   expect(name).toBe('etcd-20260102T030405Z-0a1b2c3d.5-1234567.changes');

@@ -15,7 +15,7 @@ const kv = {
   lease: -5n,
 };
 
-it('gives the bytes of each row, its revision and its lease', () => {
+it("the stored-row watch decoder returns each event's raw bytes, revision and lease", () => {
   const deleted = { key: Buffer.from('gone'), modRevision: 2 ** 40 };
   const message = {
     header: { clusterId: 7n, revision: 9 },
@@ -36,15 +36,15 @@ it('gives the bytes of each row, its revision and its lease', () => {
 });
 
 it.each<[string, MessageInit<KeyValue>, MessageInit<Event>?]>([
-  ['the usual one', {}],
+  ['typical fields', {}],
   ['a long key', { key: Buffer.alloc(200, 'k') }],
   ['an empty value', { value: new Uint8Array(0) }],
   ['a short value', { value: Buffer.from('v') }],
   ['a lease', { lease: 7n }],
   ['a small revision', { modRevision: 5 }],
-  ['the former row', {}, { prevKv: kv }],
+  ['a previous key-value pair', {}, { prevKv: kv }],
   ['a deletion', {}, { type: 1 }],
-])('reads a message of one row: %s', (_, row, event = {}) => {
+])('the stored-row watch decoder reads a single event with %s', (_, row, event = {}) => {
   const whole = { ...kv, lease: 0n, ...row };
   const { rows } = decode(
     WatchResponse.encode({
@@ -61,7 +61,7 @@ it.each<[string, MessageInit<KeyValue>, MessageInit<Event>?]>([
   );
 });
 
-it('reads the message of many revisions that a member has gathered', () => {
+it('the stored-row watch decoder reads a response that batches several revisions', () => {
   const rows = [kv, { ...kv, lease: 0n }, { ...kv, lease: 0n, key: Buffer.from('other'), modRevision: 2 ** 40 + 1 }];
   const gone = { key: Buffer.from('gone'), modRevision: 2 ** 40 + 2 };
   const events = [
@@ -86,12 +86,12 @@ it.each<MessageInit<Message>>([
   { watchId: 1, created: true },
   { watchId: 1, canceled: true, compactRevision: 500, cancelReason: 'etcdserver: no leader' },
   { watchId: -1 },
-])('reads %j like any other client', (message) => {
+])('the stored-row watch decoder reads %j as WatchResponse.decode does', (message) => {
   const bytes = WatchResponse.encode(message);
   expect(decode(bytes)).toEqual({ ...WatchResponse.decode(bytes), rows: [] });
 });
 
-it('refuses a row that runs past its event', () => {
+it('the stored-row watch decoder rejects a key-value pair that overruns its event', () => {
   const bytes = Buffer.from(WatchResponse.encode({ events: [{ kv }] }));
   bytes[3] = 1;
   expect(() => decode(bytes)).toThrow();

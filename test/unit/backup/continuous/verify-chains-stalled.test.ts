@@ -13,12 +13,12 @@ function findStalled(chains: Record<string, Pick<BackupChainState, 'timeMs' | 'f
   return [...findStalledChains(states, files, manifests, nowMs).keys()];
 }
 
-it('reports the later stall when both jobs are stalled', () => {
+it('backup verify reports the later stall when two continuous jobs are both stalled', () => {
   const fault = 'changes do not arrive';
   expect(findStalled({ a: { timeMs: 1000, fault }, b: { timeMs: 2000, fault } })).toEqual(['b']);
   expect(findStalled({ a: { timeMs: 1000, fault }, b: { timeMs: 1000, fault } })).toEqual(['a', 'b']);
 });
 
-it('reports nothing while the other job works', () => {
+it('backup verify reports no stall while another continuous job is working', () => {
   expect(findStalled({ a: { timeMs: 1000, fault: 'changes do not arrive' }, b: { timeMs: 2000 } })).toEqual([]);
 });

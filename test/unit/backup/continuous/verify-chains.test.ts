@@ -29,7 +29,7 @@ async function said(pieces: readonly (readonly [number, number])[], bases: reado
   return texts;
 }
 
-it('misses changes between others, although a later backup leads on', async () => {
+it('backup verify reports a gap between segments, even if a later backup covers it', async () => {
   const sound = 'true changes from revision 2 to 50: sound';
   const bases = [base(1), base(30)];
   expect(await said([[2, 10], [11, 20], [21, 50]], bases)).toEqual([sound]); // prettier-ignore
@@ -50,12 +50,12 @@ it('misses changes between others, although a later backup leads on', async () =
   expect(await said([[25, 50]], bases)).toEqual(['true changes from revision 31 to 50: sound']);
 });
 
-it('reports the loss of the first segment after an older base', async () => {
+it('backup verify reports a missing first segment after an older base backup', async () => {
   const missing = 'false changes from revision 2 to 50: changes from revision 2 to 10 are missing';
   expect(await said([[11, 30], [31, 50]], [base(1), base(30)])).toEqual([missing]); // prettier-ignore
 });
 
-it('fails for changes whose base was relisted without its chain, but not before the first base exists', async () => {
+it('backup verify fails for segments whose base lost its chain ID, but not before any base exists', async () => {
   const relisted = { ...base(1), line: undefined, memberId: 'unknown' } as unknown as Manifest;
   expect(await said([[2, 10]], [relisted])).toEqual([expect.stringMatching(/^false .*cannot be restored/)]);
   expect(await said([[2, 10]], [])).toEqual([expect.stringMatching(/^true .*cannot be restored/)]);
@@ -70,22 +70,25 @@ it.each([
   ['a new chain of the cluster', true, 'c', 1, true],
   ['a scheduled backup after the job has ended', false, 'c', 3600, true],
   ['a chain of a restored cluster after the job has ended', true, 'new', 3600, true],
-])('judges a stalled chain with %s', async (_what, isContinuous, clusterId, seconds, isSound) => {
-  let nowMs = 0;
-  const place = new MemoryPlace('place', () => nowMs);
-  const putState = (id: string, fields: object): void => {
-    const state = buildChainState(new ChainTailChecksums(1), false, { clusterId: 'c', timeMs: 5, idle: 0 });
-    place.put(chainStateFileName(id), Buffer.from(JSON.stringify({ ...state, ...fields })));
-  };
-  putState(line, { fault: 'refused' });
-  const later = { name: 'later', revision: 9, timeMs: 9, clusterId, ...(isContinuous && { line: '0000000b' }) };
-  place.put(later.name, Buffer.alloc(1));
-  if (later.line !== undefined) putState(later.line, { clusterId, timeMs: 9 });
-  const entries = [later, base(1), { name: 'other', revision: 1, timeMs: 1, clusterId: 'other' }] as Manifest[];
-  // All files have one modification time, as in a copy of the location.
-  nowMs += seconds * 1000;
-  const stalls: boolean[] = [];
-  for await (const check of verifyBackupChains(place, await place.list(), entries, nowMs))
-    if (check.text.includes('refused')) stalls.push(check.isSound);
-  expect(stalls).toEqual([isSound]);
-});
+])(
+  'backup verify decides whether a stalled chain is an error, given %s',
+  async (_what, isContinuous, clusterId, seconds, isSound) => {
+    let nowMs = 0;
+    const place = new MemoryPlace('place', () => nowMs);
+    const putState = (id: string, fields: object): void => {
+      const state = buildChainState(new ChainTailChecksums(1), false, { clusterId: 'c', timeMs: 5, idle: 0 });
+      place.put(chainStateFileName(id), Buffer.from(JSON.stringify({ ...state, ...fields })));
+    };
+    putState(line, { fault: 'refused' });
+    const later = { name: 'later', revision: 9, timeMs: 9, clusterId, ...(isContinuous && { line: '0000000b' }) };
+    place.put(later.name, Buffer.alloc(1));
+    if (later.line !== undefined) putState(later.line, { clusterId, timeMs: 9 });
+    const entries = [later, base(1), { name: 'other', revision: 1, timeMs: 1, clusterId: 'other' }] as Manifest[];
+    // All files have one modification time, as in a copy of the location.
+    nowMs += seconds * 1000;
+    const stalls: boolean[] = [];
+    for await (const check of verifyBackupChains(place, await place.list(), entries, nowMs))
+      if (check.text.includes('refused')) stalls.push(check.isSound);
+    expect(stalls).toEqual([isSound]);
+  },
+);

@@ -41,7 +41,7 @@ async function encrypted(text: Uint8Array, by = encryption): Promise<Buffer> {
 }
 
 it.each([0, 1, chunk - 1, chunk, chunk + 1, 3 * chunk])(
-  '%i bytes are read back with either identity, by us and by the library',
+  'age encryption of %i bytes is decrypted with either identity, also by the age library',
   async (size) => {
     const text = randomBytes(size);
     const bytes = await encrypted(text);
@@ -57,7 +57,7 @@ it.each([0, 1, chunk - 1, chunk, chunk + 1, 3 * chunk])(
   },
 );
 
-it('a passphrase does as well', async () => {
+it('age encryption with a passphrase round-trips, and rejects a wrong passphrase', async () => {
   const bytes = await encrypted(
     Buffer.from('text'),
     new AgeEncryption({ passphrase: 'correct horse', workFactor: 10 }),
@@ -75,7 +75,7 @@ it('a passphrase does as well', async () => {
   expect(await decrypter.decrypt(bytes, 'text')).toBe('text');
 });
 
-it('any number of recipients leaves an entry that can be read', async () => {
+it('age encryption for 17 recipients leaves the manifest small and usable', async () => {
   const secret = await generateHybridIdentity();
   const recipient = await identityToRecipient(secret);
   const seal = await new AgeEncryption({ recipients: Array.from({ length: 17 }, () => recipient) }).begin();
@@ -89,12 +89,12 @@ it('any number of recipients leaves an entry that can be read', async () => {
   expect(() => ring.check({ name: 'x.db', ...seal.note })).not.toThrow();
 });
 
-it('the text form is told from what is not encrypted', () => {
+it('isAgeFile rejects an ASCII-armored file with a specific error', () => {
   const text = armor.encode(Buffer.from('age-encryption.org/v1\n'));
   expect(() => isAgeFile(fileOf(Buffer.from(text)))).toThrow(withReason('armoredAgeFile', '--armor'));
 });
 
-it('what was changed, cut off or exchanged is refused', async () => {
+it('age decryption rejects modified, truncated or reordered data', async () => {
   const bytes = await encrypted(randomBytes(3 * chunk));
   const from = bytes.length - 3 * (chunk + 16);
   const flipped = (at: number): Buffer => {
@@ -121,11 +121,11 @@ it('what was changed, cut off or exchanged is refused', async () => {
     });
 });
 
-describe('keys', () => {
+describe('backup encryption keys', () => {
   const name = 'x.db';
   const none = { key: undefined, identities: [], passphrase: undefined, allowUnencrypted: false };
 
-  it('are looked at before a backup is fetched', async () => {
+  it('are checked against the manifest before a backup is downloaded', async () => {
     const recipients = [await identityToRecipient(identity)];
     const why = async (entry: object, options: object): Promise<unknown> => {
       const ring = await DecryptionKeyRing.of({ ...none, ...options });
@@ -159,7 +159,7 @@ describe('keys', () => {
     }
   });
 
-  it('that are none are refused', async () => {
+  it('are rejected when malformed or unsupported', async () => {
     expect(() => new AgeEncryption({ recipients: ['age1x'] })).toThrow(withReason('invalidRecipient', '"age1x"'));
     expect(() => new AgeEncryption({ recipients: ['ssh-ed25519 AAAA'] })).toThrow(withReason('invalidRecipient'));
     await expect(DecryptionKeyRing.of({ ...none, identities: ['x'] })).rejects.toThrow(withReason('invalidIdentity'));
@@ -169,7 +169,7 @@ describe('keys', () => {
       );
   });
 
-  it('that are secret are not told to anybody', () => {
+  it('are not echoed in the error when a secret is given as a recipient', () => {
     for (const secret of [identity, 'correct horse']) {
       const use = (): unknown => new AgeEncryption({ recipients: [secret] });
       expect(use).toThrow(withReason(secret === identity ? 'secretKeyAsRecipient' : 'invalidRecipient'));

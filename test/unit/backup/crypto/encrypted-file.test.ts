@@ -29,12 +29,12 @@ function all(bytes: Uint8Array, by = key): Buffer {
 }
 
 describe('an encrypted file', () => {
-  it.each([0, 1, chunk - 1, chunk, chunk + 1, 3 * chunk])('gives back its %i bytes', (size) => {
+  it.each([0, 1, chunk - 1, chunk, chunk + 1, 3 * chunk])('round-trips %i bytes', (size) => {
     const text = randomBytes(size);
     expect(all(seal(text)).equals(text)).toBe(true);
   });
 
-  it('can be read anywhere', () => {
+  it('can be read at any offset', () => {
     const text = randomBytes(3 * chunk + 17);
     const file = new SecretKeyDecryptingFile(fileOf(seal(text)), key);
     for (const [at, n] of [
@@ -49,7 +49,7 @@ describe('an encrypted file', () => {
     }
   });
 
-  it('is made as the head of its source says', () => {
+  it('follows the documented format for header, key derivation and nonces', () => {
     const text = randomBytes(chunk + 5);
     const sealed = seal(text);
     const header = sealed.subarray(0, headerBytes);
@@ -68,7 +68,7 @@ describe('an encrypted file', () => {
     expect(Buffer.concat(parts).equals(text)).toBe(true);
   });
 
-  it('shows what was cut off, exchanged, repeated or changed', () => {
+  it('is rejected when chunks are truncated, reordered, repeated or modified', () => {
     const sealed = seal(randomBytes(3 * chunk));
     const step = chunk + 16;
     const part = (n: number): Buffer => sealed.subarray(headerBytes + n * step, headerBytes + (n + 1) * step);
@@ -95,14 +95,14 @@ describe('an encrypted file', () => {
       expect(() => all(bytes), what).toThrow(withReason('backupFileCorrupt'));
   });
 
-  it('names the key that it wants', () => {
+  it('reports the ID of the required key when opened with a wrong one', () => {
     const other = new BackupSecretKey(Buffer.from('0'.repeat(32)));
     expect(() => all(seal(randomBytes(5)), other)).toThrow(withReason('wrongEncryptionKey', key.id, other.id));
     expect(() => new BackupSecretKey(Buffer.from('password'))).toThrow('openssl rand -hex 32');
     expect(() => all(randomBytes(500))).toThrow(withReason('backupNotEncrypted'));
   });
 
-  it('never has the same bytes twice', () => {
+  it('has different ciphertext each time for the same plaintext', () => {
     expect(
       seal(Buffer.alloc(100))
         .subarray(headerBytes)

@@ -41,7 +41,7 @@ function entry(n: number, more: Partial<Manifest> = {}): Manifest {
   };
 }
 
-it('the last whole backup is continued, unless it is old, or the difference large', () => {
+it('a differential backup builds on the last full one, unless that is old or the delta is large', () => {
   const whole = entry(1);
   const small = entry(2, { since: whole.name, bytes: 4 * 2 ** 20 });
   const options = { clusterId: 'c', nowMs: 3 * hourMs, everyMs: 3 * hourMs, note: undefined };
@@ -73,7 +73,7 @@ it('the last whole backup is continued, unless it is old, or the difference larg
   expect([withKey('k1'), withKey('k2'), withKey('age', [])]).toEqual([sealed.name, undefined, undefined]);
 });
 
-it('a whole backup stays with those that need it, and goes after them', () => {
+it('retention keeps a full backup as long as a differential backup needs it', () => {
   const whole = entry(1);
   const [one, other] = [entry(2, { since: whole.name }), entry(3, { since: whole.name })];
   const last = entry(4);
@@ -120,67 +120,63 @@ function slow(place: BackupStorage, next: () => number): BackupStorage {
   };
 }
 
-it(
-  'a run that continues a whole backup, and one that removes it, give way to one another',
-  { timeout: 60_000 },
-  async () => {
-    const counts = { continued: 0, removed: 0 };
-    for (let seed = 1; seed <= 150; seed++) {
-      const next = random(seed);
-      let nowMs = Date.UTC(2026, 0, 5);
-      const place = new MemoryPlace('place', () => nowMs);
-      const store = new ModelStore();
-      const states: ModelStore[] = [];
-      const check = async (file: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }> => {
-        const text = Buffer.alloc(file.size());
-        file.read(text, 0);
-        const [number, after] = text.toString('latin1').trim().split(' ').map(Number);
-        states[number ?? 0]?.show(tracer, after);
-        return { revision: 0 };
-      };
-      const run = async (at: BackupStorage, everyMs: number): Promise<Manifest> => {
-        const { entry: made, markersServed: marksServed = [] } = await backups.makeBackup({
-          storage: at,
-          key: undefined,
-          timeMs: nowMs,
-          silenceMs: 600_000,
-          fullEveryMs: everyMs,
-          take: async (write, _restart, mark, wholeOf) => {
-            const since = await wholeOf('c');
-            if (since !== undefined) write(encodeDifferentialHeader(since, 0, new RetainedRowSet()));
-            write(Buffer.from(`${states.push(store.copy()) - 1} ${since?.revision ?? 0}`));
-            store.grant(mark);
-            return { clusterId: 'c', memberId: 'm', version: '3.7.1', since };
-          },
-          check,
-        });
-        for (const lease of marksServed) store.revoke(lease);
-        return made;
-      };
-      store.put('a', '1');
-      const whole = await run(place, 0);
-      nowMs += 60_000;
-      store.put('b', '1');
-      const making = run(slow(place, next), hourMs).catch((error: unknown) => {
-        if (!(error instanceof backups.BaseMismatch)) throw error;
+it('concurrent pruning never leaves a differential backup without its full backup', { timeout: 60_000 }, async () => {
+  const counts = { continued: 0, removed: 0 };
+  for (let seed = 1; seed <= 150; seed++) {
+    const next = random(seed);
+    let nowMs = Date.UTC(2026, 0, 5);
+    const place = new MemoryPlace('place', () => nowMs);
+    const store = new ModelStore();
+    const states: ModelStore[] = [];
+    const check = async (file: DecryptedBackup, tracer: Fingerprinter): Promise<{ readonly revision: number }> => {
+      const text = Buffer.alloc(file.size());
+      file.read(text, 0);
+      const [number, after] = text.toString('latin1').trim().split(' ').map(Number);
+      states[number ?? 0]?.show(tracer, after);
+      return { revision: 0 };
+    };
+    const run = async (at: BackupStorage, everyMs: number): Promise<Manifest> => {
+      const { entry: made, markersServed: marksServed = [] } = await backups.makeBackup({
+        storage: at,
+        key: undefined,
+        timeMs: nowMs,
+        silenceMs: 600_000,
+        fullEveryMs: everyMs,
+        take: async (write, _restart, mark, wholeOf) => {
+          const since = await wholeOf('c');
+          if (since !== undefined) write(encodeDifferentialHeader(since, 0, new RetainedRowSet()));
+          write(Buffer.from(`${states.push(store.copy()) - 1} ${since?.revision ?? 0}`));
+          store.grant(mark);
+          return { clusterId: 'c', memberId: 'm', version: '3.7.1', since };
+        },
+        check,
       });
-      const clearing = (async () => {
-        // Another whole one takes the place of the first.
-        const at = slow(place, next);
-        const made = await run(at, 0);
-        await pruneBackups(backups, at, backups.parseRetentionRules(['1h']), {
-          clusterId: 'c',
-          made,
-          report: () => undefined,
-        });
-      })();
-      await Promise.all([making, clearing]);
-      const { entries, problems } = await backups.readBackupCatalog(place);
-      expect(problems, `seed ${seed}`).toEqual([]);
-      if (entries.some((e) => e.since === whole.name)) counts.continued++;
-      if (!entries.some((e) => e.name === whole.name)) counts.removed++;
-    }
-    expect(counts.continued).toBeGreaterThan(10);
-    expect(counts.removed).toBeGreaterThan(10);
-  },
-);
+      for (const lease of marksServed) store.revoke(lease);
+      return made;
+    };
+    store.put('a', '1');
+    const whole = await run(place, 0);
+    nowMs += 60_000;
+    store.put('b', '1');
+    const making = run(slow(place, next), hourMs).catch((error: unknown) => {
+      if (!(error instanceof backups.BaseMismatch)) throw error;
+    });
+    const clearing = (async () => {
+      // Another whole one takes the place of the first.
+      const at = slow(place, next);
+      const made = await run(at, 0);
+      await pruneBackups(backups, at, backups.parseRetentionRules(['1h']), {
+        clusterId: 'c',
+        made,
+        report: () => undefined,
+      });
+    })();
+    await Promise.all([making, clearing]);
+    const { entries, problems } = await backups.readBackupCatalog(place);
+    expect(problems, `seed ${seed}`).toEqual([]);
+    if (entries.some((e) => e.since === whole.name)) counts.continued++;
+    if (!entries.some((e) => e.name === whole.name)) counts.removed++;
+  }
+  expect(counts.continued).toBeGreaterThan(10);
+  expect(counts.removed).toBeGreaterThan(10);
+});

@@ -22,9 +22,9 @@ const head = encodeDifferentialHeader(since, 10, rows([5, 1], [3, 0]));
 const difference = DifferentialBackup.in(fileOf(head, 'later.db'));
 
 it.each([
-  ['exactly these', rows([3, 0], [5, 1], [10, 0], [20, 0])],
-  ['others, which the compaction removed', rows([2, 0], [3, 0], [5, 0], [5, 1], [5, 2], [9, 0])],
-])('the whole backup has %s', (_what, all) => {
+  ['exactly the required rows', rows([3, 0], [5, 1], [10, 0], [20, 0])],
+  ['extra rows that a compaction removed', rows([2, 0], [3, 0], [5, 0], [5, 1], [5, 2], [9, 0])],
+])('DifferentialBackup accepts a full backup that has %s', (_what, all) => {
   expect(() => difference?.checkRows(all.pack())).not.toThrow();
 });
 
@@ -33,11 +33,11 @@ it.each([
   ['lacks revision 5.1', rows([3, 0], [5, 0], [5, 2])],
   ['lacks revision 5.1', rows([3, 0])],
   ['extends beyond revision 20', rows([3, 0], [5, 1], [21, 0])],
-])('the whole backup %s', (why, all) => {
+])('DifferentialBackup rejects a full backup that %s', (why, all) => {
   expect(() => difference?.checkRows(all.pack())).toThrow(`${since.name} ${why}`);
 });
 
-it('one flipped bit never makes it a list of other rows', () => {
+it('DifferentialBackup never accepts a row list that a flipped bit has changed', () => {
   const all = rows(...Array.from({ length: 300 }, (_, i) => [2 * i + 1, 0] as const));
   const whole = encodeDifferentialHeader({ ...since, revision: 900 }, 700, all);
   const from = whole.length - all.pack().length;
@@ -51,14 +51,14 @@ it('one flipped bit never makes it a list of other rows', () => {
   expect(() => DifferentialBackup.in(fileOf(compacted))).toThrow('corrupt');
 });
 
-describe('a file', () => {
+describe('DifferentialBackup.in', () => {
   const changed = (at: number, to: number): Buffer => {
     const bytes = Buffer.from(head);
     bytes[at] = to;
     return bytes;
   };
 
-  it('that begins otherwise is a whole backup', () => {
+  it('returns undefined for a file without the differential header', () => {
     expect([DifferentialBackup.in(fileOf(changed(0, 0))), DifferentialBackup.in(fileOf(head.subarray(0, 9)))]).toEqual([
       undefined,
       undefined,
@@ -66,11 +66,11 @@ describe('a file', () => {
   });
 
   it.each([
-    ['of a later format', changed(8, 2), 'unsupportedBackupFormat'],
-    ['that was cut short', head.subarray(0, 100), 'backupFileCorrupt'],
-    ['with another description', changed(16, 0), 'backupFileCorrupt'],
-    ['with a very long one', changed(15, 1), 'backupFileCorrupt'],
-  ])('%s is refused', (_what, bytes, why) => {
+    ['with a newer format version', changed(8, 2), 'unsupportedBackupFormat'],
+    ['that is truncated', head.subarray(0, 100), 'backupFileCorrupt'],
+    ['with an altered header', changed(16, 0), 'backupFileCorrupt'],
+    ['with an oversized header', changed(15, 1), 'backupFileCorrupt'],
+  ])('rejects a file %s', (_what, bytes, why) => {
     expect(() => DifferentialBackup.in(fileOf(bytes))).toThrow(withReason(why, 'x '));
   });
 });

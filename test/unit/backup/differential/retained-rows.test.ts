@@ -24,7 +24,7 @@ function read(packed: Uint8Array): Row[] {
   return rows;
 }
 
-it('rows come back in order, whatever order they arrive in', () => {
+it('RetainedRowSet returns rows sorted by revision, whatever the insertion order', () => {
   const next = random(1);
   const sparse = [10, 5000, 2 ** 33, 2 ** 44 - 1].map((mainMax) => [mainMax, 2 ** 20] as const);
   for (const [mainMax, subs] of [...sparse, [1, 5000], [100, 33], [4000, 1], [9000, 3]] as const) {
@@ -42,7 +42,7 @@ it('rows come back in order, whatever order they arrive in', () => {
   expect(read(new RetainedRowSet().pack())).toEqual([]);
 });
 
-it('a list of several megabytes loses no row', () => {
+it('RetainedRowSet round-trips 1.2 million rows', () => {
   const count = 1_200_000;
   const kept = new RetainedRowSet();
   for (let main = count; main > 0; main--) kept.addRow(main, main % 3);
@@ -52,16 +52,16 @@ it('a list of several megabytes loses no row', () => {
   expect([main, reader.main]).toEqual([count + 1, Infinity]);
 });
 
-describe('only a whole backup is possible', () => {
+describe('RetainedRowSet', () => {
   it.each([
     ['with a very high revision', [2 ** 44, 0]],
     ['after a transaction of a million writes', [7, 2 ** 20]],
-  ] as const)('%s', (_what, row) => {
+  ] as const)('throws TooManyRetainedRowsError %s', (_what, row) => {
     expect(() => new RetainedRowSet().add(encoded([row]))).toThrow(TooManyRetainedRowsError);
   });
 });
 
-it('a list that was cut short is no list', () => {
+it('a truncated or malformed list of retained rows is rejected', () => {
   expect(() => new RetainedRowSet().add(Buffer.from([5]))).toThrow('truncated');
   expect(() => read(Buffer.from('no list'))).toThrow('x cannot be decompressed');
 });

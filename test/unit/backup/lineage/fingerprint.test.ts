@@ -50,13 +50,13 @@ describe.each([false, true])('a later backup of the same store (encrypted: %s)',
       s.delete('config/1');
       s.compact();
     },
-    'all keys written anew': (s) => {
+    'a rewrite of all keys': (s) => {
       for (let i = 0; i < 10; i++) s.put(`config/${i}`, 'new');
       s.put('counter', 'new');
       s.compact();
     },
   };
-  it.each(Object.entries(changes))('goes on from it after %s', (_what, change) => {
+  it.each(Object.entries(changes))("continues the earlier backup's history after %s", (_what, change) => {
     const store = used();
     const before = traced(store, 'h', sealed);
     const slower = store.copy();
@@ -68,7 +68,7 @@ describe.each([false, true])('a later backup of the same store (encrypted: %s)',
   });
 });
 
-describe('a member that went on alone, and had not had the last writes', () => {
+describe('a backup of a lagging member after --force-new-cluster', () => {
   /** The same keys are written again, and more often than before. */
   const forced = (change: (store: ModelStore) => void): ModelStore => {
     const store = used();
@@ -78,14 +78,14 @@ describe('a member that went on alone, and had not had the last writes', () => {
   };
   const last = used(100);
 
-  it('does not go on from a backup that has them, also after a compaction', () => {
+  it('does not continue the history of a backup with writes it lacks, even after compaction', () => {
     const store = forced((s) => s.force());
     store.compact();
     expect(from(store, traced(last))).toBeUndefined();
     expect(from(store, traced(last), traced(store, 'new'))).toBe('new');
   });
 
-  it('does not go on by the mark of an older backup', () => {
+  it("does not continue the old history just because it has an older backup's marker lease", () => {
     const store = used();
     const old = traced(store);
     const behind = store.copy();
@@ -96,7 +96,7 @@ describe('a member that went on alone, and had not had the last writes', () => {
     expect([from(behind, old), from(behind, old, lost)]).toEqual(['h', undefined]);
   });
 
-  it('is told from a cluster whose members were replaced one by one, and from one with all writes', () => {
+  it('is distinguished from gradual member replacement and from an up-to-date forced member', () => {
     const replaced = used(100);
     const before = traced(replaced);
     const whole = replaced.copy();
@@ -109,7 +109,7 @@ describe('a member that went on alone, and had not had the last writes', () => {
   });
 });
 
-it('without a mark or a checksum as proof, the same store begins a new history', () => {
+it('a backup starts a new history if no marker lease or checksum links it to the last one', () => {
   const store = used();
   const before = traced(store, 'h', false, true);
   store.put('counter', 'new');
@@ -118,7 +118,7 @@ it('without a mark or a checksum as proof, the same store begins a new history',
   expect(from(store, before)).toBeUndefined();
 });
 
-it('goes on by an older mark past a backup that got none, or whose mark came after the snapshot', () => {
+it('a backup continues a history by an older marker lease if the latest is missing or late', () => {
   const store = used();
   const first = traced(store, 'h', true);
   store.put('counter', 'new');
@@ -129,12 +129,12 @@ it('goes on by an older mark past a backup that got none, or whose mark came aft
   expect(from(concurrent, first, unmarked)).toBe('h');
 });
 
-it('has the checksum that earlier versions computed in two parts', () => {
+it('the row checksum equals the two-part checksum of earlier versions', () => {
   const value = Buffer.alloc(2000, 'row');
   expect(crc32c(0, value)).toBe(crc32c(crc32c(0, value, 0, 512), value, 512));
 });
 
-it('a store of leases and locks goes on although none of its keys is left', () => {
+it('a backup continues its history even if all earlier keys were deleted and compacted', () => {
   const store = new ModelStore();
   for (let i = 0; i < 40; i++) store.put(`lock/${i}`, '', true);
   const before = traced(store);
@@ -144,8 +144,8 @@ it('a store of leases and locks goes on although none of its keys is left', () =
   expect(from(store, before)).toBe('h');
 });
 
-describe('another history with the same id', () => {
-  it('is a cluster that was made anew, however far it went', () => {
+describe('a backup with an unchanged cluster ID', () => {
+  it('starts a new history if the cluster was recreated, whatever its revision', () => {
     const lost = traced(used());
     expect(from(new ModelStore(), lost)).toBeUndefined();
     const anew = new ModelStore();
@@ -160,7 +160,7 @@ describe('another history with the same id', () => {
     expect(from(alike, lost)).toBeUndefined();
   });
 
-  it('is also one whose first key is the same by chance', () => {
+  it('starts a new history if the recreated cluster happens to have the same first key', () => {
     const store = used(200);
     const lost = traced(store);
     const anew = new ModelStore();
@@ -171,7 +171,7 @@ describe('another history with the same id', () => {
     expect(from(anew, lost)).toBeUndefined();
   });
 
-  it('is a cluster that was restored from an older backup', () => {
+  it('starts a new history if the cluster was restored from an older backup', () => {
     const store = used();
     const old = store.copy();
     for (let i = 0; i < 20; i++) store.put('counter', `later ${i}`);
@@ -182,7 +182,7 @@ describe('another history with the same id', () => {
     expect(from(restored, traced(store), { ...traced(restored), history: 'restored' })).toBe('restored');
   });
 
-  it('is a cluster that a member behind was forced to go on with alone', () => {
+  it('starts a new history if a lagging member was forced into a new cluster', () => {
     const store = used();
     const behind = store.copy();
     store.put('only/here', '1');
@@ -193,7 +193,7 @@ describe('another history with the same id', () => {
   });
 });
 
-it('a mark that the run did not count on proves nothing, though it could not be revoked', () => {
+it('Fingerprinter ignores the leftover marker lease of a backup recorded as unmarked', () => {
   const store = used();
   const before = { ...traced(store), mark: '0000000000000a0a' };
   const contained = (earlier: FingerprintedBackup): readonly FingerprintedBackup[] => {
@@ -206,7 +206,7 @@ it('a mark that the run did not count on proves nothing, though it could not be 
   expect(contained({ ...before, unmarked: true, trace: { ...before.trace, content: 'none' } })).toEqual([]);
 });
 
-it('names beside an encrypted backup cannot be guessed', () => {
+it('the fingerprint of an encrypted backup contains no hashes of key names', () => {
   expect(traced(used(), 'h', true).trace).toEqual({
     term: 2,
     index: 64,

@@ -33,7 +33,7 @@ function taken(files: ReturnType<typeof changes>[], at: number | undefined, ...e
   return [base.name, revision > base.revision ? `--backup=${base.name} --revision=${revision}` : '--backup'];
 }
 
-it('begins with the backup whose changes go on, not with one that was made by hand since', () => {
+it('the restore planner prefers a backup chain that extends past a newer manual backup', () => {
   const files = [changes(a, 11, 20, 30), changes(a, 21, 30, 70)];
   const [hand, first] = [entry('hand', 15, 20), entry('first', 10, 0, { line: a })];
   for (const at of [undefined, 25, 80])
@@ -50,7 +50,7 @@ it('begins with the backup whose changes go on, not with one that was made by ha
     expect(taken(files, undefined, hand, entry('first', 10, 0, { line: a, ...other }))[0]).toBe('hand');
 });
 
-it('takes a sound backup in place of that of a corrupt member when its changes lead as far', () => {
+it("the restore planner prefers a healthy chain to a corrupt member's backup if it reaches as far", () => {
   const [corrupt, sound] = [entry('corrupt', 15, 20, { line: a, corrupt: true }), entry('sound', 10, 0, { line: a })];
   const files = [changes(a, 11, 20, 30), changes(a, 21, 30, 70)];
   for (const at of [undefined, 25, 80]) {
@@ -61,7 +61,7 @@ it('takes a sound backup in place of that of a corrupt member when its changes l
   expect(taken([changes(a, 11, 14, 10)], undefined, corrupt, sound)[0]).toBe('corrupt');
 });
 
-it('takes the changes of a run whose clock was wrong for a while', () => {
+it('the restore planner uses a chain even if some of its segments have wrong timestamps', () => {
   const [hand, first] = [entry('hand', 15, 20), entry('first', 10, 0, { line: a })];
   const year = 366 * 24 * 60;
   const now = start + 100 * minute;
@@ -82,7 +82,7 @@ it('takes the changes of a run whose clock was wrong for a while', () => {
     }
 });
 
-it('takes the line of the run that went on longest, and none that was lost before', () => {
+it('the restore planner picks the chain that ran longest, not one that ended before a newer backup', () => {
   const [second, first] = [entry('second', 12, 10, { line: b }), entry('first', 10, 0, { line: a })];
   const files = [changes(b, 13, 20, 30), changes(a, 11, 40, 70)];
   expect(taken(files, undefined, second, first)[0]).toBe('first');
@@ -90,7 +90,7 @@ it('takes the line of the run that went on longest, and none that was lost befor
   expect(taken([changes(a, 11, 40, 9)], undefined, second, first)[0]).toBe('second');
 });
 
-it('takes the changes that went on after a backup without proof, which began a history of its own', () => {
+it('the restore planner prefers a chain that continued after a backup of unproven lineage', () => {
   const trace = (index: number): Partial<Manifest> => ({
     trace: { term: 2, index, compacted: 0, below: 0, keys: '', tail: '' },
   });

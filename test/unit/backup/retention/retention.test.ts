@@ -13,8 +13,8 @@ const at = (time: string): { name: string; timeMs: number } => ({ name: time, ti
 const names = (times: readonly string[], rules: string): string[] =>
   [...retainedBackupNames(times.map(at), parseRetentionRules(rules.split(',')))].sort();
 
-describe('what stays', () => {
-  it('is the newest backup of each period', () => {
+describe('backup retention', () => {
+  it('keeps the newest backup of each period', () => {
     const times = [
       '2026-01-05T00:10Z',
       '2026-01-05T00:50Z',
@@ -29,7 +29,7 @@ describe('what stays', () => {
     expect(names([...times, '2025-12-31T23:59Z'], '2y')).toEqual(['2025-12-31T23:59Z', '2026-01-05T02:00Z']);
   });
 
-  it('does not go because time went by, nor because one clock is far ahead', () => {
+  it('does not expire backups because another one is dated far in the future', () => {
     const times = ['2026-01-01T10:00Z', '2026-01-01T11:00Z'];
     expect(names([...times, '2036-01-01T00:00Z'], '3h')).toHaveLength(3);
   });
@@ -44,7 +44,7 @@ describe('what stays', () => {
   const gone = (all: readonly Historic[], rules: string): string[] =>
     expiredBackups(all, parseRetentionRules(rules.split(','))).map((b) => b.name);
 
-  it('is the one that goes furthest, whatever the clock said', () => {
+  it('keeps the backup with the highest revision, whatever its timestamp', () => {
     const week = [1, 2, 3, 4, 5, 6, 7].map((day) => far(`2026-02-0${day}T00:00Z`, day));
     const [first = far('', 0)] = week;
     // Set back by a month: the newest of seven days, which this one is among.
@@ -54,7 +54,7 @@ describe('what stays', () => {
     expect(gone(ahead, '1d')).toEqual(['2026-01-01T00:00Z']);
   });
 
-  it('is decided for each history of a cluster', () => {
+  it('applies the rules separately to each history of a cluster', () => {
     const lost = [far('2026-01-01T00:00Z', 8, 'lost'), far('2026-01-01T01:00Z', 9, 'lost')];
     const anew = [far('2026-01-01T02:00Z', 1, 'anew'), far('2026-01-02T02:00Z', 90, 'anew')];
     expect(gone([...lost, ...anew], '1d').sort()).toEqual(['2026-01-01T00:00Z', '2026-01-01T02:00Z']);
@@ -62,7 +62,7 @@ describe('what stays', () => {
 
   const early = ([time, revision]: readonly [string, number]): Historic => ({ ...at(time), clusterId: 'c', revision });
 
-  it('is also what early versions may have backed up last of a lost cluster, however often old ones go', () => {
+  it('keeps a legacy backup that may be the last one of a lost cluster', () => {
     const all = (
       [
         ['2026-01-01T00:00Z', 8],
@@ -78,7 +78,7 @@ describe('what stays', () => {
     expect(gone(left, '1d')).toEqual([]);
   });
 
-  it('of early versions stays also the next time', () =>
+  it('removes no further legacy backups on a second run', () =>
     fc.assert(
       fc.property(fc.array(fc.nat(20), { maxLength: 30 }), (revisions) => {
         const all = revisions.map((revision, i) => early([new Date(i * 3_600_000).toISOString(), revision]));
@@ -92,13 +92,13 @@ describe('what stays', () => {
       }),
     ));
 
-  it('refuses what it does not know', () => {
+  it('rejects malformed --keep rules', () => {
     for (const wrong of ['', '0h', '24', 'h', '24m', '1h2d', '-1d', '1.5d'])
       expect(() => parseRetentionRules([wrong]), wrong).toThrow('--keep');
   });
 });
 
-describe('whatever the backups and the rules', () => {
+describe('backup retention with random backups and rules', () => {
   const hourMs = 3_600_000;
   const backups = fc
     .array(fc.integer({ min: 0, max: 24 * 800 }), { minLength: 1, maxLength: 60 })
@@ -110,13 +110,13 @@ describe('whatever the backups and the rules', () => {
     return of.filter((b) => set.has(b.name));
   };
 
-  it('the newest stays', () =>
+  it('always keeps the newest backup', () =>
     fc.assert(fc.property(backups, rules, (b, r) => retainedBackupNames(b, r).has(sortNewestFirst(b)[0]?.name ?? ''))));
 
-  it('a second time removes nothing more', () =>
+  it('is idempotent', () =>
     fc.assert(fc.property(backups, rules, (b, r) => stay(stay(b, r), r).length === stay(b, r).length)));
 
-  it('more rules, and larger ones, keep what fewer and smaller ones keep', () =>
+  it('never drops a kept backup when rules are added or extended', () =>
     fc.assert(
       fc.property(backups, rules, rule, (b, r, another) => {
         const few = retainedBackupNames(b, r);
@@ -125,7 +125,7 @@ describe('whatever the backups and the rules', () => {
       }),
     ));
 
-  it('it is the same whether old ones go after each backup or all at the end', () =>
+  it('keeps the same backups whether it runs after each backup or once at the end', () =>
     fc.assert(
       fc.property(backups, rules, (b, r) => {
         let left: typeof b = [];

@@ -45,7 +45,7 @@ describe('glob', () => {
     ['[', '[', true],
     ['', '', true],
     ['', 'a', false],
-  ])('%s against %s', (pattern, text, expected) => {
+  ])('decides whether the pattern %s matches %s', (pattern, text, expected) => {
     expect(matches(pattern, text)).toBe(expected);
   });
 
@@ -72,9 +72,9 @@ describe('glob', () => {
     ['a\\', 'a\\'],
     ['*', ''],
     ['', ''],
-  ])('matches of %j begin with %j', (pattern, prefix) => expect(globLiteralPrefix(pattern)).toBe(prefix));
+  ])('the literal prefix of %j is %j', (pattern, prefix) => expect(globLiteralPrefix(pattern)).toBe(prefix));
 
-  it('takes no longer for a pattern made to take long', () => {
+  it('does not backtrack exponentially on a pathological pattern', () => {
     expect(matches(`${'*a'.repeat(50)}b`, 'a'.repeat(2_000))).toBe(false);
   });
 });

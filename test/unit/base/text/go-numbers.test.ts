@@ -7,8 +7,8 @@ import { parseDuration, parseInt64 } from '../../../../src/base/text/go-numbers.
 import { bytesToArgument, formatHexEscapes, quote, argumentToBytes } from '../../../../src/base/text/quote.ts';
 import { splitLineIntoWords, unquoteWord } from '../../../../src/commands/cli/words.ts';
 
-describe('numbers', () => {
-  it('durations', () => {
+describe('Go-style numbers', () => {
+  it("durations round-trip, and invalid ones fail with Go's messages", () => {
     const pairs = {
       '1.5s': 1500,
       '2m3s': 123_000,
@@ -26,11 +26,11 @@ describe('numbers', () => {
     expect(() => parseDuration('1x')).toThrow('time: unknown unit "x" in duration "1x"');
   });
 
-  it('sizes', () => {
+  it('humanBytes formats sizes in decimal units', () => {
     expect([5, 20480, 2147483648, 150000, 999].map(humanBytes)).toEqual(['5 B', '20 kB', '2.1 GB', '150 kB', '999 B']);
   });
 
-  it('integers', () => {
+  it('parseInt64 parses hex, and rejects invalid or out-of-range input', () => {
     expect(parseInt64('-0x1f')).toBe(-31n);
     expect(parseInt64('694d81417acd4754', 16)).toBe(0x694d81417acd4754n);
     expect(() => parseInt64('1_0', 10)).toThrow('invalid syntax');
@@ -38,15 +38,15 @@ describe('numbers', () => {
   });
 });
 
-describe('bytes', () => {
-  it('are quoted with escapes where they do not print', () => {
+describe('arbitrary bytes', () => {
+  it('are escaped by quote() when unprintable', () => {
     expect(quote('a"\\\n\x7f')).toBe('"a\\"\\\\\\n\\x7f"');
     expect(quote(Buffer.from([0xff, 0x61, 0xe2, 0x82, 0xac]))).toBe('"\\xffa€"');
     expect(quote('\u00a0\u{e0001}')).toBe('"\\u00a0\\U000e0001"');
     expect(formatHexEscapes(Buffer.from([0, 255]))).toBe('\\x00\\xff');
   });
 
-  it('survive the way through a string, whatever they are', () => {
+  it('round-trip through bytesToArgument and argumentToBytes', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         expect([...argumentToBytes(bytesToArgument(bytes))]).toEqual([...bytes]);
@@ -54,7 +54,7 @@ describe('bytes', () => {
     );
   });
 
-  it('survive quoting', () => {
+  it('round-trip through quote and unquoteWord', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         expect([...argumentToBytes(unquoteWord(quote(bytes)))]).toEqual([...bytes]);
@@ -63,8 +63,8 @@ describe('bytes', () => {
   });
 });
 
-describe('words', () => {
-  it('are split at blanks, grouped by quotes', () => {
+describe('splitLineIntoWords', () => {
+  it('splits at whitespace and keeps quoted text together', () => {
     expect(splitLineIntoWords('put "a b" \'c "d\' e"f \t --prev-kv')).toEqual([
       'put',
       'a b',

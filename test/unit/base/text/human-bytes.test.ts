@@ -23,4 +23,4 @@ it.each([
   [5e15, '5.0 PB'],
   [5e18, '5.0 EB'],
   [5e21, '5000 EB'],
-])('%d bytes are %s', (bytes, text) => expect(humanBytes(bytes)).toBe(text));
+])('humanBytes formats %d as %s', (bytes, text) => expect(humanBytes(bytes)).toBe(text));

@@ -12,7 +12,7 @@ import {
 
 const bytes = (hex: string): Uint8Array => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 
-describe('a character', () => {
+describe('utf8RuneLength', () => {
   // The borders of RFC 3629: no longer forms than needed, no surrogates, nothing beyond U+10FFFF.
   it.each([
     ['00', 1],
@@ -41,19 +41,19 @@ describe('a character', () => {
     ['f4 8f bf bf', 4],
     ['f4 90 80 80', 0],
     ['f5 80 80 80', 0],
-  ])('%s has so many bytes: %d', (hex, length) => {
+  ])('of the bytes %s is %d', (hex, length) => {
     expect(utf8RuneLength(bytes(hex), 0)).toBe(length);
     expect(isValidUtf8(bytes(hex))).toBe(length > 0);
     expect([...argumentToBytes(bytesToArgument(bytes(hex)))]).toEqual([...bytes(hex)]);
   });
 
-  it('is looked for where it is said to begin', () => {
+  it('reads the character at the given offset', () => {
     expect([0, 1, 3].map((i) => utf8RuneLength(bytes('61 c3 bc 62'), i))).toEqual([1, 2, 1]);
     expect(isValidUtf8(bytes('61 ff'))).toBe(false);
   });
 });
 
-it('is quoted only where it does not print', () => {
+it('quoteIfUnprintable quotes only text that is unprintable or starts with a quote', () => {
   for (const text of ['a b', 'ü', '€', '😀', '~', '{"x":"a\\nb"}', '\\', 'say "hi"'])
     expect(quoteIfUnprintable(argumentToBytes(text))).toBe(text);
   expect(['\x1f', '\x7f', '"', '"a"', '\u00a0', '\ue000'].map((t) => quoteIfUnprintable(argumentToBytes(t)))).toEqual([
@@ -67,7 +67,7 @@ it('is quoted only where it does not print', () => {
   expect(quote(bytes('0a 09 07 1b f3 a0 80 81'))).toBe('"\\n\\t\\a\\x1b\\U000e0001"');
 });
 
-it('what would move the cursor of a terminal is shown', () => {
+it('escapeBytesForTerminal escapes control characters other than tab and newline', () => {
   const shown = (text: string): string => Buffer.from(escapeBytesForTerminal(Buffer.from(text))).toString();
   expect(shown('a\tb\nü€')).toBe('a\tb\nü€');
   expect(shown('\x1b[2J\r\0\x08\x0b\x7f\u009b\u0080')).toBe('\\x1b[2J\\x0d\\x00\\x08\\x0b\\x7f\\xc2\\x9b\\xc2\\x80');

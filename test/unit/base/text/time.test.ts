@@ -41,12 +41,12 @@ it.each([
   '@1772355800',
   '1772355800',
   '1772355800000',
-])('reads %j', (text) => {
+])('parseTime parses %j', (text) => {
   expect(read(text)).toBe('2026-03-01T09:03:20Z');
 });
 
 it.each(['2026-03-01T09:03:20.123456789Z', '2026-03-01 10:03:20,123', '1772355800.1234', '1772355800123456'])(
-  'keeps the ms of %j',
+  'parseTime keeps the milliseconds of %j',
   (text) => {
     expect(read(text)).toBe('2026-03-01T09:03:20.123Z');
   },
@@ -59,11 +59,11 @@ it.each([
   ['12:05 AM', '2026-03-01T23:05:00Z'],
   ['Dec 31 23:00:00', '2025-12-31T22:00:00Z'],
   ['Feb 29 12:00', '2024-02-29T11:00:00Z'],
-])('takes the most recent %s', (text, instant) => {
+])('parseTime resolves %s to its most recent occurrence', (text, instant) => {
   expect(read(text)).toBe(instant);
 });
 
-it.each(['America/Los_Angeles', 'Asia/Seoul'])('takes a date alone as midnight in %s', (zone) => {
+it.each(['America/Los_Angeles', 'Asia/Seoul'])('parseTime reads a bare date as local midnight in %s', (zone) => {
   vi.stubEnv('TZ', zone);
   expect(read('2026-03-02')).toBe(read('2026-03-02 00:00'));
   expect(read('2026-03-02Z')).toBe('2026-03-02T00:00:00Z');
@@ -76,7 +76,7 @@ it.each([
   ['1w', 10_080],
   ['1 hour 5 minutes ago', 65],
   ['now', 0],
-])('takes %s as an age', (text, minutes) => {
+])('parseTime reads %s as relative to the current time', (text, minutes) => {
   expect(parseTime(text, 1e12)).toEqual({ epochMs: 1e12 - minutes * 60_000, agoMs: minutes * 60_000 });
 });
 
@@ -91,18 +91,18 @@ it.each([
   '2026-02-30T10:00',
   '01/03/2026',
   '2026-03-01 and more',
-])('refuses %j', (text) => {
+])('parseTime rejects %j', (text) => {
   expect(() => read(text)).toThrow(refusal('invalid'));
 });
 
-it('accepts an abbreviation of several zones only in one of them', () => {
+it("parseTime accepts an ambiguous zone abbreviation only if it is the local zone's", () => {
   for (const zone of ['CST', 'XYZ', 'No/Where'])
     expect(() => read(`2026-03-01 10:00 ${zone}`)).toThrow(refusal('unknown-zone'));
   vi.stubEnv('TZ', 'Asia/Shanghai');
   expect(read('2026-03-01 10:00 CST')).toBe('2026-03-01T02:00:00Z');
 });
 
-it('asks for a zone when daylight saving time repeated or skipped a time', () => {
+it('parseTime requires a zone for a time that daylight saving repeats or skips', () => {
   expect(() => read('2026-10-25 02:30')).toThrow(refusal('repeated'));
   expect(() => read('2026-03-29T02:30:10')).toThrow(refusal('skipped'));
   expect(read('2026-10-25 02:30 CET')).toBe('2026-10-25T01:30:00Z');

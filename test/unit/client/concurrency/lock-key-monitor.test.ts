@@ -40,7 +40,7 @@ const watched = async (): Promise<AbortSignal> => {
   return lost;
 };
 
-it('a deletion is known when `lost` is first read', async () => {
+it('LockKeyMonitor detects a deletion that happens before `lost` is first read', async () => {
   await settled();
   answer({ header: { revision: 10 }, watchId: 0, created: true });
   answer({ header: { revision: 12 }, watchId: 0, events: [{ type: 1, kv: { key, modRevision: 12 } }] });
@@ -48,7 +48,7 @@ it('a deletion is known when `lost` is first read', async () => {
   expect(held.lost.aborted).toBe(true);
 });
 
-it('a deletion is told, and ends the watch', async () => {
+it('LockKeyMonitor aborts `lost` and cancels its watch when the key is deleted', async () => {
   const lost = await watched();
   answer({ header: { revision: 11 }, watchId: 0 });
   await settled();
@@ -59,7 +59,7 @@ it('a deletion is told, and ends the watch', async () => {
   expect(getEventListeners(session.signal, 'abort')).toEqual([]);
 });
 
-it('a lost session is told with its reason, at once when it was lost before', async () => {
+it('LockKeyMonitor passes on the reason of a lost session, even one lost earlier', async () => {
   const lost = await watched();
   const why = new Error('gone');
   session.abort(why);
@@ -68,7 +68,7 @@ it('a lost session is told with its reason, at once when it was lost before', as
   expect([late.lost.reason, script.asked.length]).toEqual([why, 1]);
 });
 
-it('a lock that is given up leaves nothing behind', async () => {
+it('LockKeyMonitor leaves no watch, timer or listener after the lock is released', async () => {
   const lost = await watched();
   held.end();
   await settled();
@@ -80,7 +80,7 @@ it('a lock that is given up leaves nothing behind', async () => {
   expect(getEventListeners(session.signal, 'abort')).toEqual([]);
 });
 
-it('after a compaction the key is looked up, and watched from there on', async () => {
+it('LockKeyMonitor rereads the key after a compaction and resumes watching', async () => {
   const lost = await watched();
   script.answers.push({ header: { revision: 30 }, kvs: [{ key, createRevision: 7 }] });
   await compacted();
@@ -101,7 +101,7 @@ it('after a compaction the key is looked up, and watched from there on', async (
   expect(String(lost.reason)).toBe("LeaseExpiredError: the lock's key was deleted");
 });
 
-it('a key that may not be watched is as good as lost', async () => {
+it('LockKeyMonitor treats the lock as lost when the server cancels the watch', async () => {
   const lost = await watched();
   answer({ watchId: 0, canceled: true, cancelReason: 'no' });
   await settled();

@@ -18,14 +18,14 @@ const made = async (): Promise<Session> => {
 };
 const calls = (): string[] => script.called.map(({ method }) => method);
 
-it('of a client that is closed asks for nothing more', async () => {
+it('Session.close does not revoke the lease when the client is already closed', async () => {
   const session = await made();
   script.closed = true;
   await session.close();
   expect([session.lost.aborted, calls()]).toEqual([true, ['LeaseGrant']]);
 });
 
-it('is over in time, also for code that runs before the timers after a pause of the process', async () => {
+it('Session.lost is aborted after the TTL, even before timers run after a process pause', async () => {
   const session = await made();
   const told: string[] = [];
   session.lost.addEventListener('abort', () => told.push('lost'));
@@ -41,7 +41,7 @@ it('is over in time, also for code that runs before the timers after a pause of 
   }
 });
 
-it('a lease that is gone is no failure to who has given it up, any other reason is', async () => {
+it('Session.close ignores a missing lease only when repeated, and rethrows other errors', async () => {
   const gone = new EtcdError(new RpcError(errors.leaseNotFound), 'script');
   const denied = new EtcdError(new RpcError(errors.permissionDenied), 'script');
   const session = await made();

@@ -19,7 +19,7 @@ beforeEach(() => {
   client = new Client(script.layer);
 });
 
-it('all reads are of one revision, each key is read once, and own writes are seen', async () => {
+it('stm reads each key once at one revision, and sees its own writes', async () => {
   script.answers.push(pair('a', '1', 7), { header: { revision: 60 }, kvs: [] }, { succeeded: true });
   const result = await stm(
     client,
@@ -47,7 +47,7 @@ it('all reads are of one revision, each key is read once, and own writes are see
   });
 });
 
-it('one read alone is a whole by itself; two are compared', async () => {
+it('stm skips the commit for a single read, but not for two reads or a write', async () => {
   script.answers.push({ kvs: [] });
   await stm(client, (view) => view.get('a'));
   expect(script.called.length).toBe(1);
@@ -59,7 +59,7 @@ it('one read alone is a whole by itself; two are compared', async () => {
   expect(script.called.length).toBe(5);
 });
 
-it('what somebody else has changed is read anew, a thousand times at most', async () => {
+it('stm retries after a conflict, for up to 1,000 attempts', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   // Pauses are drawn: none at all here.
   const random = vi.spyOn(Math, 'random').mockReturnValue(0);
@@ -81,7 +81,7 @@ it('what somebody else has changed is read anew, a thousand times at most', asyn
   vi.useRealTimers();
 });
 
-it('begins anew when the revision that it reads is compacted', async () => {
+it('stm restarts when its read revision is compacted', async () => {
   const gone = new EtcdError(new RpcError(errors.compacted), 'script');
   script.answers.push(pair('a', '1', 7), gone, pair('a', '2', 51), pair('b', '3', 52), { succeeded: true });
   expect(await stm(client, async (view) => [await view.get('a'), await view.get('b')])).toEqual(['2', '3']);
@@ -89,7 +89,7 @@ it('begins anew when the revision that it reads is compacted', async () => {
   await expect(stm(client, () => client.get('a', { revision: 1 }))).rejects.toBe(gone);
 });
 
-it('the pause before another try grows, from two milliseconds to a hundred at most', async () => {
+it('stm backs off exponentially from 2 ms to 100 ms between attempts', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   const random = vi.spyOn(Math, 'random').mockReturnValue(1);
   const pauses = [2, 4, 8, 16, 32, 64, 100, 100];

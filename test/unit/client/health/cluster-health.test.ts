@@ -38,45 +38,53 @@ const kinds = (members: readonly MemberOverview[], leader = 'a'): string[] =>
     ({ kind, severe, member }) => `${kind}${member === undefined ? '' : ` ${member}`}${severe ? '!' : ''}`,
   );
 
-describe('quorum', () => {
+describe('diagnoseClusterHealth on quorum', () => {
   it.each<[string, MemberOverview[], string[]]>([
-    ['nothing of a sound cluster', [line('a'), line('b'), line('c')], []],
-    ['one of three away: no other may go', [line('a'), line('b'), away('c')], ['quorum-at-risk!', 'unreachable c!']],
-    ['one of five away: another may', [...'abcd'].map((id) => line(id)).concat(away('e')), ['unreachable e!']],
+    ['reports nothing for a healthy cluster', [line('a'), line('b'), line('c')], []],
     [
-      'two of five away',
+      'reports quorum at risk with one of three down',
+      [line('a'), line('b'), away('c')],
+      ['quorum-at-risk!', 'unreachable c!'],
+    ],
+    [
+      'reports no quorum risk with one of five down',
+      [...'abcd'].map((id) => line(id)).concat(away('e')),
+      ['unreachable e!'],
+    ],
+    [
+      'reports quorum at risk with two of five down',
       [...'abc'].map((id) => line(id)).concat(away('d'), away('e')),
       ['quorum-at-risk!', 'unreachable d!', 'unreachable e!'],
     ],
     [
-      'one of four away: no other may go',
+      'reports quorum at risk with one of four down',
       [...'abc'].map((id) => line(id)).concat(away('d')),
       ['quorum-at-risk!', 'unreachable d!'],
     ],
-    ['a learner that is away has no vote', [line('a'), away('b', { learner: true })], ['unreachable b']],
-    ['a learner that is there is told', [line('a'), line('b', { learner: true })], ['learner b']],
+    ['reports no quorum risk when a learner is down', [line('a'), away('b', { learner: true })], ['unreachable b']],
+    ['reports a running learner', [line('a'), line('b', { learner: true })], ['learner b']],
     [
-      'a member that never started has no address',
+      'reports a member without client URLs as unstarted',
       [line('a'), away('b', { clientUrls: [] })],
       ['quorum-at-risk!', 'unstarted b'],
     ],
   ])('%s', (_, members, found) => expect(kinds(members)).toEqual(found));
 
-  it('a cluster without a leader is told so, whoever is away', () => {
+  it('reports a missing leader along with the unreachable members', () => {
     expect(kinds([line('a'), away('b'), away('c')], '')).toEqual(['no-leader!', 'unreachable b!', 'unreachable c!']);
     expect(diagnoseClusterHealth([away('b')], '')[1]?.detail).toBe('refused');
   });
 });
 
-describe('members', () => {
-  it('of several versions are told, once and in order', () => {
+describe('diagnoseClusterHealth on members', () => {
+  it('reports mixed versions in one finding, sorted', () => {
     const mixed = [withStatus('a', { version: '3.7.1' }), line('b'), line('c'), away('d', { learner: true })];
     expect(diagnoseClusterHealth(mixed, 'a').filter((f) => f.kind === 'versions')).toEqual([
       { kind: 'versions', severe: false, detail: '3.7.0, 3.7.1' },
     ]);
   });
 
-  it('are behind from more than 5000 entries on', () => {
+  it('reports a member that lags by more than 5,000 entries', () => {
     const ahead = line('a');
     expect(kinds([ahead, withStatus('b', { appliedIndex: 5000, raftIndex: 5000 })])).toEqual([]);
     expect(diagnoseClusterHealth([ahead, withStatus('b', { appliedIndex: 4999 })], 'a')).toEqual([
@@ -85,16 +93,24 @@ describe('members', () => {
   });
 });
 
-describe('space', () => {
+describe('diagnoseClusterHealth on database size', () => {
   it.each<[string, Partial<MemberStatus>, object[]]>([
-    ['at 80 % of the quota', { dbSize: 80, quota: 100 }, []],
-    ['above 80 %', { dbSize: 81, quota: 100 }, [{ kind: 'quota-near', severe: false, member: 'a', detail: '81 %' }]],
-    ['all of it', { dbSize: 100, quota: 100 }, [{ kind: 'quota-near', severe: true, member: 'a', detail: '100 %' }]],
-    ['no quota', { dbSize: 100, quota: 0 }, []],
-    ['half empty, but small', { dbSize: 64 * MiB, dbSizeInUse: 0 }, []],
-    ['just half in use', { dbSize: 100 * MiB, dbSizeInUse: 50 * MiB }, []],
+    ['reports nothing at 80 % of the quota', { dbSize: 80, quota: 100 }, []],
     [
-      'less than half in use',
+      'warns above 80 % of the quota',
+      { dbSize: 81, quota: 100 },
+      [{ kind: 'quota-near', severe: false, member: 'a', detail: '81 %' }],
+    ],
+    [
+      'reports a full quota',
+      { dbSize: 100, quota: 100 },
+      [{ kind: 'quota-near', severe: true, member: 'a', detail: '100 %' }],
+    ],
+    ['reports nothing without a quota', { dbSize: 100, quota: 0 }, []],
+    ['ignores fragmentation in a small database', { dbSize: 64 * MiB, dbSizeInUse: 0 }, []],
+    ['reports nothing when exactly half is in use', { dbSize: 100 * MiB, dbSizeInUse: 50 * MiB }, []],
+    [
+      'reports fragmentation when less than half is in use',
       { dbSize: 1000 * MiB, dbSizeInUse: 495 * MiB },
       [{ kind: 'fragmented', severe: false, member: 'a', detail: '51 %' }],
     ],

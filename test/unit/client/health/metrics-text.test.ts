@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
 import { ScrapedMetrics, parseMetricSamples } from '../../../../src/client/health/metrics-text.ts';
 
-describe('the text of metrics', () => {
-  it('is read as it is written', () => {
+describe('ScrapedMetrics', () => {
+  it('sums the samples that MetricsRegistry prints, optionally by label', () => {
     const registry = new MetricsRegistry();
     registry.gauge('bytes', 'Help with {braces} 7.').set(1.5e9);
     const calls = registry.counters('calls_total', 'Calls.', ['method', 'code']);
@@ -16,7 +16,7 @@ describe('the text of metrics', () => {
     expect([metrics.sum('calls'), metrics.sum('calls_total', 'method="Del"')]).toEqual([undefined, undefined]);
   });
 
-  it('gives quantiles of all series, or of some, or of what came since', () => {
+  it('computes quantiles over all series, by label, or since an earlier scrape', () => {
     const registry = new MetricsRegistry();
     const times = registry.histograms('seconds', 'Times.', ['type'], [1, 2, 4]);
     for (let i = 0; i < 100; i++) times.with('a').observe(0.5);
@@ -33,7 +33,7 @@ describe('the text of metrics', () => {
   });
 });
 
-describe('lines of metrics', () => {
+describe('Prometheus text parsing', () => {
   const text = [
     '# HELP a Help.',
     'a 1',
@@ -51,7 +51,7 @@ describe('lines of metrics', () => {
   ].join('\n');
   const metrics = new ScrapedMetrics(text);
 
-  it('are told apart from everything else', () => {
+  it('extracts the samples and ignores all other lines', () => {
     expect([...parseMetricSamples(text)].slice(0, 4)).toEqual([
       { name: 'a', labels: '', value: 1 },
       { name: 'a', labels: '{x="1"}', value: 2 },
@@ -61,7 +61,7 @@ describe('lines of metrics', () => {
     expect([metrics.size, metrics.all('a').length, metrics.all('b'), metrics.sum('a')]).toEqual([4, 2, [], 3]);
   });
 
-  it('of a histogram give its quantiles, drawn straight between its bounds', () => {
+  it('interpolates histogram quantiles linearly between bucket bounds', () => {
     // 10 up to 1, 20 more up to 3, 10 beyond.
     const at = (q: number): number | undefined => metrics.quantile('lat', q);
     expect([at(0), at(0.125), at(0.25), at(0.5), at(0.75), at(0.9), at(1)]).toEqual([0, 0.5, 1, 2, 3, 3, 3]);

@@ -54,73 +54,79 @@ const third = (
 it.each<
   [string, readonly Observation[], readonly PeerPortProbe[], MemberHealth['presence'], takesPart: boolean | undefined]
 >([
-  ['an answer', [answers(3)], [], 'serves', true],
-  ['an answer without a leader', [answers(1), answers(3, 0)], [], 'cut-off', false],
-  ['a login that is refused', [trouble(3, 'login')], [], 'refuses', undefined],
+  ['a status response', [answers(3)], [], 'serves', true],
+  ['a status response without a leader', [answers(1), answers(3, 0)], [], 'cut-off', false],
+  ['a rejected login', [trouble(3, 'login')], [], 'refuses', undefined],
   [
-    'a login that is refused, beside metrics with a leader',
+    'a rejected login and metrics with a leader',
     [trouble(3, 'login', 'etcd_server_has_leader 1')],
     [],
     'refuses',
     true,
   ],
-  ['the same without a leader', [trouble(3, 'login', 'etcd_server_has_leader 0')], [], 'cut-off', false],
+  [
+    'a rejected login and metrics without a leader',
+    [trouble(3, 'login', 'etcd_server_has_leader 0')],
+    [],
+    'cut-off',
+    false,
+  ],
   ['a certificate that is refused', [trouble(3, 'client-certificate')], [], 'refuses', undefined],
   ['TLS where none was expected', [trouble(3, 'needs-tls')], [], 'refuses', undefined],
   [
-    'silence, but a peer that is connected with it',
+    'a timeout while a peer is connected to it',
     [answers(1, 1, connected(1, 3, 1)), trouble(3, 'silent')],
     [],
     'unreachable',
     true,
   ],
   [
-    'silence, and a peer that has lost it',
+    'a timeout while a peer is disconnected from it',
     [answers(1, 1, connected(1, 3, 0)), trouble(3, 'silent')],
     [],
     'gone',
     false,
   ],
   [
-    'a peer that has lost everybody itself is no witness',
+    'conflicting reports of a healthy and a partitioned peer',
     [answers(1, 1, connected(1, 3, 1)), answers(2, 0, connected(2, 3, 0)), trouble(3, 'refused')],
     [],
     'unreachable',
     true,
   ],
-  ['silence, but an open peer port', [trouble(3, 'silent')], [door(3, 'open')], 'unreachable', undefined],
+  ['a timeout with an open peer port', [trouble(3, 'silent')], [door(3, 'open')], 'unreachable', undefined],
   ['an open peer port that no peer uses', [answers(1, 1, connected(1, 3, 0))], [door(3, 'open')], 'unknown', false],
-  ['both ports closed', [trouble(3, 'refused')], [door(3, 'closed')], 'gone', false],
-  ['silence at both ports', [trouble(3, 'silent')], [door(3, 'silent')], 'unknown', undefined],
+  ['closed client and peer ports', [trouble(3, 'refused')], [door(3, 'closed')], 'gone', false],
+  ['timeouts on both ports', [trouble(3, 'silent')], [door(3, 'silent')], 'unknown', undefined],
   [
-    'silence at one of its peer URLs',
+    'a timeout on one of its peer URLs',
     [trouble(3, 'refused')],
     [door(3, 'closed'), door(3, 'silent')],
     'unknown',
     undefined,
   ],
   [
-    'silence at both ports, and a peer that has lost it',
+    'a peer port timeout while a peer is disconnected from it',
     [answers(1, 1, connected(1, 3, 0))],
     [door(3, 'silent')],
     'gone',
     false,
   ],
-  ['names that nobody knows here', [trouble(3, 'unknown-name')], [door(3, 'unclear')], 'unknown', undefined],
+  ['unresolvable host names', [trouble(3, 'unknown-name')], [door(3, 'unclear')], 'unknown', undefined],
   ['a closed client port alone', [trouble(3, 'refused')], [door(3, 'unclear')], 'unknown', undefined],
   [
-    'a process that hangs, which peers take for connected',
+    'a hanging process that peers report as connected',
     [answers(1, 1, connected(1, 3, 1)), { ...at(3), failure: { kind: 'silent', text: '', hangs: true } }],
     [],
     'unknown',
     undefined,
   ],
-  ['nothing', [], [], 'unknown', undefined],
-])('%s', (_, signs, knocks, presence, takesPart) => {
+  ['no observations', [], [], 'unknown', undefined],
+])("classifyMembers determines a member's state from %s", (_, signs, knocks, presence, takesPart) => {
   expect(third(signs, knocks)).toMatchObject({ presence, takesPart, mayLive: presence !== 'gone' });
 });
 
-it('a learner that has lost its leader proves none, though it names that one for ever', () => {
+it('computeClusterHealth ignores the stale leader that a partitioned learner reports', () => {
   const learner = (...lines: readonly string[]): Observation => {
     const seen = answers(3, 2, ...lines);
     return seen.status === undefined ? seen : { ...seen, status: { ...seen.status, isLearner: true } };
@@ -144,7 +150,7 @@ it('a learner that has lost its leader proves none, though it names that one for
   expect(classifyMembers(members, [answers(2, 2, connected(2, 3, 1)), apart], [])[2]?.presence).toBe('serves');
 });
 
-it('nobody relies on a member that is down, cut off or hangs', () => {
+it('canCountOnForQuorum is false for a member that is down, partitioned or hung', () => {
   const hangs: Observation = { ...at(3), failure: { kind: 'silent', text: '', hangs: true } };
   for (const signs of [[hangs], [answers(3, 0)], [answers(1, 1, connected(1, 3, 0))]])
     expect(canCountOnForQuorum(third(signs))).toBe(false);
@@ -152,19 +158,19 @@ it('nobody relies on a member that is down, cut off or hangs', () => {
     expect(canCountOnForQuorum(third(signs))).toBe(true);
 });
 
-it('an address of this machine is not that of a member elsewhere', () => {
+it('classifyMembers does not infer that a remote member is down from a closed localhost port', () => {
   const local = { peerURLs: ['http://localhost:2380'], clientURLs: ['http://localhost:2379'] };
   const closed = [{ url: 'http://localhost:2380', portState: 'closed', why: 'refused' }] as const;
   expect(third([], closed, local)?.presence).toBe('unknown');
   expect(classifyMembers([member(3, local)], [], closed)[0]?.presence).toBe('gone');
 });
 
-it('a member is known by its metrics where it refuses the login, whatever address it was met at', () => {
+it('classifyMembers identifies a member by its metrics when it rejects the login', () => {
   const met = { ...trouble(9, 'login', 'etcd_server_id{server_id="3"} 1', 'etcd_server_has_leader 1') };
   expect(third([met])).toMatchObject({ presence: 'refuses', takesPart: true });
 });
 
-it('behind a load balancer, status and metrics may come from two members: both run, and tell of the third', () => {
+it('classifyMembers handles status and metrics from different members behind a load balancer', () => {
   const metricsOf2 = [
     'etcd_server_id{server_id="2"} 1',
     'etcd_server_has_leader 1',
@@ -180,7 +186,7 @@ it('behind a load balancer, status and metrics may come from two members: both r
   expect([metricsIfSameMember(one), metricsIfSameMember(answers(1))?.size]).toEqual([undefined, 0]);
 });
 
-it('behind a load balancer, one that is cut off is no witness against members that nobody here reaches', () => {
+it("classifyMembers ignores a partitioned member's peer metrics behind a load balancer", () => {
   const metricsOf2 = [
     'etcd_server_id{server_id="2"} 1',
     'etcd_server_has_leader 0',
@@ -194,7 +200,7 @@ it('behind a load balancer, one that is cut off is no witness against members th
   );
 });
 
-it('a member that is cut off is no witness against the others, also when nobody knows a leader', () => {
+it("classifyMembers does not mark peers as down from a partitioned member's metrics alone", () => {
   const alone = answers(1, 0, connected(1, 2, 1), connected(1, 3, 0));
   const found = classifyMembers(
     [member(1), member(2), member(3)],
@@ -211,13 +217,13 @@ it('a member that is cut off is no witness against the others, also when nobody 
   ).toBe('gone');
 });
 
-it('a member that was added and never started is not gone', () => {
+it('classifyMembers reports a member that was added but never started as unstarted', () => {
   expect(third([], [], { name: '', clientURLs: [] })).toMatchObject({ presence: 'unstarted', mayLive: false });
   // It starts just now.
   expect(third([answers(1, 1, connected(1, 3, 1))], [], { name: '', clientURLs: [] })?.presence).toBe('unreachable');
 });
 
-it('two members that reach each other only through the third cannot go on without it', () => {
+it('classifyMembers detects two members that can reach the third but not each other', () => {
   const three = [member(1), member(2), member(3)];
   const apartOf = (signs: readonly Observation[], later = signs) =>
     classifyMembers(three, signs, [], later).map((m) => m.apartFrom);
@@ -251,7 +257,7 @@ it('two members that reach each other only through the third cannot go on withou
     expect(found).toEqual([undefined, undefined, undefined]);
 });
 
-it('what may fail follows from who reaches whom', () => {
+it('faultTolerance accounts for broken links between voters', () => {
   const voters = (n: number, ...pairs: readonly (readonly [number, number])[]): QuorumParticipant[] =>
     Array.from({ length: n }, (_, id) => ({
       id: String(id),
@@ -270,7 +276,7 @@ it('what may fail follows from who reaches whom', () => {
   expect(faultTolerance(voters(21, [0, 1]))).toBe(10);
 });
 
-it('voters of which nobody knows anything are no spare', () => {
+it('faultTolerance does not count learners or voters in an unknown state', () => {
   const voter = (takesPart: boolean | undefined, learner = false) => ({ takesPart, learner });
   expect(faultTolerance([voter(true)])).toBe(0);
   expect(faultTolerance([voter(true), voter(true)])).toBe(0);
@@ -307,7 +313,7 @@ const healthBetween = (
   );
 
 it.each([1, 0] as const)(
-  'a member that the leader does not hear is missed, though peers report a connection (leader: %i)',
+  "a connected member that sends the leader nothing counts as inactive (leader's active_peers: %i)",
   (active) => {
     const { members, spare } = healthBetween(withBytes(100, 100, active), withBytes(900, 100, active));
     expect(spare).toBe(0);
@@ -317,10 +323,10 @@ it.each([1, 0] as const)(
 );
 
 it.each([
-  ['the leader hears it', withBytes(900, 900)],
-  ['the leader has heard nobody meanwhile', withBytes(100, 100)],
-  ['the leader does not answer again', withBytes(900, 100).slice(1)],
-])('a member that only its peers reach takes part when %s', (_, later) => {
+  ['the leader receives data from it', withBytes(900, 900)],
+  ['the leader has received no data from any peer', withBytes(100, 100)],
+  ['the leader does not answer the second probe', withBytes(900, 100).slice(1)],
+])('a member that only its peers can reach counts towards quorum when %s', (_, later) => {
   expect(healthBetween(withBytes(100, 100), later)).toMatchObject({
     spare: 1,
     members: [{}, {}, { presence: 'unreachable' }],

@@ -27,19 +27,19 @@ const told = <Req, Res>(method: MethodDef<Req, Res>, answer: MessageInit<Res>): 
 const pair = { key: b('p/k'), value: b('p/v') };
 const inner = { key: b('k'), value: b('p/v') };
 
-describe('requests', () => {
+describe('withNamespace on requests', () => {
   const range = { key: b('a'), rangeEnd: b('c') };
   it.each<[string, unknown, unknown]>([
-    ['one key', asked(rpc.KV.range, { key: b('a'), limit: 3 }), { key: 'p/a', rangeEnd: '', limit: 3 }],
+    ['a single-key Range', asked(rpc.KV.range, { key: b('a'), limit: 3 }), { key: 'p/a', rangeEnd: '', limit: 3 }],
     ['a range', asked(rpc.KV.range, range), { key: 'p/a', rangeEnd: 'p/c' }],
-    ['from a key on', asked(rpc.KV.range, { key: b('a'), rangeEnd: b('\0') }), { key: 'p/a', rangeEnd: 'p0' }],
+    ['an open-ended range', asked(rpc.KV.range, { key: b('a'), rangeEnd: b('\0') }), { key: 'p/a', rangeEnd: 'p0' }],
     [
-      'an end of one other byte',
+      'a range whose end is one non-zero byte',
       asked(rpc.KV.range, { key: b('a'), rangeEnd: b('b') }),
       { key: 'p/a', rangeEnd: 'p/b' },
     ],
     [
-      'an end that begins with zero',
+      'a range whose end starts with a zero byte',
       asked(rpc.KV.range, { key: b('\0'), rangeEnd: b('\0\0') }),
       { key: 'p/\0', rangeEnd: 'p/\0\0' },
     ],
@@ -52,20 +52,20 @@ describe('requests', () => {
     ],
     ['a lock', asked(rpc.Lock.lock, { name: b('l'), lease: 1n }), { name: 'p/l', lease: 1n }],
     ['an unlock', asked(rpc.Lock.unlock, { key: b('l/1') }), { key: 'p/l/1' }],
-    ['a candidacy', asked(rpc.Election.campaign, { name: b('e'), value: b('v') }), { name: 'p/e', value: 'v' }],
+    ['Campaign', asked(rpc.Election.campaign, { name: b('e'), value: b('v') }), { name: 'p/e', value: 'v' }],
     [
-      'a leader’s word',
+      'Proclaim',
       asked(rpc.Election.proclaim, { leader: { name: b('e'), key: b('e/1'), rev: 4 }, value: b('v') }),
       { leader: { name: 'p/e', key: 'p/e/1', rev: 4 }, value: 'v' },
     ],
     [
-      'a resignation',
+      'Resign',
       asked(rpc.Election.resign, { leader: { name: b('e'), key: b('e/1') } }),
       { leader: { name: 'p/e', key: 'p/e/1' } },
     ],
-    ['a resignation of nobody', asked(rpc.Election.resign, {}), { leader: undefined }],
-    ['a question for the leader', asked(rpc.Election.leader, { name: b('e') }), { name: 'p/e' }],
-    ['an observer', asked(rpc.Election.observe, { name: b('e') }), { name: 'p/e' }],
+    ['Resign without a leader key', asked(rpc.Election.resign, {}), { leader: undefined }],
+    ['Leader', asked(rpc.Election.leader, { name: b('e') }), { name: 'p/e' }],
+    ['Observe', asked(rpc.Election.observe, { name: b('e') }), { name: 'p/e' }],
     [
       'a watch',
       asked(rpc.Watch.watch, { createRequest: { key: b('a'), prevKv: true } }),
@@ -77,11 +77,15 @@ describe('requests', () => {
       asked(rpc.Watch.watch, { createRequest: { rangeEnd: b('\0') } }),
       { createRequest: { key: 'p/\0', rangeEnd: 'p0' } },
     ],
-    ['a cancellation', asked(rpc.Watch.watch, { cancelRequest: { watchId: 3 } }), { cancelRequest: { watchId: 3 } }],
-    ['what has no keys', asked(rpc.Lease.leaseGrant, { TTL: 5 }), { TTL: 5 }],
-  ])('%s', (_, found, wanted) => expect(found).toEqual(wanted));
+    [
+      'a watch cancellation',
+      asked(rpc.Watch.watch, { cancelRequest: { watchId: 3 } }),
+      { cancelRequest: { watchId: 3 } },
+    ],
+    ['a request without key fields', asked(rpc.Lease.leaseGrant, { TTL: 5 }), { TTL: 5 }],
+  ])('prefixes the keys, if any, of %s', (_, found, wanted) => expect(found).toEqual(wanted));
 
-  it('a transaction, at each place that has a key', () => {
+  it('prefixes every key in a transaction, including nested ones', () => {
     const put = { requestPut: { key: b('a') } };
     const txn = {
       compare: [
@@ -106,7 +110,7 @@ describe('requests', () => {
     expect(asked(rpc.KV.txn, {})).toEqual({ compare: [], success: [], failure: [] });
   });
 
-  it('without a key are refused, within a transaction too', () => {
+  it('rejects an empty key, also inside a transaction', () => {
     for (const request of [{}, { key: b('') }]) {
       for (const method of [rpc.KV.range, rpc.KV.rangeStream, rpc.KV.put, rpc.KV.deleteRange])
         expect(() => asked(method as MethodDef<object, object>, request)).toThrow('key is not provided');
@@ -116,7 +120,7 @@ describe('requests', () => {
   });
 });
 
-describe('answers', () => {
+describe('withNamespace on responses', () => {
   const found = { responseRange: { kvs: [pair] } };
   it.each<[string, unknown, unknown]>([
     ['of a range', told(rpc.KV.range, { kvs: [pair, pair] }), { kvs: [inner, inner] }],
@@ -125,9 +129,9 @@ describe('answers', () => {
       told(rpc.KV.rangeStream, { rangeResponse: { kvs: [pair] } }),
       { rangeResponse: { kvs: [inner] } },
     ],
-    ['of a streamed range without a part', told(rpc.KV.rangeStream, {}), {}],
+    ['of a streamed range with an empty chunk', told(rpc.KV.rangeStream, {}), {}],
     ['of a put', told(rpc.KV.put, { prevKv: pair }), { prevKv: inner }],
-    ['of a put without one before', told(rpc.KV.put, {}), { prevKv: undefined }],
+    ['of a put without prevKv', told(rpc.KV.put, {}), { prevKv: undefined }],
     ['of a deletion', told(rpc.KV.deleteRange, { deleted: 1, prevKvs: [pair] }), { deleted: 1, prevKvs: [inner] }],
     [
       'of a transaction',
@@ -161,18 +165,20 @@ describe('answers', () => {
     ],
     ['of a lock', told(rpc.Lock.lock, { key: b('p/l/1') }), { key: b('l/1') }],
     [
-      'of a candidacy',
+      'of Campaign',
       told(rpc.Election.campaign, { leader: { name: b('p/e'), key: b('p/e/1') } }),
       { leader: { name: b('e'), key: b('e/1') } },
     ],
-    ['of a candidacy without a leader', told(rpc.Election.campaign, {}), { leader: undefined }],
-    ['for the leader', told(rpc.Election.leader, { kv: pair }), { kv: inner }],
-    ['of an observer', told(rpc.Election.observe, { kv: pair }), { kv: inner }],
-    ['without keys', told(rpc.Lease.leaseGrant, { TTL: 5 }), { TTL: 5 }],
-  ])('%s', (_, answer, wanted) => expect(answer).toMatchObject(wanted as object));
+    ['of Campaign without a leader key', told(rpc.Election.campaign, {}), { leader: undefined }],
+    ['of Leader', told(rpc.Election.leader, { kv: pair }), { kv: inner }],
+    ['of Observe', told(rpc.Election.observe, { kv: pair }), { kv: inner }],
+    ['of an RPC without key fields', told(rpc.Lease.leaseGrant, { TTL: 5 }), { TTL: 5 }],
+  ])('strips the prefix from any keys in the response %s', (_, answer, wanted) =>
+    expect(answer).toMatchObject(wanted as object),
+  );
 });
 
-it('a call is changed on both ways', async () => {
+it('withNamespace adds the prefix to a unary request and strips it from the response', async () => {
   const script = new ScriptLayer<object, object>();
   script.answers.push({ kvs: [{ ...pair }] });
   expect(await withNamespace(new Client(script.layer), 'p/').getOne('k', { timeoutMs: 5 })).toEqual(inner);
@@ -181,7 +187,7 @@ it('a call is changed on both ways', async () => {
   ]);
 });
 
-it('a stream is changed on both ways, and otherwise as the one below', async () => {
+it('withNamespace maps stream keys in both directions, and forwards stream controls', async () => {
   const script = new ScriptLayer<object, object>();
   const outer = new Client(script.layer);
   const layer: CallLayer = withNamespace(outer, 'p/').connection;

@@ -22,7 +22,7 @@ beforeEach(async () => {
 });
 afterEach(() => vi.useRealTimers());
 
-it('after each round over the endpoints there is a pause of 20 ms, and each try has the time that is left', async () => {
+it('the ordering layer retries a stale read every 20 ms with the remaining timeout', async () => {
   revisions(4, 3, 6);
   const read = client.get('a', { timeoutMs: 100 });
   await vi.advanceTimersByTimeAsync(19);
@@ -35,7 +35,7 @@ it('after each round over the endpoints there is a pause of 20 ms, and each try 
   expect(layer.revision).toBe(6);
 });
 
-it('it is given up after five rounds, or with the signal', async () => {
+it('the ordering layer gives up on a stale read after five rounds, or when aborted', async () => {
   revisions(4, 4, 4, 4, 4, 4);
   const read = expect(client.get('a')).rejects.toBeInstanceOf(OrderViolationError);
   await vi.advanceTimersByTimeAsync(1000);
@@ -48,7 +48,7 @@ it('it is given up after five rounds, or with the signal', async () => {
   await ended;
 });
 
-it('writes are never repeated, and what has no order is not looked at', async () => {
+it('the ordering layer does not retry writes or check MemberList responses', async () => {
   revisions(4, 3);
   await client.put('a', '2');
   await client.delete('a');

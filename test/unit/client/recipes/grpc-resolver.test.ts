@@ -51,7 +51,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-it('all that are registered are told, as grpc-js has addresses, and again when something changes', async () => {
+it('the gRPC resolver reports registered addresses to grpc-js, and updates them on change', async () => {
   registered('10.0.0.1:80', '[::1]:81', ':82', 'unix:/tmp/a', 'unix:///tmp/b', 'nonsense');
   resolver.updateResolution();
   resolver.updateResolution();
@@ -88,7 +88,7 @@ it('all that are registered are told, as grpc-js has addresses, and again when s
   expect(told[1]).toEqual([{ ok: true, value: [] }, 'no endpoint of "s" is registered']);
 });
 
-it('what cannot be looked up is told, and tried again after a second, until nobody asks any more', async () => {
+it('the gRPC resolver reports a failed lookup, and retries after 1 s until destroyed', async () => {
   script.answers.push(new Error('no luck'));
   resolver.updateResolution();
   await pass(0);

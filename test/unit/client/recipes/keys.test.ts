@@ -16,7 +16,7 @@ it.each([
   [5, 32],
   [6, 50],
   [99, 50],
-])('after try %i the pause is %i ms at most', async (attempt, ms) => {
+])('backOffAfterConflict after attempt %i waits at most %i ms', async (attempt, ms) => {
   vi.spyOn(Math, 'random').mockReturnValue(1);
   let over = false;
   void backOffAfterConflict(attempt).then(() => (over = true));

@@ -24,7 +24,7 @@ beforeEach(() => {
 });
 afterEach(() => vi.useRealTimers());
 
-it('a member that is away is asked again after half a second; who lost the lock runs nothing and stands in line again', async () => {
+it('runPeriodically retries Unavailable after 500 ms, and requeues if it lost the lock', async () => {
   const stop = new AbortController();
   let runs = 0;
   script.answers.push(
@@ -45,7 +45,7 @@ it('a member that is away is asked again after half a second; who lost the lock 
   expect([calls(), runs]).toEqual([['LeaseGrant', ...each, ...each], 1]);
 });
 
-it('any other failure ends its part', async () => {
+it('runPeriodically rejects on a permanent error such as permission denied', async () => {
   const denied = failure(errors.permissionDenied);
   script.answers.push(denied);
   await expect(runPeriodically(new Client(script.layer), 'task', { everyMs: 1000 }, () => undefined)).rejects.toBe(

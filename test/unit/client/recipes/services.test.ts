@@ -27,7 +27,7 @@ beforeEach(() => {
 });
 afterEach(() => vi.useRealTimers());
 
-it('is written on a lease of ten seconds, again when that was lost, and ends with its lease', async () => {
+it('registerService uses a 10 s lease, re-registers if it is lost, and revokes it on close', async () => {
   script.answers.push({ ID: 7n, TTL: 10 });
   const registration = await registerService(client, 's', 'a:1', { metadata: { zone: 'b' } });
   const value = '{"Op":0,"Addr":"a:1","Metadata":{"zone":"b"}}';
@@ -50,7 +50,7 @@ it('is written on a lease of ten seconds, again when that was lost, and ends wit
   expect([sent(), vi.getTimerCount()]).toEqual([[['LeaseRevoke', 8n]], 0]);
 });
 
-it('that cannot be written leaves no lease', async () => {
+it('registerService revokes its lease if the put fails, and rejects empty arguments', async () => {
   const refused = new Error('refused');
   script.answers.push({ ID: 7n, TTL: 5 }, refused);
   await expect(registerService(client, 's', 'a:1', { ttlSeconds: 5 })).rejects.toBe(refused);
@@ -67,7 +67,7 @@ it('that cannot be written leaves no lease', async () => {
     await expect(registerService(client, service, address)).rejects.toThrow(TypeError);
 });
 
-it('is found with what it says of itself; keys that hold something else are passed over', async () => {
+it('listService returns addresses with metadata, and skips malformed values', async () => {
   const values = ['{"Addr":"a:1","Metadata":5}', '{"Addr":"b:1"}', '{"Addr":""}', '{"Addr":5}', 'text'];
   script.answers.push({ kvs: values.map((value) => ({ key: Buffer.from('s/x'), value: Buffer.from(value) })) });
   expect(await listService(client, 's')).toEqual([
@@ -76,7 +76,7 @@ it('is found with what it says of itself; keys that hold something else are pass
   ]);
 });
 
-it('a service does not have the endpoints of one whose name continues its own', async () => {
+it('listService omits the endpoints of a nested service, such as api/v2 under api', async () => {
   const entry = (key: string, Addr: string): object => ({
     key: Buffer.from(key),
     value: Buffer.from(JSON.stringify({ Addr })),

@@ -44,8 +44,8 @@ beforeEach(async () => {
   });
 });
 
-describe('a subscriber', () => {
-  it('says what it has dealt with when it asks for more, and goes on from there after a compaction', async () => {
+describe('a Topic subscriber', () => {
+  it('commits its position on next(), and resumes from it after a compaction', async () => {
     published(12);
     expect((await first).value).toMatchObject({ text: 'at 12', revision: 12 });
     // Written by nobody else since; then what is kept behind it: one message.
@@ -77,7 +77,7 @@ describe('a subscriber', () => {
     await news.return();
   });
 
-  it('gets nothing more from when it gives up, though more had come', async () => {
+  it('yields no buffered messages after its signal is aborted', async () => {
     published(12, 13);
     expect((await first).value).toMatchObject({ revision: 12 });
     script.answers.push(written(14));
@@ -86,7 +86,7 @@ describe('a subscriber', () => {
   });
 });
 
-it('needs a name', () => {
+it('Topic.subscribe rejects an empty or non-string subscriber name', () => {
   const topic = new Topic(new Client(script.layer), 't');
   for (const name of ['', undefined, 5]) expect(() => topic.subscribe(name as string)).toThrow(TypeError);
   return news.return();

@@ -18,14 +18,14 @@ it.each([
   [{ 'auth-jwt-token': 't' }, 'endpoints cert key'],
   [{ cert: 'renewed' }, 'endpoints key user password-file'],
   [{ 'discovery-srv': 'd' }, 'cert key user password-file'],
-])('with %j, a named context supplies %s', (given, expected) => {
+])('with the flags %j, a named context supplies the settings: %s', (given, expected) => {
   const { settings } = mergeConnectionSettings({ given: from('flag', given), saved, isDefault: false });
   expect([...settings].filter(([, { source }]) => source === 'context').map(([name]) => name)).toEqual(
     expected.split(' '),
   );
 });
 
-it('takes nothing from the current context if other endpoints are given', () => {
+it('mergeConnectionSettings ignores the current context if other endpoints are given', () => {
   const given = from('variable', { endpoints: 'b' });
   expect(mergeConnectionSettings({ given, saved, isDefault: true })).toEqual({
     settings: given,

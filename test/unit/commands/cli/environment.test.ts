@@ -11,7 +11,7 @@ const specs: readonly FlagSpec[] = [
   { name: 'hex', type: 'bool', usage: '' },
 ];
 
-it('each flag has its variable', () => {
+it('envVariableForFlag maps a flag name to its ETCDCTL_ variable', () => {
   expect(specs.map((s) => envVariableForFlag(s.name))).toEqual([
     'ETCDCTL_ENDPOINTS',
     'ETCDCTL_DIAL_TIMEOUT',
@@ -35,7 +35,7 @@ function read(env: NodeJS.ProcessEnv, ...words: string[]): { flags: ParsedFlags;
   }
 }
 
-it('they fill what was not given; what is empty or makes no sense is passed over', () => {
+it('ETCDCTL_ variables fill in unset flags, and empty or invalid values are ignored', () => {
   const { flags, warned, error } = read({ ETCDCTL_ENDPOINTS: 'b,c', ETCDCTL_DIAL_TIMEOUT: 'soon', ETCDCTL_HEX: '' });
   expect([
     flags.strings('endpoints'),
@@ -46,7 +46,7 @@ it('they fill what was not given; what is empty or makes no sense is passed over
   expect([warned, error]).toEqual([[], undefined]);
 });
 
-it('a variable beside its flag is refused, whatever it says', () => {
+it('setting both a flag and its ETCDCTL_ variable is an error, even if the variable is empty', () => {
   for (const value of ['true', '']) {
     const { warned, error } = read({ ETCDCTL_HEX: value }, '--hex');
     expect(error).toEqual(new CommandError(ExitCode.Error, ''));
@@ -60,7 +60,7 @@ it('a variable beside its flag is refused, whatever it says', () => {
   }
 });
 
-it('those that name no flag are told, but for those that watch reads', () => {
+it('unknown ETCDCTL_ variables cause a warning, except those of the watch command', () => {
   const env = {
     ETCDCTL_NOPE: '1',
     ETCDCTL_WATCH_KEY: 'k',

@@ -35,13 +35,13 @@ it.each([
   ['read ECONNRESET', 'closed the connection before speaking HTTP/2'],
   ['Protocol error', 'does not speak HTTP/2'],
   ['connection timed out', 'no answer from h:1 within 3 s'],
-])('%s', (text, hint) => {
+])('explainError gives a hint for the cause "%s"', (text, hint) => {
   expect(told(Code.Unavailable, text)).toContain(hint);
   // Also behind others.
   expect(told(Code.Unavailable, 'outer', 'middle', text)).toContain(hint);
 });
 
-it('of several endpoints, only those are named that refused', () => {
+it('explainError names only the endpoint that refused the connection', () => {
   const several = new ParsedFlags(allGlobalFlags);
   several.parse(['--endpoints=a:1,b:2,c:3']);
   const cause = new RpcError(
@@ -55,18 +55,18 @@ it('of several endpoints, only those are named that refused', () => {
   expect(hint).toBe('nothing is listening at 127.0.0.1:2: is the member running, and is this its client port?');
 });
 
-it('a learner refuses most calls', () => {
+it('explainError suggests another endpoint when a learner rejects the call', () => {
   const cause = new RpcError(errors.notSupportedForLearner);
   expect(explainError(new CommandError(1, 'x', { cause }), inv)).toContain('give the endpoint of another one');
 });
 
-it('by the code alone', () => {
+it('explainError gives hints for DeadlineExceeded and Unimplemented, but not Internal', () => {
   expect(told(Code.DeadlineExceeded)).toContain('no answer from h:1 within 3 s');
   expect(told(Code.Unimplemented)).toContain('an older version, or not etcd');
   expect(told(Code.Internal)).toBeUndefined();
 });
 
-it('what a tool says itself comes first; of other errors nothing is known', () => {
+it('explainError returns an explicit ErrorHint, and nothing for unknown errors', () => {
   expect(explainError(new CommandError(1, 'x', { cause: new ErrorHint('try this') }), inv)).toBe('try this');
   expect(explainError(new CommandError(1, 'x', { cause: new Error('y') }), inv)).toBeUndefined();
   expect(explainError(new CommandError(1, 'x'), inv)).toBeUndefined();

@@ -31,7 +31,7 @@ const refusal = (...argv: string[]): string => {
   return 'accepted';
 };
 
-describe('flags', () => {
+describe('ParsedFlags', () => {
   it('reads a value after an equals sign in combined short flags', () => {
     expect(parse('-iw=json').string('write-out')).toBe('json');
     expect(parse('-w', '=json').string('write-out')).toBe('=json');
@@ -55,7 +55,7 @@ describe('flags', () => {
     },
   );
 
-  it('takes values in every form', () => {
+  it('accepts values after a space, after an equals sign, or attached to a short flag', () => {
     expect(parse('--limit=3', 'a').int('limit')).toBe(3);
     expect(parse('--limit', '-1', 'a').int('limit')).toBe(-1);
     expect(parse('-w', 'json').string('write-out')).toBe('json');
@@ -66,28 +66,28 @@ describe('flags', () => {
     expect(parse('--timeout=1m30s').duration('timeout')).toBe(90_000);
   });
 
-  it('takes truth values only with an equals sign', () => {
+  it('accepts a boolean value only after an equals sign', () => {
     const flags = parse('--prefix', 'false', '--interactive=false');
     expect(flags.bool('prefix')).toBe(true);
     expect(flags.bool('interactive')).toBe(false);
     expect(flags.args).toEqual(['false']);
   });
 
-  it('has defaults until something is given, and lists that grow', () => {
+  it('uses defaults for unset flags, and accumulates repeated list flags', () => {
     expect(parse().strings('endpoints')).toEqual(['a:1']);
     expect(parse('--endpoints=b:1,c:1', '--endpoints', 'd:1').strings('endpoints')).toEqual(['b:1', 'c:1', 'd:1']);
     expect(parse('--endpoints=').strings('endpoints')).toEqual([]);
     expect(parse().given('limit')).toBe(false);
   });
 
-  it('ends at two dashes', () => {
+  it('treats everything after -- as arguments', () => {
     const flags = parse('a', '--', '--limit', 'b');
     expect(flags.args).toEqual(['a', '--limit', 'b']);
     expect(flags.argsBeforeDash).toBe(1);
     expect(parse('-', '').args).toEqual(['-', '']);
   });
 
-  it('refuses in the words of etcdctl', () => {
+  it("rejects invalid flags with etcdctl's messages", () => {
     expect(refusal('--nope=1')).toBe('unknown flag: --nope');
     expect(refusal('-iz')).toBe("unknown shorthand flag: 'z' in -z");
     expect(refusal('--limit')).toBe('flag needs an argument: --limit');
@@ -115,7 +115,7 @@ describe('commands', () => {
     return { name: [...path.parents, path.spec].map((s) => s.name).join(' '), argv: rest };
   };
 
-  it('are found by unambiguous beginnings, behind flags', () => {
+  it('are found by an unambiguous prefix, also after flags', () => {
     expect(look('pu', 'a', 'b')).toEqual({ name: ' put', argv: ['a', 'b'] });
     expect(look('--write-out', 'json', 'lease', 'gr', '5')).toEqual({
       name: ' lease grant',
@@ -132,7 +132,7 @@ describe('commands', () => {
     expect(suggestCommandNames(clientRootCommand, 'gett')).toContain('get');
   });
 
-  it('each have a summary, prose, two examples and help for every flag', () => {
+  it('each have a summary, a description, two examples and help for every flag', () => {
     const walk = (spec: CommandSpec, name: string): void => {
       for (const child of spec.commands ?? []) walk(child, `${name} ${child.name}`);
       if (spec.hidden === true || spec === clientRootCommand) return;
@@ -144,7 +144,7 @@ describe('commands', () => {
     walk(clientRootCommand, 'tsetcd');
   });
 
-  it('ask for help', () => {
+  it('throw HelpRequested for -h and --help, even if those are undeclared', () => {
     const flags = new ParsedFlags([{ name: 'help', short: 'h', type: 'bool', usage: '' }]);
     expect(() => flags.parse(['a', '-h'])).toThrow(HelpRequested);
     // As pflag has it, also where nobody has declared it: a line of `watch --interactive`.

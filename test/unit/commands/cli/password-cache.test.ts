@@ -8,7 +8,7 @@ const loads = (...results: (string | Error)[]): ReturnType<typeof vi.fn<() => Pr
     return result;
   });
 
-it('reloads an outdated password once for all connections', async () => {
+it('cachePassword reloads an outdated password once for all connections', async () => {
   const load = loads('one', 'two');
   const password = cachePassword(load, { canReload: true });
   expect([await password(), await password()]).toEqual(['one', 'one']);
@@ -16,14 +16,14 @@ it('reloads an outdated password once for all connections', async () => {
   expect([await password('one'), await password(), load.mock.calls.length]).toEqual(['two', 'two', 2]);
 });
 
-it('does not reload a password that is refused at its first use, or a typed one', async () => {
+it('cachePassword does not reload a typed password, or one rejected at its first use', async () => {
   const fresh = cachePassword(loads('one'), { canReload: true });
   expect([await fresh(), await fresh('one')]).toEqual(['one', 'one']);
   const typed = cachePassword(loads('one'), { canReload: false });
   expect([await typed(), await typed(), await typed('one')]).toEqual(['one', 'one', 'one']);
 });
 
-it('recovers from a source that fails', async () => {
+it('cachePassword recovers after its password source fails', async () => {
   const password = cachePassword(loads(new Error('down'), 'one', new Error('down'), 'two'), { canReload: true });
   await expect(password()).rejects.toThrow();
   expect([await password(), await password(), await password('one')]).toEqual(['one', 'one', 'one']);

@@ -63,14 +63,14 @@ afterEach(() => {
   spinner.drawn.length = 0;
 });
 
-describe('nothing is drawn', () => {
+describe('the progress meter', () => {
   it.each<readonly [string, NodeJS.ProcessEnv, string, () => void]>([
-    ['under the names of etcd', {}, 'etcdctl', () => undefined],
-    ['on a terminal that cannot', { TERM: 'dumb' }, 'tsetcd', () => undefined],
-    ['where CI looks on', { CI: '' }, 'tsetcd', () => undefined],
+    ['when run as etcdctl', {}, 'etcdctl', () => undefined],
+    ['on a dumb terminal', { TERM: 'dumb' }, 'tsetcd', () => undefined],
+    ['in CI', { CI: '' }, 'tsetcd', () => undefined],
     ['on a terminal without a width', {}, 'tsetcd', () => (process.stderr.columns = 0)],
     ['in a pipe', {}, 'tsetcd', () => (terminal = false)],
-  ])('%s', async (_where, env, name, there) => {
+  ])('draws nothing %s', async (_where, env, name, there) => {
     there();
     const meter = await begin(env, name);
     meter.update(1, 2);
@@ -80,7 +80,7 @@ describe('nothing is drawn', () => {
     expect([meter.shown, spinner.drawn]).toEqual([false, []]);
   });
 
-  it('of what is done soon', async () => {
+  it('draws nothing for work that finishes within 300 ms', async () => {
     const meter = await begin();
     expect(meter.shown).toBe(true);
     meter.update(10, 20);
@@ -92,8 +92,8 @@ describe('nothing is drawn', () => {
   });
 });
 
-describe('what takes its time', () => {
-  it('shows amounts, share and rate, no more often than anybody can read', async () => {
+describe('the progress meter during slow work', () => {
+  it('shows amount, percentage and rate, and throttles redraws', async () => {
     const meter = await begin();
     // What is typed meanwhile is for the next who reads.
     expect(spinner.options).toMatchObject({ discardStdin: false, color: 'cyan' });
@@ -116,7 +116,7 @@ describe('what takes its time', () => {
     expect(spinner.isSpinning).toBe(false);
   });
 
-  it('begins to be shown with the first figure, when nothing let a timer run', async () => {
+  it('appears at the first update if its start timer could not run', async () => {
     const meter = await begin({ NO_COLOR: '1' }, 'tsetcd', (n) => `${n} keys`);
     vi.advanceTimersByTime(300);
     spinner.drawn.length = 0;
@@ -131,7 +131,7 @@ describe('what takes its time', () => {
     meter.end();
   });
 
-  it('says what it waits for, and for how long', async () => {
+  it('shows a status message with the elapsed time', async () => {
     const meter = await begin();
     meter.say('waiting');
     vi.advanceTimersByTime(1500);

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { checkPeerUrls } from '../../../../src/commands/cluster/peer-urls.ts';
 import { CommandError, ExitCode } from '../../../../src/commands/process/exit.ts';
 
-it('URLs of a peer are taken without blanks around them, and in order', () => {
+it('checkPeerUrls trims and sorts the URLs', () => {
   expect(checkPeerUrls(['unix://x/y', ' https://b:2 ', 'http://user:pw@[::1]:80', 'http://a:1', 'http://a:'])).toEqual([
     'http://a:',
     'http://a:1',
@@ -30,6 +30,6 @@ it.each([
   ['http://a', 'URL address does not have the form "host:port": http://a'],
   ['https://a:1/b', 'URL must not contain a path: https://a:1/b'],
   ['http://a:1/', 'URL must not contain a path: http://a:1/'],
-])('%j is none', (url, why) => {
+])('checkPeerUrls rejects %j', (url, why) => {
   expect(() => checkPeerUrls(['http://b:1', url])).toThrow(new CommandError(ExitCode.Error, why));
 });

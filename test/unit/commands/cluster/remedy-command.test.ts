@@ -13,12 +13,12 @@ const called = (words: readonly string[], more: Partial<DoctorConnectionArgs> = 
 
 it.each<[string, DoctorConnectionArgs, everywhere: string, toOne: string]>([
   ['the default endpoint', called([]), 'tsetcd x', 'tsetcd x --endpoints=a:1'],
-  ['endpoints', called(['--endpoints=a:1,b:1']), 'tsetcd x --endpoints=a:1,b:1', 'tsetcd x --endpoints=a:1'],
+  ['--endpoints', called(['--endpoints=a:1,b:1']), 'tsetcd x --endpoints=a:1,b:1', 'tsetcd x --endpoints=a:1'],
   ['ETCDCTL_ENDPOINTS', called([], { byVariable: true }), 'tsetcd x', 'ETCDCTL_ENDPOINTS=a:1 tsetcd x'],
   ['the context in use', called([], { context: 'prod' }), 'tsetcd x', 'tsetcd x --endpoints=a:1 --context=prod'],
   ['a named context', called(['--context=prod']), 'tsetcd x --context=prod', 'tsetcd x --endpoints=a:1 --context=prod'],
   [
-    'a domain',
+    'an SRV domain',
     called(['--discovery-srv=example.test']),
     'tsetcd x --discovery-srv=example.test',
     'tsetcd x --endpoints=a:1',
@@ -35,7 +35,7 @@ it.each<[string, DoctorConnectionArgs, everywhere: string, toOne: string]>([
     "tsetcd x --cacert='my ca.crt' --insecure-skip-tls-verify --user=root",
     "tsetcd x --endpoints=a:1 --cacert='my ca.crt' --insecure-skip-tls-verify --user=root",
   ],
-])('by %s', (_, how, everywhere, toOne) => {
+])('formatRemedyCommand targets the same cluster when doctor connected with %s', (_, how, everywhere, toOne) => {
   expect(formatRemedyCommand('tsetcd', 'x', how, undefined)).toBe(everywhere);
   expect(formatRemedyCommand('tsetcd', 'x', how, ['a:1'])).toBe(toOne);
 });

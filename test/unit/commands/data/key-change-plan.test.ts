@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { KeyChangePlan } from '../../../../src/commands/data/key-change-plan.ts';
 import { openAnonymousTempFile } from '../../../../src/host/disk/anonymous-file.ts';
 
-it('many small changes do not fill the memory', () => {
+it('KeyChangePlan spills many small changes to a file, and keeps their order', () => {
   let files = 0;
   const plan = new KeyChangePlan(() => {
     files++;

@@ -12,7 +12,7 @@ const request = (...argv: string[]): ReturnType<typeof parseGetRequest> => {
 it.each([
   ['mod', 'minModRevision', 'maxModRevision', 'getMinModRev(=6) > getMaxModRev(=5)'],
   ['create', 'minCreateRevision', 'maxCreateRevision', 'getMinCreateRev(=6) > getMaxCreateRev(=5)'],
-] as const)('%s revisions', (name, min, max, refusal) => {
+] as const)('get passes on min and max %s revisions, and rejects a min above the max', (name, min, max, refusal) => {
   expect(request('k', `--min-${name}-rev=5`, `--max-${name}-rev=5`)).toMatchObject({ [min]: 5, [max]: 5 });
   expect(request('k', `--min-${name}-rev=5`)).toMatchObject({ [min]: 5, [max]: 0 });
   expect(() => request('k', `--min-${name}-rev=6`, `--max-${name}-rev=5`)).toThrow(refusal);

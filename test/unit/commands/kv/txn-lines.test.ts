@@ -13,7 +13,7 @@ function expectMistake(parse: (line: string) => unknown, marked: string): void {
   expect(attempt).toThrow(expect.objectContaining({ at: marked.indexOf('‸') }) as Error);
 }
 
-describe('a typed compare', () => {
+describe('parseInteractiveCompare', () => {
   it.each([
     ['value(foo) = bar', 'value("foo") = "bar"'],
     ['version(foo) > 0', 'version("foo") > "0"'],
@@ -22,7 +22,9 @@ describe('a typed compare', () => {
     ['value(/ü)!=""', 'value("/ü") != ""'],
     ['value("\\xff") < "\\n"', 'value("\\xff") < "\\n"'],
     ['lease(a) = 694d', 'lease("a") = "694d"'],
-  ])('%s', (typed, strict) => expect(parseInteractiveCompare(typed)).toEqual(parseCompare(strict)));
+  ])('parses %s like its strict form', (typed, strict) =>
+    expect(parseInteractiveCompare(typed)).toEqual(parseCompare(strict)),
+  );
 
   it.each([
     '‸valeu(a) = 1',
@@ -36,15 +38,16 @@ describe('a typed compare', () => {
     'mod(a) > ‸x',
     'value(a) =‸',
     'value(a) = 1 ‸&& value(b) = 2',
-  ])('is refused: %s', (marked) => expectMistake(parseInteractiveCompare, marked));
+  ])('reports an error at the marked position in %s', (marked) => expectMistake(parseInteractiveCompare, marked));
 });
 
-describe('a typed request', () => {
-  it.each(['put a "b c"', `put a '{"b": 1}'`, 'put a ""', 'put a -- -1', 'get a b', 'del a --prefix'])('%s', (line) =>
-    expect(parseInteractiveRequestOp(line)).toEqual(parseTxnRequestOp(line)),
+describe('parseInteractiveRequestOp', () => {
+  it.each(['put a "b c"', `put a '{"b": 1}'`, 'put a ""', 'put a -- -1', 'get a b', 'del a --prefix'])(
+    'parses %s as the non-interactive parser does',
+    (line) => expect(parseInteractiveRequestOp(line)).toEqual(parseTxnRequestOp(line)),
   );
 
-  it('get --prefix reads all keys', () =>
+  it('treats get --prefix without a key as all keys', () =>
     expect(parseInteractiveRequestOp('get --prefix')).toEqual(parseTxnRequestOp('get "" --prefix')));
 
   it.each([
@@ -56,5 +59,5 @@ describe('a typed request', () => {
     'get a ‸--prefx',
     'del --prefix‸',
     'put a 1 ‸--lease',
-  ])('is refused: %s', (marked) => expectMistake(parseInteractiveRequestOp, marked));
+  ])('reports an error at the marked position in %s', (marked) => expectMistake(parseInteractiveRequestOp, marked));
 });

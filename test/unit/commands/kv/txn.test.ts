@@ -13,15 +13,15 @@ const failure = (run: () => unknown): { exit: number; text: string } => {
   throw new Error('accepted');
 };
 
-describe('compares', () => {
-  it('name a target, a key, an operator and a value', () => {
+describe('parseCompare', () => {
+  it('parses the target, key, operator and value', () => {
     expect(parseCompare('mod("k") > "2"')).toMatchObject({ result: 1, target: 2, modRevision: 2 });
     expect(parseCompare('value("k")   !=  "a b"')).toMatchObject({ result: 3, target: 3, value: Buffer.from('a b') });
     expect(parseCompare('lease("k") = "1f"')).toMatchObject({ target: 4, lease: 31n });
     expect(parseCompare('ver("\\xff") < "3"').key).toEqual(Buffer.from([255]));
   });
 
-  it('are refused with what was read of them', () => {
+  it('rejects a malformed comparison and quotes it in the error', () => {
     expect(failure(() => parseCompare('value("k") = v'))).toEqual({
       exit: 3,
       text: 'malformed comparison: value("k") = v; got value("k") = ""',
@@ -34,8 +34,8 @@ describe('compares', () => {
   });
 });
 
-describe('requests', () => {
-  it('are put, get and del with their flags', () => {
+describe('parseTxnRequestOp', () => {
+  it('parses put, get and del with their flags', () => {
     expect(parseTxnRequestOp('put a "b c" --prev-kv')).toMatchObject({
       requestPut: { prevKv: true, value: Buffer.from('b c') },
     });
@@ -45,7 +45,7 @@ describe('requests', () => {
     expect(parseTxnRequestOp('del a c')).toMatchObject({ requestDeleteRange: { rangeEnd: Buffer.from('c') } });
   });
 
-  it('are refused in etcdctl words', () => {
+  it("rejects invalid requests with etcdctl's messages", () => {
     expect(failure(() => parseTxnRequestOp('put'))).toEqual({ exit: 3, text: 'invalid txn compare request: put' });
     expect(failure(() => parseTxnRequestOp('bogus k'))).toEqual({ exit: 3, text: 'invalid txn request: bogus k' });
     // Flags of our own are for command lines.
@@ -53,13 +53,13 @@ describe('requests', () => {
   });
 });
 
-describe('watch lines', () => {
+describe('parseWatchArgs', () => {
   const none = { key: '', rangeEnd: '' };
-  it('take key and command apart', () => {
+  it('separates the key range from the command to execute', () => {
     expect(parseWatchArgs(['k', 'sh', '-c', 'x'], 1, none, true)).toEqual({ args: ['k'], exec: ['sh', '-c', 'x'] });
     expect(parseWatchArgs([], -1, { key: 'a', rangeEnd: 'c' }, false)).toEqual({ args: ['a', 'c'], exec: [] });
   });
-  it('refuse what is missing or double', () => {
+  it('rejects a missing command, or a key that is also set in the environment', () => {
     expect(failure(() => parseWatchArgs(['k'], 1, none, true)).text).toBe(
       'bad number of arguments (found separator --, but no commands)',
     );

@@ -9,12 +9,12 @@ const rows = [
 ];
 const width = (text: string): number => Math.max(...text.split('\n').map((l) => l.length));
 
-it('stay as they are where there is room, or nobody looks', () => {
+it('renderFittedBoxTable leaves a table unchanged if it fits or no width is given', () => {
   expect(renderFittedBoxTable(header, rows)).toBe(renderBoxTable(header, rows));
   expect(renderFittedBoxTable(header, rows, 200)).toBe(renderBoxTable(header, rows));
 });
 
-it('lose what says nothing, are turned, and fall apart', () => {
+it('renderFittedBoxTable drops columns, transposes or splits a table that is too wide', () => {
   const narrow = renderFittedBoxTable(header, rows, 40);
   expect(narrow).toContain('ENDPOINT');
   expect(narrow).not.toContain('LEARNER');

@@ -11,17 +11,17 @@ function bytesOf(cell: string): string {
 }
 
 it.each(['=1+1', ' =1', '+cmd|x', '-2+3', '@SUM(A1)', '\t=1', '\uff1d1', '"=1', '\r\n=1'])(
-  '%j stays a text',
+  'formatCsvCell escapes %j so that spreadsheets do not run it as a formula',
   (text) => {
     expect(formatCsvCell(Buffer.from(text))).toMatch(/^"?'/);
   },
 );
 
-it('numbers stay numbers', () => {
+it('formatCsvCell does not escape numbers, even with a sign', () => {
   expect(['-5', '+1.5', '12'].map((text) => formatCsvCell(Buffer.from(text)))).toEqual(['-5', '+1.5', '12']);
 });
 
-it('every mixture comes back', () => {
+it('formatCsvCell round-trips random mixes of special characters and bytes', () => {
   const next = random(7);
   const pieces = ['=', "'", '"', ',', ';', '\n', '\r', ' ', 'a', 'ü', '-', '1', 'base64:', '\0', '\xff', '\t', '@'];
   for (let i = 0; i < 3000; i++) {

@@ -238,13 +238,13 @@ const cases: readonly {
   ],
 ];
 
-describe.each(cases)('%s', (kind, value, texts) => {
-  it.each(Object.entries(texts))('as %s', async (format, text) => {
+describe.each(cases)('the %s response', (kind, value, texts) => {
+  it.each(Object.entries(texts))("prints in etcdctl's %s format", async (format, text) => {
     expect(await printed(format, kind, value as never)).toBe(format === 'json' ? `${text}\n` : text);
   });
 });
 
-it('in hexadecimal, what etcdctl has so', async () => {
+it('--hex prints the same fields in hexadecimal as etcdctl', async () => {
   const hex = { hex: true };
   expect(await printed('simple', 'get', get, hex)).toBe(
     '\\x6b\\x31\\x30\n\\x76\\x31\\x30\n\\x6b\\x32\\x30\n\\x76\\x32\\x30\n',
@@ -261,7 +261,7 @@ it('in hexadecimal, what etcdctl has so', async () => {
   expect(await printed('simple', 'get', get, { valueOnly: true })).toBe('v10\nv20\n');
 });
 
-it('as protobuf, what etcd can encode of it', async () => {
+it('the protobuf format encodes the responses that etcdctl supports, and rejects the rest', async () => {
   const head = Buffer.from(ResponseHeader.encode(header)).toString();
   const encoded = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
   expect(await printed('protobuf', 'get', get)).toBe(encoded(RangeResponse.encode(get)));

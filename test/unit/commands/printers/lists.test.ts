@@ -144,8 +144,8 @@ const cases: readonly Case[] = [
   ],
 ];
 
-describe.each(cases)('%s', (kind, value, csv, rows) => {
-  it('as csv and as a grid', async () => {
+describe.each(cases)('the %s response', (kind, value, csv, rows) => {
+  it('prints its rows in the csv and grid formats', async () => {
     expect(await printed(`csv`, kind, value as never)).toBe(csv);
     const [head, ...drawn] = cells(await printed('grid', kind, value as never));
     expect(drawn).toEqual(rows);
@@ -153,7 +153,7 @@ describe.each(cases)('%s', (kind, value, csv, rows) => {
   });
 });
 
-it('the keys of a lease have a line each, or share a cell', async () => {
+it("a lease's keys print as one row each in csv, and share a cell in grid", async () => {
   expect(await printed('csv', 'timeToLive', lease)).toBe(
     'lease,granted,remaining,key\n00000000000000ff,10,5,k\n00000000000000ff,10,5,l\n',
   );
@@ -165,7 +165,7 @@ it('the keys of a lease have a line each, or share a cell', async () => {
   ]);
 });
 
-it('the state of endpoints has sizes for people, and exact ones for programs', async () => {
+it('endpoint status prints human-readable sizes in tables, and exact ones in csv', async () => {
   const list = [{ endpoint: 'a:2', status }];
   const after = ['true', 'false', '4', '21', '20', 'a, b', '3.6', 'true'];
   expect(cells(await printed('grid', 'endpointStatus', list))[1]).toEqual([
@@ -199,7 +199,7 @@ it('the state of endpoints has sizes for people, and exact ones for programs', a
   ]);
 });
 
-describe('jsonl', () => {
+describe('the jsonl format', () => {
   it.each<readonly [Case[0], unknown, readonly unknown[]]>([
     ['leases', leases, [{ id: 255 }, { id: 1 }]],
     [
@@ -211,7 +211,7 @@ describe('jsonl', () => {
     ['roleList', roles, ['a', 'b']],
     ['userList', users, ['ann', 'bob']],
     ['authStatus', auth, [expect.objectContaining({ enabled: true, authRevision: 9 })]],
-  ])('%s: a line for each', async (kind, value, lines) => {
+  ])('prints one line per item of the %s response', async (kind, value, lines) => {
     const text = await printed('jsonl', kind, value as never);
     expect(
       text
@@ -222,7 +222,7 @@ describe('jsonl', () => {
   });
 });
 
-describe('a range', () => {
+describe('a Range response', () => {
   const range = made(KV.range, {
     header,
     kvs: [kv, { ...kv, key: Buffer.from('l'), value: Buffer.from([0xff]) }],
@@ -230,7 +230,7 @@ describe('a range', () => {
     more: true,
   });
 
-  it('as yaml, as csv and as lines', async () => {
+  it('prints in the yaml, csv and jsonl formats', async () => {
     const yaml = await printed('yaml', 'get', range);
     expect(yaml.startsWith('---\nheader:\n')).toBe(true);
     expect(yaml).toMatch(/\nkvs:\n {2}- key: k\n[^]*\n {2}- key: l\n[^]*\nmore: true\ncount: 5\n$/);
@@ -251,7 +251,7 @@ describe('a range', () => {
     ]);
   });
 
-  it('as JSON in one piece, whatever there is of it', async () => {
+  it('prints as one valid JSON document, whichever fields are empty', async () => {
     const whole = async (more: Partial<typeof range>): Promise<unknown> =>
       JSON.parse(await printed('json', 'get', { ...range, ...more }));
     expect(await whole({})).toMatchObject({
@@ -270,7 +270,7 @@ describe('a range', () => {
     expect(await whole({ header: undefined, kvs: [] })).toEqual({ more: true, count: 5 });
   });
 
-  it('of more than a thousand rows is several tables, shown together', async () => {
+  it('of over 1,000 rows prints as several grids in one pager call', async () => {
     const shown: string[] = [];
     const many = { ...range, kvs: Array.from({ length: 1001 }, () => range.kvs[0] as (typeof range.kvs)[0]) };
     await printed('grid', 'get', many, { page: (text) => shown.push(text) });
@@ -281,7 +281,7 @@ describe('a range', () => {
   });
 });
 
-it('formats that there are not, or not for this', async () => {
+it('makePrinter rejects unknown formats, and formats that a response does not support', async () => {
   for (const format of ['xml', 'toString', 'jsonpath'])
     await expect(makePrinter(format, options(), true)).rejects.toMatchObject({ exit: 4 });
   await expect(makePrinter('grid', options(), false)).rejects.toMatchObject({

@@ -7,7 +7,7 @@ afterEach(() => {
   process.stderr.isTTY = wasTerminal;
 });
 
-it('a person is led to the other table, a script reads the words it knows', async () => {
+it('the error for an unsupported -w table suggests -w grid only on a terminal', async () => {
   const table = await makePrinter('table', { hex: false, valueOnly: false, utf8: false, page: () => undefined }, true);
   const refused = 'table not supported as output format';
   process.stderr.isTTY = false;

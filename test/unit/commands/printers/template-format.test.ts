@@ -22,11 +22,11 @@ it.each<readonly [JsonTree, JsonTree, readonly string[]]>([
   [true, true, ['==']],
   [true, false, ['!=']],
   [null, null, ['==']],
-])('%s and %s', (a, b, holds) => {
+])('compareJsonTrees evaluates every comparison operator for %s and %s', (a, b, holds) => {
   expect(operators.filter((operator) => compareJsonTrees(a, operator, b))).toEqual(holds);
 });
 
-it('a text stands as it is, anything else as JSON', () => {
+it('formatJsonTree prints strings unquoted, and other values as JSON', () => {
   expect([formatJsonTree('a "b"'), formatJsonTree(5n), formatJsonTree(true), formatJsonTree(null)]).toEqual([
     'a "b"',
     '5',

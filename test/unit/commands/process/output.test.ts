@@ -46,15 +46,15 @@ function pipe(most: number, answers: (string | undefined)[] = []): { text(fd?: n
   return { text: (fd = 1) => Buffer.concat(got.get(fd) ?? []).toString() };
 }
 
-describe('what is written at once', () => {
-  it('is written whole, however little is taken at a time', () => {
+describe('synchronous output', () => {
+  it('is written completely despite partial writes and EAGAIN', () => {
     const out = pipe(3, [undefined, 'EAGAIN', undefined, 'EAGAIN', 'EAGAIN']);
     writeStdout('one two three ü');
     writeStderr(Buffer.from('an error'));
     expect([out.text(), out.text(2)]).toEqual(['one two three ü', 'an error']);
   });
 
-  it('fails with a full disk, and ends the program when the reader went away', () => {
+  it('fails on ENOSPC, and exits with status 141 on EPIPE', () => {
     pipe(100, ['ENOSPC', 'EPIPE']);
     expect(() => writeStdout('x')).toThrow(
       expect.objectContaining({ exit: 1, message: 'write standard output: ENOSPC: it failed' }) as Error,
@@ -65,7 +65,7 @@ describe('what is written at once', () => {
     expect(() => writeStdout('x')).toThrow('exit 141');
   });
 
-  it('is collected into large writes', () => {
+  it('is batched into large writes by BufferedStdout', () => {
     const out = pipe(1e9);
     const collected = new BufferedStdout();
     collected.text('a'.repeat(BufferedStdout.bytesMax - 1));
@@ -79,8 +79,8 @@ describe('what is written at once', () => {
   });
 });
 
-describe('what is written while the program goes on', () => {
-  it('comes in order, and is whole when it is done', async () => {
+describe('asynchronous output', () => {
+  it('is written in order, and is complete after drainStdout', async () => {
     const out = pipe(4, [undefined, 'EAGAIN']);
     await waitForStdoutCapacity();
     writeStdout('first ');
@@ -94,7 +94,7 @@ describe('what is written while the program goes on', () => {
     expect(out.text()).toBe('first second!');
   });
 
-  it('makes who writes more wait, until there is room', async () => {
+  it('blocks waitForStdoutCapacity while the buffer is full', async () => {
     const large = Buffer.alloc(16 * 1024 * 1024);
     const waiting: (() => void)[] = [];
     stand({
@@ -115,7 +115,7 @@ describe('what is written while the program goes on', () => {
     await drainStdout();
   });
 
-  it('fails for who waits, and for who is done', async () => {
+  it('reports a write error through drainStdout', async () => {
     pipe(100, ['ENOSPC']);
     await waitForStdoutCapacity();
     writeStdout('x');
@@ -155,13 +155,13 @@ describe('standard input', () => {
     return freshInput();
   }
 
-  it('is read line by line across pieces; what no newline ends is no line', () => {
+  it('next() reads lines across chunks, and leaves an unterminated line to rest()', () => {
     const input = give('one\ntw', 'EAGAIN', 'o\n\nrest', 'EOF');
     expect([input.next(), input.next(), input.next(), input.next()]).toEqual(['one', 'two', '', undefined]);
     expect([input.rest(), input.rest(), input.next()]).toEqual(['rest', '', undefined]);
   });
 
-  it('is read while other things go on, and then the rest is a line as well', async () => {
+  it('nextLine() reads asynchronously, and also returns an unterminated last line', async () => {
     const input = give('one\ntw', 'EAGAIN', 'o\nrest', 'EOF');
     expect([await input.nextLine(), await input.nextLine(), await input.nextLine(), await input.nextLine()]).toEqual([
       'one',
@@ -171,7 +171,7 @@ describe('standard input', () => {
     ]);
   });
 
-  it('is there for the next reader behind the lines that were taken', () => {
+  it('keeps the remaining bytes available after a line is read', () => {
     const input = give('line\nva', 'lue');
     expect(input.next()).toBe('line');
     expect(Buffer.from(input.all()).toString()).toBe('value');
@@ -180,7 +180,7 @@ describe('standard input', () => {
     expect(Buffer.from(another.unread()).toString()).toBe('lue');
   });
 
-  it('loses a byte order mark, unless it is no text; UTF-16 is refused', () => {
+  it('strips a byte order mark in text mode only, and rejects UTF-16', () => {
     expect(give('\ufeffone\n\ufefftwo\n').next()).toBe('one');
     const raw = give('\ufeffone\n');
     raw.isText = false;

@@ -35,11 +35,11 @@ it.each([
     'cipher suites cannot be configured when only TLS1.3 is enabled',
   ],
   [['--listen-cipher-suites=x'], 'taken'],
-])('%j: %s', (argv, said) => {
+])('grpc-proxy start validates the flags %j with the result: %s', (argv, said) => {
   expect(check(...argv)).toBe(said);
 });
 
-it('versions and policies that there are not', () => {
+it('grpc-proxy start rejects an unknown TLS version or balance policy', () => {
   expect(check('--tls-min-version=TLS9')).toMatch(/^tls-min-version is invalid: /);
   expect(check('--balance=luck')).toMatch(/^invalid balance "luck" \(must be one of: .*round-robin/);
 });

@@ -9,7 +9,7 @@ function explain(argv: readonly string[], env: Record<string, string> = {}, file
 }
 
 describe('--check-config', () => {
-  it('says where values come from', () => {
+  it('shows the source of each value', () => {
     const text = explain(['--name', 'a', '--max-snapshots=3'], { ETCD_HEARTBEAT_INTERVAL: '50' });
     expect(text).toContain('no config file');
     expect(text).toContain('name = a  (--name; default "default")');
@@ -18,7 +18,7 @@ describe('--check-config', () => {
     expect(text).toContain('The configuration is valid');
   });
 
-  it('says what a config file makes ignored', () => {
+  it('lists the flags and variables that are ignored because of a config file', () => {
     const text = explain(['--config-file=x.yml', '--name', 'a'], { ETCD_PRE_VOTE: 'false' }, 'heartbeat-interval: 60');
     expect(text).toContain('Configuration read from x.yml.');
     expect(text).toContain('Ignored, because a configuration file is used: --name, ETCD_PRE_VOTE.');
@@ -26,13 +26,13 @@ describe('--check-config', () => {
     expect(text).not.toContain('name = a');
   });
 
-  it('names the variable that nobody knows', () => {
+  it('reports an unrecognized environment variable', () => {
     expect(explain([], { ETCD_LISTEN_CLIENT_URL: 'x' })).toContain(
       'unrecognized environment variable: ETCD_LISTEN_CLIENT_URL=x',
     );
   });
 
-  it('shows settings that have no flag, and names the keys that nobody knows', () => {
+  it('shows file-only settings, and reports unrecognized keys', () => {
     const text = explain(
       ['--config-file=x.yml'],
       {},
@@ -42,7 +42,7 @@ describe('--check-config', () => {
     expect(text).toContain('unrecognized key in the configuration file: client-transport-security.allowed-cns');
   });
 
-  it('refuses what a start refuses', () => {
+  it('rejects a configuration that would fail at startup', () => {
     expect(() => explain(['--heartbeat-interval=900'])).toThrow('at least as 5 times');
   });
 });

@@ -75,30 +75,30 @@ it.each<readonly [readonly string[], NodeJS.ProcessEnv, number, string]>([
   [['--config-file=/'], {}, 1, 'read /: is a directory'],
   [['--log-outputs=/nowhere/at/all'], {}, 1, 'open /nowhere/at/all: no such file or directory'],
   [['--log-level=loud'], {}, 2, 'loud'],
-])('%j %j ends with %d', async (argv, env, code, text) => {
+])('the server with arguments %j and environment %j exits with status %d', async (argv, env, code, text) => {
   expect(await ended(argv, env)).toBe(code);
   expect(out).toContain(text);
 });
 
-describe('the exit code', () => {
+describe('serverExitCode', () => {
   it.each<readonly [string, unknown, number]>([
-    ['refused data', new UnusableDataError('x'), ExitCode.DataRefused],
-    ['a damaged log', new WalError('corrupt', 'x', { path: '/a' }), ExitCode.DataRefused],
-    ['a log in use', new WalError('locked', 'x', { path: '/a' }), ExitCode.Startup],
+    ['unusable data', new UnusableDataError('x'), ExitCode.DataRefused],
+    ['a corrupt WAL', new WalError('corrupt', 'x', { path: '/a' }), ExitCode.DataRefused],
+    ['a locked WAL', new WalError('locked', 'x', { path: '/a' }), ExitCode.Startup],
     ['a full disk', new DiskError({ code: 'ENOSPC', op: 'write', path: '/a' }), ExitCode.Disk],
     ['a directory in use', new DataDirLockedError('x'), ExitCode.Startup],
-    ['a cluster that there is not', new BootstrapError('x'), ExitCode.Startup],
+    ['a cluster bootstrap error', new BootstrapError('x'), ExitCode.Startup],
     ['bad token options', new AuthTokenOptionsError('x'), ExitCode.Startup],
     ['a port that is taken', Object.assign(new Error('x'), { syscall: 'listen' }), ExitCode.Startup],
-    ['another error of the system', Object.assign(new Error('x'), { syscall: 'connect' }), ExitCode.Internal],
-    ['a mistake of the program', new TypeError('x'), ExitCode.Internal],
-    ['what is no error', { syscall: 'listen' }, ExitCode.Internal],
-  ])('of %s', (_what, error, code) => {
+    ['another system error', Object.assign(new Error('x'), { syscall: 'connect' }), ExitCode.Internal],
+    ['a programming error', new TypeError('x'), ExitCode.Internal],
+    ['a thrown value that is not an Error', { syscall: 'listen' }, ExitCode.Internal],
+  ])('returns the documented exit code for %s', (_what, error, code) => {
     expect(serverExitCode(error)).toBe(code);
   });
 });
 
-it('a member that stops because its disk is full says so', () => {
+it('fatalStopMessage advises freeing disk space for ENOSPC', () => {
   const stopped = (code: string): string => fatalStopMessage(new DiskError({ code, op: 'write', path: '/data/wal' }));
   expect(stopped('ENOSPC')).toMatch(/its disk is full. Free some space there/);
   expect(stopped('EIO')).toMatch(/it cannot continue/);

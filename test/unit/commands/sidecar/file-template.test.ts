@@ -25,7 +25,7 @@ it.each([
   ['{{getenv "A"}}{{getenv "B"}}{{getenv "toString" "y"}}', 'xy'],
   ['{{and (exists . "none") .none}} {{or .count .none}}', 'false 1'],
   ['{{gt .count 0}} {{eq (getv "k") "a"}} {{ne .count nil}} {{printf "%d%%" 5}}', 'true false true 5%'],
-])('renders %s', (text, expected) => expect(render(text)).toBe(expected));
+])('a file template renders %s', (text, expected) => expect(render(text)).toBe(expected));
 
 it.each([
   '{{if .none}}{{end}}',
@@ -34,12 +34,17 @@ it.each([
   '{{print (index . "none")}}',
   '{{printf "%s:%s" "host"}}',
   '{{split 1 ","}}',
-])('fails for the missing value in %s', (text) => expect(() => render(text)).toThrow(/there is no|missing/));
+])('a file template fails on the missing value in %s', (text) =>
+  expect(() => render(text)).toThrow(/there is no|missing/),
+);
 
 it.each(['p', 'p/'])('getv finds a key below the prefix %s, with or without a leading slash', (prefix) => {
   expect(render('{{getv "k" "default"}} {{getv "/k" "default"}}', prefix)).toBe('a,b,c a,b,c');
 });
 
-it.each(['{{gt (getv "k") 10}}', '{{getv "k" | eq true}}'])('fails for the mixed types in %s', (text) => {
-  expect(() => render(text)).toThrow('cannot compare');
-});
+it.each(['{{gt (getv "k") 10}}', '{{getv "k" | eq true}}'])(
+  'a file template fails on the comparison of mixed types in %s',
+  (text) => {
+    expect(() => render(text)).toThrow('cannot compare');
+  },
+);

@@ -45,11 +45,11 @@ it.each([
   ['0x1f', 16, syntax],
   ['010', 10, 10n],
   ['a', 10, syntax],
-])('the integer %j to base %d', (text, base, value) => {
+])('parseInt64 parses or rejects %j in base %d as Go does', (text, base, value) => {
   expect(tried(() => parseInt64(text, base))).toBe(value);
 });
 
-it('numbers without a sign', () => {
+it('parseUint64 accepts up to 2^64 - 1, and rejects signs', () => {
   expect(['18446744073709551615', '18446744073709551616', '-1', '+1'].map((t) => tried(() => parseUint64(t)))).toEqual([
     2n ** 64n - 1n,
     range,
@@ -58,13 +58,13 @@ it('numbers without a sign', () => {
   ]);
 });
 
-it('truth values', () => {
+it("parseBool accepts only Go's spellings of true and false", () => {
   for (const yes of ['1', 't', 'T', 'true', 'TRUE', 'True']) expect(parseBool(yes)).toBe(true);
   for (const no of ['0', 'f', 'F', 'false', 'FALSE', 'False']) expect(parseBool(no)).toBe(false);
   for (const neither of ['', 'yes', 'tRUE', '2']) expect(tried(() => parseBool(neither))).toBe(syntax);
 });
 
-it('a counter saturates', () => {
+it('a 64-bit counter saturates at the safe integer range', () => {
   const most = Number.MAX_SAFE_INTEGER;
   expect([BigInt(most), BigInt(most) + 1n, -BigInt(most), -BigInt(most) - 1n, 5n].map(counter)).toEqual([
     most,
@@ -92,13 +92,13 @@ it.each([
   ['1', 'missing unit in duration "1"'],
   ['1s2', 'missing unit in duration "1s2"'],
   ['1 s', 'unknown unit " s" in duration "1 s"'],
-])('the duration %j', (text, ms) => {
+])('parseDuration parses or rejects %j as Go does', (text, ms) => {
   const read = tried(() => parseDuration(text));
   if (typeof ms === 'number') expect(read).toBeCloseTo(ms, 6);
   else expect(read).toBe(ms);
 });
 
-it('seconds, rounded up', () => {
+it('parseSeconds rounds durations up to whole seconds', () => {
   expect(['90', '1m', '1.2s', '1ms', '0x10'].map(parseSeconds)).toEqual([90n, 60n, 2n, 1n, 16n]);
 });
 
@@ -117,6 +117,6 @@ it.each([
   [3_600_000, '1h0m0s'],
   [90_061_001, '25h1m1.001s'],
   [-1, '-1ms'],
-])('%d ms are %s', (ms, text) => {
+])('formatDuration formats %d ms as %s', (ms, text) => {
   expect(formatDuration(ms)).toBe(text);
 });

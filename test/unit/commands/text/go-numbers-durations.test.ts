@@ -16,7 +16,7 @@ it.each([
   [3_600_000, '1h0m0s'],
   [3_723_004, '1h2m3.004s'],
   [-1050, '-1.05s'],
-])('%d ms is %s, and reads back', (ms, text) => {
+])('formatDuration formats %d ms as %s, which parses back', (ms, text) => {
   expect(formatDuration(ms)).toBe(text);
   expect(parseDuration(text)).toBeCloseTo(ms, 9);
 });
@@ -27,6 +27,6 @@ it.each([
   ['5m', 300n],
   ['1.5s', 2n],
   ['1h30m', 5400n],
-])('%s is %d seconds', (text, seconds) => {
+])('parseSeconds reads %s as %d seconds', (text, seconds) => {
   expect(parseSeconds(text)).toBe(seconds);
 });

@@ -11,7 +11,7 @@ import {
 } from '../../../../src/console/page/bytes.ts';
 import { prefixEnd } from '../../../../src/base/bytes.ts';
 
-describe('bytes in the page', () => {
+describe('console byte strings', () => {
   it.each([
     ['plain', 'plain'],
     ['a\u202eb', 'a\\u202eb'],
@@ -31,7 +31,7 @@ describe('bytes in the page', () => {
     expect(toDisplayString(text)).toBe(shown);
   });
 
-  it('come back as they went, in their order, with the ends of their ranges', () => {
+  it('round-trip through JSON, and keep their order and prefix range ends', () => {
     const bytes = fc.uint8Array({ maxLength: 6 });
     fc.assert(
       fc.property(bytes, bytes, (a, b) => {

@@ -8,7 +8,7 @@ import {
 
 beforeEach(clearRevisionTimes);
 
-it('is the time of the line that brought it', () => {
+it('revisionFirstSeenAt returns the time of the first feed message that covered a revision', () => {
   recordRevisionTime(5, 1_000);
   recordRevisionTime(5, 16_000);
   recordRevisionTime(8, 31_000);
@@ -16,7 +16,7 @@ it('is the time of the line that brought it', () => {
   expect([6, 8].map((revision) => revisionFirstSeenAt(revision)?.getTime())).toEqual([31_000, 31_000]);
 });
 
-it('is unknown for what came while the page was cut off', () => {
+it('revisionFirstSeenAt is undefined for revisions written while the page was disconnected', () => {
   const hours = 3_600_000;
   recordRevisionTime(5, 0);
   recordRevisionTime(9, 8 * hours);

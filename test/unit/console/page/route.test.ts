@@ -5,13 +5,13 @@ vi.stubGlobal('location', { hash: '', pathname: '/' });
 const { formatRouteHash, parseRouteHash } = await import('../../../../src/console/page/route.ts');
 
 it.each(['config/app', '/registry/pods', '50%', 'a b', '/abcd', { base64: '//79' }, undefined])(
-  'lead back to %j',
+  'the route hash round-trips the key %j',
   (key) => {
     expect(parseRouteHash(formatRouteHash({ view: 'keys', key }))).toEqual({ view: 'keys', key });
   },
 );
 
-it.each(['config/', '/', { base64: '//79' }])('lead back to the prefix %j', (prefix) => {
+it.each(['config/', '/', { base64: '//79' }])('the route hash round-trips the prefix %j', (prefix) => {
   expect(parseRouteHash(formatRouteHash({ view: 'keys', key: undefined, prefix }))).toEqual({ view: 'keys', prefix });
 });
 
@@ -23,6 +23,6 @@ it.each([
   ['#keys//registry/pods', 'keys', '/registry/pods'],
   ['#keys/50%', 'keys', '50%'],
   ['#keys//50%', 'keys', '/50%'],
-])('%s is %s at %s', (hash, view, key) => {
+])('parseRouteHash reads "%s" as the view %s with the key %s', (hash, view, key) => {
   expect(parseRouteHash(hash)).toEqual({ view, key });
 });

@@ -31,12 +31,12 @@ function kernel(set: number[], found: number): { readonly lock: (fd: number) => 
   return { lock: createFfiFileLock(ffi), asked };
 }
 
-it('a free file is locked for writing, whole', () => {
+it('the fcntl lock takes a write lock on the whole of an unlocked file', () => {
   const { lock, asked } = kernel([0], 2);
   expect([lock(9), asked]).toEqual([true, [[9, 37, whole(1)]]]);
 });
 
-it('one that another has is not', () => {
+it('the fcntl lock returns false when another process holds the file', () => {
   const { lock, asked } = kernel([-1], 1);
   expect([lock(9), asked]).toEqual([
     false,
@@ -47,14 +47,14 @@ it('one that another has is not', () => {
   ]);
 });
 
-it('a lock that was given back meanwhile is tried again, three times in all', () => {
+it('the fcntl lock tries up to three times if the holder has just released the file', () => {
   expect(kernel([-1, -1, 0], 2).lock(9)).toBe(true);
   const { lock, asked } = kernel([-1, -1, -1, 0], 2);
   expect(() => lock(9)).toThrow(expect.objectContaining({ code: 'ENOLCK' }));
   expect(asked.length).toBe(6);
 });
 
-describe('on Windows', () => {
+describe('the Windows file lock', () => {
   /** Locks of single bytes, by offset. */
   function windows(held: Map<number, number>): (fd: number) => boolean {
     return createWindowsFileLock({
@@ -63,19 +63,19 @@ describe('on Windows', () => {
     });
   }
 
-  it('the lock covers no byte that anybody reads, and keeps a second holder out', () => {
+  it('locks a byte far beyond the data, and excludes a second holder', () => {
     const held = new Map<number, number>();
     expect([windows(held)(3), windows(held)(4)]).toEqual([true, false]);
     expect([...held]).toEqual([[2 ** 52, 3]]);
   });
 
-  it('a file whose first byte an etcd has locked is left alone', () => {
+  it("fails when etcd has locked the file's first byte", () => {
     const held = new Map([[0, 9]]);
     expect([windows(held)(3), [...held]]).toEqual([false, [[0, 9]]]);
   });
 });
 
-describe('the native package', () => {
+describe('the native lock package', () => {
   const require = createRequire(import.meta.url);
   const binary = (target: string): string => `fs-native-extensions/prebuilds/${target}/fs-native-extensions.node`;
 
@@ -101,7 +101,7 @@ describe('the native package', () => {
   it.each([
     ['ADDON_NOT_FOUND', 'the platform linux-s390x is not supported'],
     ['MODULE_NOT_FOUND', 'the package fs-native-extensions is missing'],
-  ])('says what %s means', (code, message) => {
+  ])('gives a clear error when loading fails with %s', (code, message) => {
     const load = (): never => {
       throw Object.assign(new Error(code), { code });
     };

@@ -19,23 +19,23 @@ beforeEach(() => {
 afterEach(() => vi.restoreAllMocks());
 
 it.each<[string, unknown, unknown]>([
-  ['an id as hex', 255n, 'ff'],
-  ['an id within', { ids: [255n] }, { ids: ['ff'] }],
+  ['a bigint ID as hex', 255n, 'ff'],
+  ['a nested bigint ID as hex', { ids: [255n] }, { ids: ['ff'] }],
   ['an error as its message', new Error('why'), 'why'],
   ['bytes as base64', Uint8Array.from([255]), '/w=='],
   ['a map as an object', new Map([['a', 1n]]), { a: '1' }],
-  ['nothing', undefined, null],
+  ['an undefined field', undefined, null],
   ['null', null, null],
-  ['text', 'a"b', 'a"b'],
+  ['a string', 'a"b', 'a"b'],
   ['a number', 1.5, 1.5],
-  ['what JSON has no word for', () => undefined, null],
-])('%s', (_, value, written) => {
+  ['a value that JSON cannot represent', () => undefined, null],
+])('the logger serializes %s', (_, value, written) => {
   make().info('m', { value });
   expect(last()['value']).toEqual(written);
 });
 
-describe('levels', () => {
-  it('from the one that is asked for on', () => {
+describe('log levels', () => {
+  it('below the configured level are dropped', () => {
     const all = (level: LogLevel): string[] => {
       lines = [];
       const log = make(level);
@@ -49,7 +49,7 @@ describe('levels', () => {
     expect(all('fatal')).toEqual(['fatal']);
   });
 
-  it('from errors on have the way to their place, and the last words are flushed', () => {
+  it('error and above include a stack trace, and fatal flushes the log', () => {
     const log = make();
     log.warn('m');
     expect(last()).not.toHaveProperty('stacktrace');
@@ -63,7 +63,7 @@ describe('levels', () => {
   });
 });
 
-it('names add up', () => {
+it('nested logger names are joined with dots', () => {
   const log = make();
   log.info('m');
   expect(last()).not.toHaveProperty('logger');
@@ -71,7 +71,7 @@ it('names add up', () => {
   expect(last()['logger']).toBe('a.b');
 });
 
-it('people have the way to an error on lines of its own, and braces only around something', () => {
+it('the console log format puts stack traces on separate lines, and omits empty fields', () => {
   const log = make('info', 'console');
   log.info('m');
   log.named('a').error('e', { x: 1, y: 'z' });
@@ -80,7 +80,7 @@ it('people have the way to an error on lines of its own, and braces only around 
   expect(lines[1]?.endsWith('\n')).toBe(true);
 });
 
-it('of equal lines a hundred a second are written, then each hundredth', () => {
+it('the logger writes 100 identical messages per second, then every 100th', () => {
   const now = vi.spyOn(Date, 'now').mockReturnValue(5_000_999);
   const log = make();
   const storm = (n: number): number => {
@@ -96,7 +96,7 @@ it('of equal lines a hundred a second are written, then each hundredth', () => {
   expect(storm(101)).toBe(100);
 });
 
-it('says beforehand which lines it would drop, and counts those', () => {
+it('log.drops predicts which messages are dropped, and counts them for sampling', () => {
   vi.spyOn(Date, 'now').mockReturnValue(5_000_999);
   const log = make('warn');
   expect([log.drops('info', 'm'), log.drops('warn', 'm')]).toEqual([true, false]);
@@ -108,7 +108,7 @@ it('says beforehand which lines it would drop, and counts those', () => {
   expect([storm(100), storm(99), storm(1), storm(99), storm(801)]).toEqual([100, 0, 1, 0, 9]);
 });
 
-describe('a time', () => {
+describe('a log timestamp', () => {
   const wall = Date.UTC(2026, 0, 2, 3, 4, 5, 678);
   const at = (monotonic: number, minutesWest: number): string => {
     vi.spyOn(Date, 'now').mockReturnValue(wall);
@@ -121,11 +121,11 @@ describe('a time', () => {
     [0, '2026-01-02T03:04:05.678250Z'],
     [-330, '2026-01-02T08:34:05.678250+0530'],
     [210, '2026-01-01T23:34:05.678250-0330'],
-  ])('has microseconds and the offset of its zone: %i', (minutesWest, written) => {
+  ])('has microseconds and the zone offset at %i minutes west of UTC', (minutesWest, written) => {
     expect(at(wall + 0.2505, minutesWest)).toBe(written);
   });
 
-  it('is the wall clock’s when that was set', () => {
+  it('follows the wall clock after a clock adjustment', () => {
     expect(at(wall - 1.5, 0)).toMatch(/:05\.6765\d\dZ$/);
     for (const set of [2.5, -2.5, 3_600_000]) expect(at(wall + set, 0)).toBe('2026-01-02T03:04:05.678000Z');
   });
@@ -133,7 +133,7 @@ describe('a time', () => {
   it.each([
     [0, '2026-01-02T03:04:05Z'],
     [-330, '2026-01-02T08:34:05+05:30'],
-  ])('may have whole seconds, as Go writes it: %i', (minutesWest, written) => {
+  ])("can use Go's whole-second format at %i minutes west of UTC", (minutesWest, written) => {
     at(wall, minutesWest);
     make('info', 'console', true).info('m');
     expect(lines[0]?.split('\t')[0]).toBe(written);

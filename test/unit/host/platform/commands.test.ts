@@ -12,15 +12,18 @@ it.each([
   ['both.exe', 'C:\\a\\both.exe'],
   ['v1.2', 'C:\\a\\v1.2.exe'],
   ['./here', 'here.exe'],
-])('%s is %s, which gets its arguments unchanged', (name, file) => {
+])('on Windows, %s resolves to %s and gets its arguments unchanged', (name, file) => {
   expect(commandFor(name, 'a&b')).toEqual({ file, args: ['a&b'], options: { env } });
 });
 
-it.each(['missing', 'here', ''])('"%s" is not found: the working directory is not searched', (name) => {
-  expect(() => commandFor(name)).toThrow(expect.objectContaining({ code: 'ENOENT' }));
-});
+it.each(['missing', 'here', ''])(
+  'on Windows, the command "%s" is not found, as the working directory is not searched',
+  (name) => {
+    expect(() => commandFor(name)).toThrow(expect.objectContaining({ code: 'ENOENT' }));
+  },
+);
 
-it('a batch file is started by cmd.exe, and a file without an extension is passed over', () => {
+it('on Windows, a batch file runs through cmd.exe, and a file without an extension is skipped', () => {
   expect(commandFor('npm', 'run', 'a b', '')).toMatchObject({
     args: ['/d', '/v:off', '/s', '/c', '""C:\\b c\\npm.cmd" run "a b" """'],
     options: { windowsVerbatimArguments: true },
@@ -32,20 +35,20 @@ it.each([
   ['say "x" & y', '"say ""x"" & y"'],
   ['a dir\\', '"a dir\\\\"'],
   ['a\\b \\"', '"a\\b \\\\"""'],
-])('cmd.exe does not interpret %s', (word, quoted) => {
+])('the batch file argument %s is quoted so that cmd.exe does not interpret it', (word, quoted) => {
   expect(lineFor(word)).toBe(`""C:\\b c\\npm.cmd" ${quoted}"`);
 });
 
-it('variables are not expanded in an argument', () => {
+it('a batch file argument is escaped so that cmd.exe expands no variables', () => {
   expect(lineFor('%PATH%')).toContain('"%PERCENT_SIGN%PATH%PERCENT_SIGN%"');
   expect(commandFor('npm', '%PATH%').options.env).toEqual({ ...env, PERCENT_SIGN: '%' });
 });
 
-it('a line break, which would end the command, is refused', () => {
+it('a batch file argument with a line break is rejected', () => {
   expect(() => lineFor('a\nb')).toThrow(expect.objectContaining({ code: 'EINVAL' }));
 });
 
-it('shows Windows users commands that PowerShell runs', () => {
+it('shellHints uses PowerShell syntax on Windows', () => {
   const shell = shellHints(true);
   expect([
     shell.setVariable('A', 'h:1,h:2'),

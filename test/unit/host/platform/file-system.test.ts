@@ -33,20 +33,20 @@ describe.each<[string, string, () => Promise<void>]>([
   ['unlinkFile', 'EBUSY', async () => unlinkFile('a')],
   ['unlinkFileAsync', 'EBUSY', () => promisify(unlinkFileAsync)('a')],
   ['removePath', 'ENOTEMPTY', async () => removePath('a')],
-])('%s', (_name, inUse, change) => {
-  it('waits until the other program has closed the file', async () => {
+])('%s on Windows', (_name, inUse, change) => {
+  it('retries until another program has closed the file', async () => {
     refusals.splice(0, Infinity, inUse, inUse);
     await change();
     expect(refusals).toEqual([]);
   });
 
-  it('reports other errors immediately', async () => {
+  it('fails immediately on an unrelated error such as EIO', async () => {
     refusals.splice(0, Infinity, 'EIO');
     await expect(change()).rejects.toMatchObject({ code: 'EIO' });
   });
 });
 
-it('gives up on a file that stays open', async () => {
+it('unlinkFile on Windows fails with EBUSY if the file stays open', async () => {
   refusals.splice(0, Infinity, ...Array<string>(100).fill('EBUSY'));
   expect(() => unlinkFile('a')).toThrow('EBUSY');
   await expect(promisify(unlinkFileAsync)('a')).rejects.toThrow('EBUSY');

@@ -20,7 +20,7 @@ const entry = (...serial: number[]): Buffer => der(sequence, der(integer, serial
 const list = (...fields: Buffer[]): Buffer => der(sequence, der(sequence, ...fields), algorithm, signature);
 const serials = (file: Buffer): string[] => [...parseRevokedSerials(file)];
 
-describe('a list', () => {
+describe('parseRevokedSerials', () => {
   it.each<[string, Buffer[], string[]]>([
     [
       'with all fields',
@@ -29,16 +29,16 @@ describe('a list', () => {
     ],
     ['without version and next update', [algorithm, issuer, time, der(sequence, entry(0, 0xff))], ['FF']],
     ['that revokes nothing', [version, algorithm, issuer, later, time], []],
-    ['with extensions alone behind', [version, algorithm, issuer, time, der(0xa0, der(sequence))], []],
-  ])('%s', (_, fields, found) => expect(serials(list(...fields))).toEqual(found));
+    ['with extensions but no entries', [version, algorithm, issuer, time, der(0xa0, der(sequence))], []],
+  ])('parses a CRL %s', (_, fields, found) => expect(serials(list(...fields))).toEqual(found));
 
-  it('may be PEM, with text around', () => {
+  it('parses a PEM CRL with surrounding text', () => {
     const file = list(algorithm, issuer, time, der(sequence, entry(7)));
     const pem = `text\n-----BEGIN X509 CRL-----\n${file.toString('base64')}\n-----END X509 CRL-----\n`;
     expect(serials(Buffer.from(pem))).toEqual(['7']);
   });
 
-  it('of many is read to its end', () => {
+  it('returns all serials of a CRL with 100 entries', () => {
     const entries = Array.from({ length: 100 }, (_, i) => entry(1, i));
     expect(serials(list(algorithm, issuer, time, der(sequence, ...entries))).length).toBe(100);
   });
@@ -46,23 +46,25 @@ describe('a list', () => {
 
 const good = [algorithm, issuer, time];
 it.each<[string, Buffer]>([
-  ['nothing', Buffer.alloc(0)],
-  ['text', Buffer.from('no list')],
-  ['something behind it', Buffer.concat([list(...good), Buffer.from([5, 0])])],
-  ['another kind of value', der(0x31, der(sequence, ...good), algorithm, signature)],
+  ['no bytes', Buffer.alloc(0)],
+  ['plain text', Buffer.from('no list')],
+  ['trailing bytes', Buffer.concat([list(...good), Buffer.from([5, 0])])],
+  ['a wrong outer tag', der(0x31, der(sequence, ...good), algorithm, signature)],
   ['no body', der(sequence, version, algorithm, signature)],
   ['no algorithm', der(sequence, der(sequence, ...good), version, signature)],
   ['no signature', der(sequence, der(sequence, ...good), algorithm)],
   ['no inner algorithm', list(version, time, issuer, time)],
   ['no issuer', list(algorithm, time, time)],
   ['no time', list(algorithm, issuer, algorithm)],
-  ['an entry that is none', list(...good, der(sequence, version))],
-  ['an entry without a number', list(...good, der(sequence, der(sequence, time)))],
-  ['an empty number', list(...good, der(sequence, der(sequence, der(integer))))],
-  ['an entry that is cut off', list(...good, der(sequence, [sequence, 9, 1]))],
+  ['a malformed entry', list(...good, der(sequence, version))],
+  ['an entry without a serial number', list(...good, der(sequence, der(sequence, time)))],
+  ['an empty serial number', list(...good, der(sequence, der(sequence, der(integer))))],
+  ['a truncated entry', list(...good, der(sequence, [sequence, 9, 1]))],
   ['more than 16 MiB', Buffer.concat([list(...good), Buffer.alloc(16 * 1024 * 1024)])],
-])('%s is refused', (_, file) => expect(() => parseRevokedSerials(file)).toThrow('x509: malformed crl'));
+])('parseRevokedSerials rejects input with %s', (_, file) =>
+  expect(() => parseRevokedSerials(file)).toThrow('x509: malformed crl'),
+);
 
-it('serial numbers are compared without their zeros', () => {
+it('normalizeCertSerial strips leading zeros and converts to upper case', () => {
   expect(['00ab', '0', '000', '10'].map(normalizeCertSerial)).toEqual(['AB', '0', '0', '10']);
 });

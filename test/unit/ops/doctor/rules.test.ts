@@ -77,11 +77,11 @@ const report = (facts: Partial<DoctorFacts>) => diagnoseCluster({ ...well, ...fa
 const findings = (facts: Partial<DoctorFacts>): readonly DoctorFinding[] => report(facts).findings;
 const said = (facts: Partial<DoctorFacts>): string[] => findings(facts).map((f) => `${f.severity} ${f.id}: ${f.what}`);
 
-it('three members that are well may lose one', () => {
+it('doctor reports three healthy members as tolerating one failure', () => {
   expect(report({})).toEqual({ verdict: 'healthy', members: 3, spare: 1, findings: [], unseen: [] });
 });
 
-it('two members that reach each other only through the third: it may not fail, and both URLs are named', () => {
+it('doctor reports a broken link between two members, with both peer URLs', () => {
   const visit = (id: number, ...peers: readonly (readonly [to: number, is: 0 | 1])[]): EndpointProbe =>
     visitOf(
       id,
@@ -107,7 +107,7 @@ it('two members that reach each other only through the third: it may not fail, a
   );
 });
 
-describe('figures of a member', () => {
+describe('doctor on member metrics', () => {
   const metricsOf = (...lines: string[]): ScrapedMetrics => new ScrapedMetrics(lines.map((l) => `${l}\n`).join(''));
   const withMetrics = (...lines: string[]): Partial<DoctorFacts> => ({
     probes: [visitOf(1, { metrics: metricsOf(...lines) }), visitOf(2), visitOf(3)],
@@ -123,7 +123,7 @@ describe('figures of a member', () => {
   it.each([
     ['etcd_disk_wal_fsync_duration_seconds', 'slow-disk', 0.1, 1],
     ['etcd_disk_backend_commit_duration_seconds', 'slow-commits', 0.25, 2.5],
-  ])('%s: only what was slow just now', (name, id, warning, critical) => {
+  ])('reports only recent slow samples of %s', (name, id, warning, critical) => {
     const found = (border: number, slower: number, total: number): string[] => {
       // Half of all were slow in former days.
       const before = metricsOf(...durations(name, border, 500, 1000));
@@ -140,7 +140,7 @@ describe('figures of a member', () => {
     expect(found(critical, 1, 1)).toEqual([`critical ${id} 1`]);
   });
 
-  it('the way to the others, which is twice as long for a follower', () => {
+  it('reports a slow network, with twice the threshold for a follower', () => {
     const found = (member: bigint, majorityMs: number): string[] =>
       findings({ latencies: [{ member, majorityMs }] }).map((f) => `${f.severity} ${f.id} ${f.member}`);
     expect([found(1n, 150), found(1n, 151), found(1n, 1001)]).toEqual([
@@ -173,14 +173,14 @@ describe('figures of a member', () => {
       0.1,
       [mentioning('warning late-heartbeats:', 'm1', 20, '6 minutes')],
     ],
-  ])('%s: %d in %d hours', (name, times, hours, what) => {
+  ])('applies its rate threshold to %s at %d in %d hours', (name, times, hours, what) => {
     expect(said(withMetrics(`${name} ${times}`, started(hours)))).toEqual(what);
   });
 
   it.each([
     ['etcd_server_leader_changes_seen_total', 'leader-changes'],
     ['etcd_server_heartbeat_send_failures_total', 'late-heartbeats'],
-  ])('%s: an old night counts only while they rise', (name, id) => {
+  ])('reports a high %s on a long-running member only while it still rises', (name, id) => {
     const at = (n: number): ScrapedMetrics => metricsOf(`${name} ${n}`, started(48));
     const found = (before: ScrapedMetrics | undefined): string[] =>
       said({ ...withMetrics(`${name} 50000`, started(48)), latencies: [{ member: 1n, metrics: at(50_000), before }] });
@@ -191,7 +191,7 @@ describe('figures of a member', () => {
     ]);
   });
 
-  it('changes of the leader in the last hour, where a member tells them', () => {
+  it("uses the last hour's leader changes when the member exports them", () => {
     const found = (lastHour: number): string[] =>
       said(
         withMetrics(
@@ -203,7 +203,7 @@ describe('figures of a member', () => {
     expect([found(4), found(5)]).toEqual([[], [mentioning('warning leader-changes:', 'm1', 5, 'last hour')]]);
   });
 
-  it('open files are told from four fifths of the limit on', () => {
+  it('warns when open files exceed 80 % of the limit', () => {
     expect(said(withMetrics('process_open_fds 80', 'process_max_fds 100'))).toEqual([]);
     expect(said(withMetrics('process_open_fds 81', 'process_max_fds 100'))).toEqual([
       mentioning('warning descriptors:', 'm1', '81 %'),
@@ -211,7 +211,7 @@ describe('figures of a member', () => {
     expect(said(withMetrics('process_open_fds 81'))).toEqual([]);
   });
 
-  it('little room on a disk is told, before a member stops', () => {
+  it('reports low free disk space as a warning, then as critical', () => {
     const found = (free: number): string[] => said(withMetrics(`tsetcd_disk_free_bytes ${free}`));
     expect([found(536_870_912), found(536_870_911), found(3_000_000)]).toEqual([
       [],
@@ -227,25 +227,28 @@ describe('figures of a member', () => {
     [150_000, 50_000, 10_000, true],
     [150_000, 50_001, 10_000, false],
     [100_000, -1, 10_000, true],
-  ])('revision %d, compacted at %d, with %d keys', (revision, compacted, keys, told) => {
-    const metrics = metricsOf(
-      `etcd_debugging_mvcc_compact_revision ${compacted}`,
-      `etcd_debugging_mvcc_keys_total ${keys}`,
-    );
-    const found = findings({ probes: [visitOf(1, { metrics }, { header: { revision } }), visitOf(2), visitOf(3)] });
-    expect(found.map((f) => f.id)).toEqual(told ? ['history'] : []);
-    if (told)
-      expect(found[0]?.remedy).toBe(
-        `tsetcd compaction ${revision} --physical --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379; tsetcd defrag --endpoints=10.0.0.1:2379  # to compact regularly: --auto-compaction-retention=1h`,
+  ])(
+    'decides whether to advise compaction at revision %d, compacted at %d, with %d keys',
+    (revision, compacted, keys, told) => {
+      const metrics = metricsOf(
+        `etcd_debugging_mvcc_compact_revision ${compacted}`,
+        `etcd_debugging_mvcc_keys_total ${keys}`,
       );
-  });
+      const found = findings({ probes: [visitOf(1, { metrics }, { header: { revision } }), visitOf(2), visitOf(3)] });
+      expect(found.map((f) => f.id)).toEqual(told ? ['history'] : []);
+      if (told)
+        expect(found[0]?.remedy).toBe(
+          `tsetcd compaction ${revision} --physical --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379; tsetcd defrag --endpoints=10.0.0.1:2379  # to compact regularly: --auto-compaction-retention=1h`,
+        );
+    },
+  );
 });
 
-describe('members', () => {
+describe('doctor on cluster members', () => {
   const away = (id: number): EndpointProbe =>
     visitOf(id, { status: undefined, failure: { kind: 'refused', text: 'nothing listens there' } });
 
-  it('that are away count against the majority', () => {
+  it('lowers the fault tolerance for each voter that is down', () => {
     const knocks = [2, 3, 5].map((id): PeerPortProbe => ({
       url: `http://${host(id)}:2380`,
       portState: 'closed',
@@ -267,7 +270,7 @@ describe('members', () => {
     expect(report(five).spare).toBe(1);
   });
 
-  it('that are away cost nothing when they have no vote', () => {
+  it('only warns when a learner is down', () => {
     const knocks = [{ url: `http://${host(2)}:2380`, portState: 'closed', why: 'refused' } as const];
     const tried = report({
       members: membersOf({}, { isLearner: true }),
@@ -281,7 +284,7 @@ describe('members', () => {
     ]);
   });
 
-  it('that still receive the data of the others are not removed', () => {
+  it('advises waiting for a learner that may still be receiving data', () => {
     const trouble = { kind: 'silent', text: 'no answer', hangs: true } as const;
     const [joining] = findings({
       members: membersOf({}, { isLearner: true }),
@@ -290,14 +293,14 @@ describe('members', () => {
     expect(joining?.remedy).toMatch(/^wait while it receives the data/);
   });
 
-  it('that do not answer are not called away: they may only be busy', () => {
+  it('reports a hanging member as unresponsive, not as down', () => {
     const trouble = { kind: 'silent', text: 'no answer within 3 s', hangs: true } as const;
     expect(said({ probes: [visitOf(1), visitOf(2), { ...away(3), failure: trouble }] })).toContainEqual(
       mentioning('critical silent:', 'm3', '10.0.0.3:2379', 'no answer within 3 s'),
     );
   });
 
-  it('that only this machine does not reach are no alarm', () => {
+  it('does not report members as down when only this machine cannot reach them', () => {
     const metrics = new ScrapedMetrics(
       'etcd_network_active_peers{Local="1",Remote="2"} 1\netcd_network_active_peers{Local="1",Remote="3"} 1\n',
     );
@@ -315,7 +318,7 @@ describe('members', () => {
     expect(report({ probes: [visitOf(1), away(2), away(3)] })).toMatchObject({ verdict: 'warning', spare: 0 });
   });
 
-  it('that are away are named, though another one answers at the address that all advertise', () => {
+  it('names the member that is down when all advertise the same client URL', () => {
     const clientURLs = ['http://localhost:2379'];
     const metrics = new ScrapedMetrics(
       [0, 1, 1, 1].map((up, i) => `etcd_network_active_peers{Local="1",Remote="${i + 2}"} ${up}`).join('\n'),
@@ -335,12 +338,12 @@ describe('members', () => {
     ]);
   });
 
-  it('that have lost the others write nothing, and are no spare', () => {
+  it('reports a partitioned member, and excludes it from the fault tolerance', () => {
     const cut = report({ probes: [visitOf(1), visitOf(2), visitOf(3, {}, { leader: 0n })] });
     expect([cut.spare, cut.findings.map((f) => f.id)]).toEqual([0, ['quorum-at-risk', 'cut-off']]);
   });
 
-  it('that were forced to go on alone have a cluster of their own, with other data', () => {
+  it('reports a member that was forced into a new cluster as a separate cluster', () => {
     const apart = visitOf(3, { knownMembers: [3n] }, { leader: 3n, raftTerm: 9 });
     const others = [1, 2].map((id) => visitOf(id, { knownMembers: [1n, 2n, 3n] }));
     const hashes = [1n, 2n, 3n].map((member) => ({ member, comparable: '', hash: member === 3n ? 1 : 2 }));
@@ -355,12 +358,12 @@ describe('members', () => {
     expect(report({ probes: [...others, former] })).toMatchObject({ spare: 1, findings: [] });
   });
 
-  it('without a leader write nothing', () => {
+  it('reports a cluster without a leader as critical', () => {
     const visits = [1, 2, 3].map((id) => visitOf(id, {}, { leader: 0n }));
     expect(said({ probes: visits })).toContainEqual(mentioning('critical no-leader:', '3 of 3'));
   });
 
-  it('without a leader are not given up while the others may have one', () => {
+  it('advises no rescue or removal while unreachable members may have a leader', () => {
     const cut = visitOf(3, {}, { leader: 0n });
     const trouble: ProbeFailure = { kind: 'silent', text: 'no answer' };
     const silent = [1, 2].map((id) => visitOf(id, { status: undefined, failure: trouble, given: false }));
@@ -387,14 +390,14 @@ describe('members', () => {
     expect(findings({ probes: [cut, ...silent], peerProbes: closed })[0]?.remedy).toContain('cluster rescue');
   });
 
-  it('that wait for their second voter can neither remove it nor take a third one', () => {
+  it('advises starting an unstarted second voter, which cannot be removed without a leader', () => {
     const members = membersOf({}, { name: '', clientURLs: [] });
     const found = findings({ members, probes: [visitOf(1, {}, { leader: 0n })] });
     expect(found.map((f) => f.id)).toEqual(['no-leader', 'unstarted']);
     expect(found[1]?.remedy).toMatch(/^start it, .*it cannot be removed while the cluster has no leader$/);
   });
 
-  it('that have not started, or have no vote yet', () => {
+  it('reports unstarted members and learners, each with a suitable remedy', () => {
     const members = membersOf({}, {}, {}, { name: '', clientURLs: [] });
     expect(said({ members })).toEqual(
       expect.arrayContaining(['warning unstarted: member 4 was added, and never started']),
@@ -447,7 +450,7 @@ describe('members', () => {
     ).toEqual([]);
   });
 
-  it('asked through a learner alone, or through one that is cut off, names those that can help', () => {
+  it('directs remedies to healthy voters when the endpoint is a learner or partitioned', () => {
     const [one, ...others] = well.probes.map((v) => ({ ...v, given: false }));
     const called = { flags: [], typed: '10.0.0.4:2379', byVariable: false };
     const members = membersOf({}, {}, {}, { isLearner: true });
@@ -471,7 +474,7 @@ describe('members', () => {
     });
   });
 
-  it('of an even number, or of one name', () => {
+  it('warns of an even number of voters, and of duplicate names', () => {
     const visits = [1, 2, 3, 4].map((id) => visitOf(id));
     expect(said({ members: membersOf({}, {}, {}, {}), probes: visits })).toEqual([
       mentioning('warning even-voters:', 4, 3),
@@ -481,12 +484,12 @@ describe('members', () => {
     ]);
   });
 
-  it('of two clusters', () => {
+  it('reports endpoints with different cluster IDs', () => {
     const visits = [visitOf(1), visitOf(2), visitOf(3, {}, { header: { clusterId: 8n } })];
     expect(said({ probes: visits })).toEqual([mentioning('critical two-clusters:', 2, '7, 8')]);
   });
 
-  it('of two that were one, and do not know each other', () => {
+  it('reports a cluster that has split into two with the same ID', () => {
     const twoClusters = mentioning('critical two-clusters:', '10.0.0.1:2379', '10.0.0.2:2379');
     const metrics = new ScrapedMetrics('etcd_server_id{server_id="2"} 1\netcd_server_is_leader 1\n');
     const refused: Partial<EndpointProbe> = {
@@ -503,7 +506,7 @@ describe('members', () => {
     ).toEqual([]);
   });
 
-  it('of several that were started alike, each for itself, and so have one id', () => {
+  it('reports separately bootstrapped members that share one member ID', () => {
     const twin = (place: number, seconds: number, more = 'etcd_server_id{server_id="1"} 1\n'): EndpointProbe => ({
       ...visitOf(place, { metrics: new ScrapedMetrics(`process_start_time_seconds ${seconds}\n${more}`) }),
       status: statusOf(1),
@@ -520,7 +523,7 @@ describe('members', () => {
     expect(said({ members, probes: [twin(1, 100), twin(2, 107, '')] })).toEqual([]);
   });
 
-  it('of a member that was removed while it was cut off', () => {
+  it('warns of a member that was removed while it was partitioned', () => {
     const visits = [visitOf(1), visitOf(2, {}, { leader: 0n })];
     expect(said({ members: membersOf({}), probes: visits })).toEqual([
       mentioning('warning cut-off:', '10.0.0.2:2379', '10.0.0.1:2379'),
@@ -533,12 +536,12 @@ describe('members', () => {
     ['3.5.2', ['critical version-corrupts']],
     ['3.5.3', []],
     ['3.7.0', []],
-  ])('of version %s', (version, ids) => {
+  ])('checks whether version %s is outdated or known to corrupt data', (version, ids) => {
     const visits = [1, 2, 3].map((id) => visitOf(id, {}, { version }));
     expect([...new Set(findings({ probes: visits }).map((f) => `${f.severity} ${f.id}`))]).toEqual(ids);
   });
 
-  it('under a downgrade', () => {
+  it('warns of a downgrade in progress', () => {
     const visits = [
       visitOf(1),
       visitOf(2, {}, { downgradeInfo: { enabled: true, targetVersion: '3.6.0' } }),
@@ -550,7 +553,7 @@ describe('members', () => {
     expect(said({ probes: visits })).toEqual([mentioning('warning downgrade:', '3.6')]);
   });
 
-  it('that hold different data, as far as their hashes can be compared', () => {
+  it('reports differing data only when the hashes are comparable', () => {
     const hash = (member: number, comparable: string, value: number) => ({
       member: BigInt(member),
       comparable,
@@ -562,7 +565,7 @@ describe('members', () => {
     ]);
   });
 
-  it('whose data differ, nobody knows whose, are not removed', () => {
+  it('advises no removal when it is unknown which member is corrupt', () => {
     const [found] = findings({ alarms: [{ memberID: 0n, alarm: 2 }] });
     expect([found?.id, found?.what]).toEqual([
       'corrupt',
@@ -571,7 +574,7 @@ describe('members', () => {
     expect(found?.remedy).not.toContain('remove');
   });
 
-  it('with alarms', () => {
+  it('reports NOSPACE and CORRUPT alarms with their remedies', () => {
     const alarms = [
       { memberID: 1n, alarm: 1 },
       { memberID: 2n, alarm: 2 },
@@ -583,7 +586,7 @@ describe('members', () => {
     expect(full?.remedy).toMatch(/compaction 1000 --physical .*; tsetcd defrag .* && tsetcd alarm disarm /);
   });
 
-  it('with a full learner, which would raise the alarm again, lose that one first', () => {
+  it('advises first removing a full learner that would raise NOSPACE again', () => {
     const remedy = (dbSize: number, alarmed = 1n): string | undefined =>
       findings({
         alarms: [{ memberID: alarmed, alarm: 1 }],
@@ -601,7 +604,7 @@ describe('members', () => {
     expect(remedy(0.5e9, 3n)).toMatch(/^tsetcd compaction /);
   });
 
-  it('whose data differ, get no remedy for another alarm that would clear this one', () => {
+  it('advises fixing corruption before disarming any other alarm', () => {
     const corrupt = { memberID: 2n, alarm: 2 };
     for (const other of [
       { memberID: 1n, alarm: 1 },
@@ -612,7 +615,7 @@ describe('members', () => {
     }
   });
 
-  it('of which one is left are not told to remove it for its data', () => {
+  it('advises a snapshot and disarm, not removal, for a CORRUPT alarm on the only member', () => {
     const hashes = [{ member: 1n, comparable: '', hash: 1 }];
     for (const memberID of [0n, 1n]) {
       const [found] = findings({
@@ -625,7 +628,7 @@ describe('members', () => {
     }
   });
 
-  it('of which one was always alone are told of the damaged row, also when the alarm was cleared', () => {
+  it('reports a corrupt record on a single member, even after the alarm was disarmed', () => {
     const alone = { probes: [visitOf(1)], members: membersOf({}), alarms: [{ memberID: 1n, alarm: 2 }] };
     const [found, ...others] = findings({ ...alone, isCorrupt: true });
     expect([found?.id, found?.severity, found?.what, others]).toEqual([
@@ -642,20 +645,20 @@ describe('members', () => {
     });
   });
 
-  it('whose list a gRPC proxy keeps to itself are not taken for one that is left', () => {
+  it('does not assume a single member when a gRPC proxy hides the member list', () => {
     for (const memberID of [0n, 2n]) {
       const [found] = findings({ probes: [visitOf(1)], members: undefined, alarms: [{ memberID, alarm: 2 }] });
       expect(found?.remedy).toMatch(/^tsetcd endpoint hashkv /);
     }
   });
 
-  it('with the alarm of a member that is gone, as after a restore', () => {
+  it('advises disarming the alarm of a removed member', () => {
     const [found] = findings({ alarms: [{ memberID: 0x7bn, alarm: 2 }] });
     expect(found?.what).toContain('the alarm of a member that has been removed, 7b, is still on');
     expect(found?.remedy).toMatch(/^tsetcd alarm disarm/);
   });
 
-  it('where users were defined and nobody is asked', () => {
+  it('warns when users exist but auth is disabled', () => {
     expect(said({ authEnabled: false, users: 2 })).toEqual([
       mentioning('warning auth-forgotten:', 2),
       mentioning('warning open-to-all:'),
@@ -673,7 +676,7 @@ describe('members', () => {
   });
 });
 
-it('without a leader nobody can log in, and the metrics still tell', () => {
+it('doctor detects a missing leader from the metrics when it cannot log in', () => {
   const closed = (id: number, leader: number): EndpointProbe =>
     visitOf(id, {
       status: undefined,
@@ -690,7 +693,7 @@ it('without a leader nobody can log in, and the metrics still tell', () => {
   });
 });
 
-describe('the way there', () => {
+describe('doctor on connectivity', () => {
   const strange = (trouble: ProbeFailure, more: Partial<EndpointProbe> = {}): DoctorFinding[] =>
     findings({ probes: [...well.probes, visitOf(9, { status: undefined, failure: trouble, ...more })] }).slice();
 
@@ -712,7 +715,7 @@ describe('the way there', () => {
     ['peer-port', 'x', '--listen-client-urls'],
     ['not-etcd', 'x', '--listen-client-urls'],
     ['failing', 'x', "see the member's log"],
-  ])('%s (%s)', (kind, text, remedy) => {
+  ])('warns with a remedy for an endpoint failure of kind %s (%s)', (kind, text, remedy) => {
     const [found, ...others] = strange({ kind, text });
     expect(others).toEqual([]);
     expect(found).toMatchObject({
@@ -724,7 +727,7 @@ describe('the way there', () => {
     expect(found?.remedy).toContain(remedy);
   });
 
-  it('sends nobody to start a member that was replaced', () => {
+  it('advises dropping a dead endpoint when all members answer elsewhere', () => {
     const [replaced] = strange({ kind: 'refused', text: 'x' });
     expect(replaced?.remedy).toMatch(
       /^all members answer at other addresses: .*take this address out of the endpoints\. Otherwise start/,
@@ -736,12 +739,12 @@ describe('the way there', () => {
     expect(lost.find((f) => f.endpoint === '10.0.0.9:2379')?.remedy).toMatch(/^start/);
   });
 
-  it('sends nobody to the firewall where connections are accepted', () => {
+  it('advises starting the other members when an endpoint accepts connections but hangs', () => {
     const [found] = strange({ kind: 'silent', text: 'x', hangs: true });
     expect(found?.remedy).toContain('start the others');
   });
 
-  it('names the port for clients where it is known, and is silent of logins', () => {
+  it('suggests the client URL for a peer port, and does not flag a required login', () => {
     expect(strange({ kind: 'peer-port', text: 'x', instead: 'http://h:2379' })[0]?.remedy).toBe(
       'use --endpoints=http://h:2379',
     );
@@ -750,7 +753,7 @@ describe('the way there', () => {
     expect(report({ probes: nobody, members: undefined })).toMatchObject({ verdict: 'critical', members: 0, spare: 0 });
   });
 
-  it('a member that serves elsewhere than it says', () => {
+  it('warns of a member that runs but is not reachable at its advertised URL', () => {
     const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
     const visits = [
       visitOf(1, { address: 'http://other:1' }),
@@ -763,7 +766,7 @@ describe('the way there', () => {
     ]);
   });
 
-  it('several members at one URL that leads nowhere are all named', () => {
+  it('names every member that is down behind a shared client URL', () => {
     const shared = { clientURLs: ['http://10.0.0.9:2379'] };
     const trouble: ProbeFailure = { kind: 'refused', text: 'x' };
     const knocks = [2, 3].map((id): PeerPortProbe => ({
@@ -782,7 +785,7 @@ describe('the way there', () => {
     ]);
   });
 
-  it('a load balancer that leads to a member which hangs, and to others', () => {
+  it('identifies the hanging member behind a load balancer', () => {
     const at = { endpoint: 'balancer:2379', address: 'http://balancer:2379', host: 'balancer' };
     const trouble: ProbeFailure = { kind: 'failing', text: 'context deadline exceeded', isCallUnanswered: true };
     const shared = { clientURLs: ['http://balancer:2379'] };
@@ -808,14 +811,14 @@ describe('the way there', () => {
     expect(said({ probes: slow })).toEqual([]);
   });
 
-  it('a refused login, and a peer without an address', () => {
+  it('reports a rejected login, and a peer URL that does not resolve', () => {
     expect(said({ loginRefused: 'no' })).toEqual(['critical login: the login is refused: no']);
     expect(said({ unknownPeers: [{ member: 2n, url: 'http://gone:2380' }] })).toEqual([
       'warning unknown-peer: m2 has the peer URL http://gone:2380, whose host name does not resolve on this machine',
     ]);
   });
 
-  it('nothing of a URL for clients elsewhere, beside one that works', () => {
+  it('ignores an unresolvable or silent client URL if the member has a working one', () => {
     const clientURLs = ['http://inside:2379', `http://${host(1)}:2379`];
     const at = {
       endpoint: 'http://inside:2379',
@@ -835,7 +838,7 @@ describe('the way there', () => {
     ]);
   });
 
-  it('behind a load balancer, a remedy for one member goes to that member', () => {
+  it("directs a member's remedy to its own URL, not to the load balancer", () => {
     const full = { dbSize: 90, dbSizeInUse: 90, dbSizeQuota: 100 };
     const balancer = visitOf(2, { endpoint: 'balancer:2379', address: 'http://balancer:2379', host: 'balancer' }, full);
     const visits = [balancer, ...well.probes.map((v) => ({ ...v, given: false }))];
@@ -845,7 +848,7 @@ describe('the way there', () => {
     ]);
   });
 
-  it('nor does it go to an address that all members advertise', () => {
+  it("does not direct a member's remedy to a URL that all members advertise", () => {
     const shared = 'http://balancer:2379';
     const members = membersOf(...[1, 2, 3].map((id) => ({ clientURLs: [`http://${host(id)}:2379`, shared] })));
     const full = { dbSize: 90, dbSizeInUse: 90, dbSizeQuota: 100 };
@@ -857,7 +860,7 @@ describe('the way there', () => {
     ]);
   });
 
-  it('a peer URL that leads nowhere, when this machine reaches those of the others', () => {
+  it('reports an unreachable peer URL only if the other peer URLs are reachable', () => {
     const knocks = (...doors: readonly PeerPortProbe['portState'][]): readonly PeerPortProbe[] =>
       doors.map((door, i) => ({ url: `http://${host(i + 1)}:2380`, portState: door, why: 'no answer' }));
     for (const door of ['closed', 'silent'] as const) {
@@ -897,11 +900,11 @@ describe('the way there', () => {
       [60_000, 62_000, 60_000],
       ['m1', 'm2', 'm3'].map((m, i) => `the clock of ${m} is ${[60, 62, 60][i]} s ahead of this machine's`),
     ],
-  ])('clocks that differ by %j', (ms, what) => {
+  ])('applies its clock skew threshold to offsets of %j ms', (ms, what) => {
     expect(clocks(...ms)).toEqual(what.map((w) => `warning clock: ${w}`));
   });
 
-  it('certificates that end', () => {
+  it('reports certificates that expire soon or have expired', () => {
     const until = (days: number): EndpointProbe =>
       visitOf(1, { certificate: { fromMs: nowMs - 300 * 24 * hourMs, untilMs: nowMs + days * 24 * hourMs } });
     const about = (days: number): string[] => said({ probes: [until(days), visitOf(2), visitOf(3)] });
@@ -913,7 +916,7 @@ describe('the way there', () => {
   });
 });
 
-it('reports members whose prefix quotas differ, but not a different order', () => {
+it('doctor reports members whose prefix quotas differ, ignoring their order', () => {
   const usageOf = (prefixes: string[]) => ({
     clients: [],
     periodMs: 1,

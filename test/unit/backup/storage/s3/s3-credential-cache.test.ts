@@ -21,7 +21,7 @@ function issuer(lifetimeMs?: number): {
   return { state, cache };
 }
 
-it('never returns expired credentials during a year, and loads about once per lifetime', async () => {
+it('the S3 credential cache never returns expired credentials, and loads about once per lifetime', async () => {
   const { state, cache } = issuer(60 * minute);
   let leastLeftMs = Infinity;
   for (; state.nowMs < 365 * 1440 * minute; state.nowMs += 11 * minute)
@@ -30,7 +30,7 @@ it('never returns expired credentials during a year, and loads about once per li
   expect(state.loads).toBeLessThan(365 * 27);
 });
 
-it('keeps valid credentials while the issuer is down', async () => {
+it('the S3 credential cache keeps valid credentials while the issuer is down', async () => {
   const { state, cache } = issuer(60 * minute);
   const first = await cache.get();
   Object.assign(state, { nowMs: 56 * minute, isDown: true });
@@ -41,7 +41,7 @@ it('keeps valid credentials while the issuer is down', async () => {
   expect(await cache.get()).not.toBe(first);
 });
 
-it('reloads once when several requests are refused', async () => {
+it('the S3 credential cache reloads once when several requests are rejected', async () => {
   const { state, cache } = issuer();
   const [first] = await Promise.all([cache.get(), cache.get()]);
   cache.refuse(first);

@@ -109,7 +109,7 @@ const shown = (model: KeyTreeModel): unknown[] =>
     kind === 'node' && node.parent !== undefined ? [[node.key, node.count]] : [],
   );
 
-it('a change that is older than the answer changes nothing', async () => {
+it('KeyTreeModel ignores an event that is older than its last read', async () => {
   past.toggle('team/keep');
   past.toggle('team/tmp');
   const late = past.toggle('team/tmp');
@@ -123,7 +123,7 @@ it('a change that is older than the answer changes nothing', async () => {
   ]);
 });
 
-it('a folder of which a role allows a part is opened for this part', async () => {
+it('KeyTreeModel shows only the permitted part of a partly readable prefix', async () => {
   for (const key of ['team/a', 'team/b', 'team/z']) past.toggle(key);
   const model = new KeyTreeModel({ ...me, roots: [{ start: 'team/a', end: 'team/c' }] }, '/', source);
   await answerAll(model);
@@ -134,7 +134,7 @@ it('a folder of which a role allows a part is opened for this part', async () =>
   ]);
 });
 
-it('shows what there is, whatever comes first', async () => {
+it('KeyTreeModel converges on the store for any order of responses and events', async () => {
   const key = fc.constantFrom('a', 'b/1', 'b/2', 'c/1', 'd');
   const step = fc.oneof(
     { weight: 4, arbitrary: fc.record({ what: fc.constant('write' as const), key }) },
@@ -169,7 +169,7 @@ it('shows what there is, whatever comes first', async () => {
   );
 });
 
-it('reads again what it was not told', async () => {
+it('KeyTreeModel reloads when the feed has skipped events', async () => {
   past.toggle('a');
   const model = new KeyTreeModel(me, '/', source);
   await answerAll(model);

@@ -7,8 +7,8 @@ import { diffTexts, type DiffRow } from '../../../../../src/console/page/value/t
 const read = (rows: readonly DiffRow[]): readonly string[] =>
   rows.map(({ sign, spans: pieces }) => sign + pieces.map((p) => (p.changed ? `[${p.text}]` : p.text)).join(''));
 
-describe('a difference', () => {
-  it('marks the words that changed, in lines that stayed otherwise', () => {
+describe('diffTexts', () => {
+  it('highlights the changed words within a line', () => {
     const before = '{\n  "requests": 600,\n  "burst": 20,\n  "paths": []\n}';
     expect(read(diffTexts(before, before.replace('20', '50')))).toEqual([
       ' {',
@@ -20,7 +20,7 @@ describe('a difference', () => {
     ]);
   });
 
-  it('leaves out what is far from any change', () => {
+  it('omits lines that are more than three lines from a change', () => {
     const lines = Array.from({ length: 100 }, (_, i) => `line ${i}`);
     const after = lines.with(50, 'line fifty');
     expect(read(diffTexts(lines.join('\n'), after.join('\n')))).toEqual([
@@ -37,11 +37,11 @@ describe('a difference', () => {
     ]);
   });
 
-  it('divides no emoji', () => {
+  it('does not split an emoji', () => {
     expect(read(diffTexts('mood: 😀 today', 'mood: 😁 today'))).toEqual(['-mood: [😀] today', '+mood: [😁] today']);
   });
 
-  it('shows where a long line changed, and a line end at the end', () => {
+  it('shortens a long line around its change, and shows an added final newline', () => {
     const long = 'word '.repeat(100_000);
     const rows = read(diffTexts(`${long}one ${long}`, `${long}two ${long}`));
     expect(rows.map((r) => r.replace(/(word ?)+/g, '')).join('\n')).toBe('-…[one] …\n+…[two] …');
@@ -50,12 +50,12 @@ describe('a difference', () => {
     expect(other?.length).toBeLessThan(3_000);
   });
 
-  it('has each line of a long list of which nothing is left', () => {
+  it('lists every line when two texts of 150,000 lines have none in common', () => {
     const list = (first: number): string => Array.from({ length: 150_000 }, (_, i) => `${first + i}\n`).join('');
     expect(diffTexts(list(100_000), list(300_000))).toHaveLength(300_000);
   });
 
-  it('has every line of both sides, when they are short', () => {
+  it('includes every line of both sides for short texts', () => {
     const text = fc
       .array(fc.constantFrom('a', 'b c', 'b d', '', '  e'), { maxLength: 8 })
       .map((lines) => lines.map((l) => `${l}\n`).join(''));

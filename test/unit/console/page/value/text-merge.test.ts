@@ -6,31 +6,31 @@ const merge = (base: string, mine: string, theirs: string): ReturnType<typeof me
   mergeTexts({ base: lines(base), mine: lines(mine), theirs: lines(theirs) });
 
 it.each([
-  ['distant lines', 'abcd', 'Abcd', 'abcD', 'AbcD'],
-  ['adjacent lines', 'abcd', 'aBcd', 'abCd', 'aBCd'],
+  ['changes to distant lines', 'abcd', 'Abcd', 'abcD', 'AbcD'],
+  ['changes to adjacent lines', 'abcd', 'aBcd', 'abCd', 'aBCd'],
   ['a deletion and an insertion', 'abcd', 'acd', 'abcdX', 'acdX'],
   ['an insertion before a changed line', 'abc', 'aXbc', 'aBc', 'aXBc'],
   ['an insertion after a changed line', 'abc', 'aBc', 'abXc', 'aBXc'],
   ['the same change', 'abc', 'aXc', 'aXc', 'aXc'],
   ['the same insertion', 'abc', 'abXc', 'abXc', 'abXc'],
   ['one unchanged side', 'abc', 'abc', 'XY', 'XY'],
-])('merges %s', (_, base, mine, theirs, merged) => {
+])('mergeTexts merges %s without a conflict', (_, base, mine, theirs, merged) => {
   expect(merge(base, mine, theirs)).toEqual({ text: lines(merged), conflicts: 0 });
   expect(merge(base, theirs, mine)).toEqual({ text: lines(merged), conflicts: 0 });
 });
 
 it.each([
-  ['one line', 'abc', 'aXc', 'aYc', 'X', 'Y'],
+  ['different edits to one line', 'abc', 'aXc', 'aYc', 'X', 'Y'],
   ['insertions at one position', 'ac', 'aXc', 'aYc', 'X', 'Y'],
   ['a changed line within deleted ones', 'ab1dc', 'ac', 'abYdc', '', 'bYd'],
-  ['two changes within one', 'a123c', 'aX2Zc', 'aYc', 'X2Z', 'Y'],
-])('keeps both versions of %s', (_, base, mine, theirs, first, second) => {
+  ['two changes inside a larger one', 'a123c', 'aX2Zc', 'aYc', 'X2Z', 'Y'],
+])('mergeTexts marks a conflict with both versions for %s', (_, base, mine, theirs, first, second) => {
   const text = ['a', '<<<<<<< mine', ...first, '=======', ...second, '>>>>>>> theirs', 'c'].join('\n');
   expect(merge(base, mine, theirs)).toEqual({ text, conflicts: 1 });
   expect([hasConflictMarkers(text), hasConflictMarkers(lines(base))]).toEqual([true, false]);
 });
 
-it('reports a conflict if both sides add the same JSON field in different lines', () => {
+it('mergeTexts reports a conflict if both sides add the same JSON field on different lines', () => {
   const json = (value: object): string => JSON.stringify(value, undefined, 2);
   const texts = { base: json({ a: 1, b: { c: 2 } }), mine: json({ x: 1, a: 1, b: { c: 2 } }) };
   expect(mergeTexts({ ...texts, theirs: json({ a: 1, x: 2, b: { c: 2 } }) }).conflicts).toBe(1);
