@@ -48,13 +48,13 @@ const found: Readonly<Record<string, number>> = {
 };
 const seedsMax = 400;
 
-it('knows a seed for each mistake', () => {
+it('every injected bug has a recorded simulator seed', () => {
   expect(Object.keys(found).sort()).toEqual(bugs.map((b) => b.name).sort());
 });
 
 for (const [name, first] of Object.entries(found)) {
   const bug = bugNamed(name);
-  it(`finds ${name} (${bug.rule})`, async () => {
+  it(`the simulator detects the injected bug ${name} (${bug.rule})`, async () => {
     for (let s = first; s < first + seedsMax; s++) if ((await run(planOf(s), { bug })).failure !== undefined) return;
     expect.fail(`not found from seed ${first} to ${first + seedsMax - 1}`);
   }, 600_000);

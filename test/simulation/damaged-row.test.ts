@@ -67,7 +67,7 @@ async function setUp(world: World, cluster: Cluster, wait: Wait) {
 }
 
 it(
-  'a read of the row is refused until the other member has sent it',
+  'a read of a corrupt record fails until it is repaired from a peer',
   withCluster(async (world, cluster, wait) => {
     const { first, ask, equalHashes } = await setUp(world, cluster, wait);
     expect(await ask(first, KV.range, { key, serializable: true })).toMatchObject({
@@ -82,7 +82,7 @@ it(
 );
 
 it(
-  'a watcher gets the event, a compaction ends, and a third member gets all data',
+  'a watch, a compaction and a member join succeed despite a corrupt record on one member',
   withCluster(async (world, cluster, wait) => {
     const { first, second, ask, equalHashes } = await setUp(world, cluster, wait);
     const events: string[] = [];
@@ -105,7 +105,7 @@ it(
 );
 
 it(
-  'a write whose effect depends on the row waits for it',
+  'a txn that compares a corrupt record waits for its repair and keeps members consistent',
   withCluster(async (world, cluster, wait) => {
     const { first, second, ask, equalHashes } = await setUp(world, cluster, wait);
     const compare = [{ key, target: 3, result: 0, value: Buffer.from(value) }];

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { run, top } from '../support/member.ts';
 
 // In the bundle, since a start loads some modules only when it needs them, which takes real time here.
-it('each accident passes, and each row of the decision table is needed', async () => {
+it('every fencing scenario passes, and every row of the decision table is needed by one', async () => {
   const args = [join(top, 'scripts/test/sim.mjs'), '--fencing', '--rows'];
   const { code, stdout } = await run(process.execPath, args, { timeoutMs: 500_000 });
   expect(code, stdout).toBe(0);

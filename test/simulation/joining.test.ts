@@ -23,7 +23,7 @@ async function remove(world: World, cluster: Cluster, gone: Machine): Promise<vo
 }
 
 it(
-  'a machine that is removed while it cannot be reached, before it got anything, ends once it can',
+  'a joining member that is removed while partitioned exits once the partition heals',
   withCluster(async (world, cluster, wait) => {
     cluster.found(3);
     await wait('a cluster', () => cluster.leader() !== undefined && cluster.machines.every(serves));
@@ -38,7 +38,7 @@ it(
 );
 
 it(
-  'a machine that joins by a snapshot keeps no peer that was removed meanwhile',
+  'a member that joins by snapshot drops peers that were removed in the meantime',
   withCluster(async (world, cluster, wait) => {
     cluster.found(3);
     await wait('a cluster', () => cluster.leader() !== undefined && cluster.machines.every(serves));

@@ -7,7 +7,7 @@ import { World } from './world.ts';
 /** Both a first start and a later one have as many. */
 const operationsMax = 15;
 
-it('goes down in any operation of a start, whoever catches it, and serves after the next start', async () => {
+it('a simulated machine can crash at any disk operation of start-up and serves after a restart', async () => {
   for (const lives of [1, 2]) {
     for (let k = 1; k <= operationsMax; k++) {
       const world = new World(k);

@@ -15,7 +15,7 @@ export function testSeeds(part: 0 | 1): void {
   const end = Math.min(from + half, first + total);
   for (let lo = from; lo < end; lo += each) {
     const hi = Math.min(lo + each, end);
-    it(`seeds ${lo} to ${hi - 1}`, async () => {
+    it(`simulation seeds ${lo} to ${hi - 1} violate no invariant and replay deterministically`, async () => {
       for (let seed = lo; seed < hi; seed++) {
         const result = await run(planOf(seed));
         expect(result.failure, `npm run sim -- --seeds 1 --from ${seed}`).toBeUndefined();

@@ -11,7 +11,7 @@ it.each([
   ['22.7.0', 1],
   ['22.12.0', 0],
   ['24.0.0', 0],
-])('under Node %s it exits with status %i', (version, status) => {
+])('`tsetcd version` under Node %s exits with status %i', (version, status) => {
   const pretend = `data:text/javascript,Object.defineProperty(process.versions,'node',{value:'${version}'})`;
   const ran = spawnSync(process.execPath, ['--import', pretend, join(top, 'bin/tsetcd'), 'version'], {
     encoding: 'utf8',

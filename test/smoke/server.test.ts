@@ -39,7 +39,7 @@ const refused = async (
 const lastMessage = (stderr: string): { level: string; msg: string; error: string } =>
   JSON.parse(stderr.trim().split('\n').at(-1)!) as { level: string; msg: string; error: string };
 
-it('reports the reason of an error from another bundle of the program', async () => {
+it('the built program reports the reason code of an error thrown in another bundle', async () => {
   const { dir, remove } = scratch();
   const missing = join(dir, 'missing');
   const ran = await run(file, [...script, jsonErrors, 'backup', 'list', '--from', missing]);
@@ -47,10 +47,10 @@ it('reports the reason of an error from another bundle of the program', async ()
   expect(failureOf(ran)).toMatchObject({ reason: 'backupLocationNotFound' });
 });
 
-describe('a start that cannot be', () => {
+describe('`tsetcd server` start-up failure', () => {
   const s = scratch();
 
-  it('ends with 2 and a pointer to --help for a bad command line, with 1 for bad values', async () => {
+  it('exits with status 2 and a --help hint for an unknown flag, and 1 for invalid values', async () => {
     const bad = await refused(['--bogus']);
     expect(bad.code).toBe(2);
     expect(bad.stderr).toContain("flag provided but not defined: -bogus\nRun 'tsetcd server --help'");
@@ -65,7 +65,7 @@ describe('a start that cannot be', () => {
     });
   });
 
-  it('reads a configuration file however it was named, and says what is wrong with it', async () => {
+  it('reports an unreadable or invalid config file given by flag or environment variable', async () => {
     const bad = join(s.dir, 'bad.yml');
     writeFileSync(bad, 'election-timeout: 200\n');
     for (const [path, why] of [
@@ -103,7 +103,7 @@ describe('a start that cannot be', () => {
     expect(() => readFileSync(dir)).toThrow(/ENOENT/);
   });
 
-  it('refuses a bbolt file that it did not leave with 20 and says what to do', async () => {
+  it('exits with status 20 and suggests migrate-from-etcd for a foreign bbolt file', async () => {
     const dir = join(s.dir, 'bbolt');
     mkdirSync(join(dir, 'member/snap'), { recursive: true, mode: 0o700 });
     writeFileSync(join(dir, 'member/snap/db'), Buffer.alloc(16384));
@@ -114,7 +114,7 @@ describe('a start that cannot be', () => {
   });
 });
 
-it('lowers the version of cluster and store for a downgrade, and raises it when that is cancelled', async () => {
+it('a downgrade lowers the cluster and storage versions, and cancelling it restores them', async () => {
   const member = await oneMember();
   const client = connect({ endpoints: [member.endpoint] });
   const version = async (): Promise<unknown> => JSON.parse((await httpGet(`${member.url}/version`)).body);
@@ -140,46 +140,43 @@ it('lowers the version of cluster and store for a downgrade, and raises it when 
   }
 });
 
-it.skipIf(isWindows)(
-  "called etcd, takes over a directory that was etcd's from the first, as a newer etcd does",
-  async () => {
-    const s = scratch();
-    const link = join(s.dir, 'etcd');
-    symlinkSync(program, link);
-    const member = await oneMember({ link, env: { GODEBUG: 'gctrace=0,http2debug=2' } });
-    try {
-      const client = connect({ endpoints: [member.endpoint] });
-      const { header } = await client.put('k', 'v');
-      client.close();
-      // Asked for like that, the header fields of requests are written as a Go program writes them.
-      expect(member.log).toContain(` http2: decoded hpack field header field ":authority" = "${member.endpoint}"\n`);
-      await member.stop();
-      // What is left without these is what an etcd leaves.
-      const snap = join(member.options.dataDir, 'member/snap');
-      rmSync(join(snap, 'db.store'), { recursive: true });
-      rmSync(join(snap, 'db.exported'));
-      const before = readFileSync(join(snap, 'db'));
-      const r = await refused([`--data-dir=${member.options.dataDir}`]);
-      expect(r.code).toBe(20);
-      expect(readFileSync(join(snap, 'db')).equals(before)).toBe(true);
+it.skipIf(isWindows)('the server imports an etcd data directory automatically when invoked as `etcd`', async () => {
+  const s = scratch();
+  const link = join(s.dir, 'etcd');
+  symlinkSync(program, link);
+  const member = await oneMember({ link, env: { GODEBUG: 'gctrace=0,http2debug=2' } });
+  try {
+    const client = connect({ endpoints: [member.endpoint] });
+    const { header } = await client.put('k', 'v');
+    client.close();
+    // Asked for like that, the header fields of requests are written as a Go program writes them.
+    expect(member.log).toContain(` http2: decoded hpack field header field ":authority" = "${member.endpoint}"\n`);
+    await member.stop();
+    // What is left without these is what an etcd leaves.
+    const snap = join(member.options.dataDir, 'member/snap');
+    rmSync(join(snap, 'db.store'), { recursive: true });
+    rmSync(join(snap, 'db.exported'));
+    const before = readFileSync(join(snap, 'db'));
+    const r = await refused([`--data-dir=${member.options.dataDir}`]);
+    expect(r.code).toBe(20);
+    expect(readFileSync(join(snap, 'db')).equals(before)).toBe(true);
 
-      await member.start();
-      expect(member.log).toContain('"event":"boltFileImported"');
-      const again = connect({ endpoints: [member.endpoint] });
-      const got = await again.get('k');
-      expect(got.kvs.map((kv) => kv.modRevision)).toEqual([header?.revision]);
-      again.close();
-      // And leaves one again.
-      await member.stop();
-      expect(readFileSync(join(snap, 'db')).length).toBeGreaterThan(0);
-    } finally {
-      await member.remove();
-      s.remove();
-    }
-  },
-);
+    await member.start();
+    expect(member.log).toContain('"event":"boltFileImported"');
+    const again = connect({ endpoints: [member.endpoint] });
+    const got = await again.get('k');
+    expect(got.kvs.map((kv) => kv.modRevision)).toEqual([header?.revision]);
+    again.close();
+    // And leaves one again.
+    await member.stop();
+    expect(readFileSync(join(snap, 'db')).length).toBeGreaterThan(0);
+  } finally {
+    await member.remove();
+    s.remove();
+  }
+});
 
-it('starts from a config file alone, on two client ports, with its log in two places', async () => {
+it('the server starts from a config file with two client ports and two log outputs', async () => {
   const s = scratch();
   const [first, second, peer] = await freePorts(3);
   const log = join(s.dir, 'log.txt');
@@ -264,7 +261,7 @@ describe('a member', () => {
   it.skipIf(isWindows).each([
     ['SIGTERM', 'terminated'],
     ['SIGINT', 'interrupt'],
-  ] as const)('stops in order on %s and ends by that signal', async (signal, word) => {
+  ] as const)('shuts down gracefully on %s and exits with that signal', async (signal, word) => {
     member.child!.kill(signal);
     expect(await member.exit).toEqual({ code: null, signal });
     const log = readFileSync(member.logFile, 'utf8').trim().split('\n');
@@ -279,7 +276,7 @@ describe('a member', () => {
     await member.start();
   });
 
-  it('refuses damaged data with 20, and names the place', async () => {
+  it('exits with status 20 on corrupt data and reports its location', async () => {
     await member.stop();
     const damaged = join(s.dir, 'damaged');
     cpSync(member.options.dataDir, damaged, { recursive: true });

@@ -19,7 +19,7 @@ function codeOf(run: () => unknown): string {
 }
 
 export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void {
-  describe.each(Object.keys(kinds))('%s', (kind) => {
+  describe.each(Object.keys(kinds))('Disk contract: %s', (kind) => {
     let disk: Disk;
     let top: string;
     beforeEach(() => {
@@ -42,7 +42,7 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
       file.close();
     };
 
-    test('files: write, read, holes, truncate, allocate', () => {
+    test('writes, reads, truncates and allocates a sparse file', () => {
       const file = disk.open(`${top}/f`, { write: true, create: true, exclusive: true, mode: 0o600 });
       file.write(Buffer.from('hello'), 20_000);
       expect(file.size()).toBe(20_005);
@@ -63,7 +63,7 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
       expect(disk.stat(`${top}/f`)).toEqual({ bytes: 3_000_000, isDirectory: false, mode: 0o600 });
     });
 
-    test('open: flags and errors', () => {
+    test('honours open flags and fails with ENOENT, EEXIST or EISDIR', () => {
       expect(codeOf(() => disk.open(`${top}/f`, { write: false }))).toBe('ENOENT');
       write(`${top}/f`, 'abc');
       expect(codeOf(() => disk.open(`${top}/f`, { write: true, create: true, exclusive: true }))).toBe('EEXIST');
@@ -75,7 +75,7 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
       expect(codeOf(() => disk.open(top, { write: true }))).toBe('EISDIR');
     });
 
-    test('names', () => {
+    test('creates, lists, renames and removes files and directories', () => {
       disk.mkdir(`${top}/a/b/c`, 0o700);
       disk.mkdir(`${top}/a/b/c`, 0o700);
       expect(disk.stat(`${top}/a/b`)).toMatchObject({ isDirectory: true, mode: 0o700 });
@@ -100,7 +100,7 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
       expect(disk.freeBytes(top)).toBeGreaterThan(0);
     });
 
-    test('an open file outlives its name', () => {
+    test('keeps an open file writable after it is unlinked', () => {
       write(`${top}/f`, 'abc');
       const file = disk.open(`${top}/f`, { write: true });
       disk.unlink(`${top}/f`);
@@ -109,7 +109,7 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
       file.close();
     });
 
-    test('locks: one holder at a time, of a path and of an open file', () => {
+    test('grants a lock on a path or an open file to one holder at a time', () => {
       const lock = disk.lock(`${top}/lock`);
       expect(lock).toBeDefined();
       expect(disk.lock(`${top}/lock`)).toBeUndefined();
@@ -133,7 +133,7 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
       b.close();
     });
 
-    test('a thread runs jobs in order and reports in order, later', async () => {
+    test('a thread runs jobs in order and calls back asynchronously in that order', async () => {
       const thread = disk.thread('test');
       const file = disk.open(`${top}/f`, { write: true, create: true });
       const order: number[] = [];
@@ -156,7 +156,7 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
       file.close();
     });
 
-    test('a thread does every kind of operation; the file may be closed while its job is queued', async () => {
+    test('a thread runs every kind of operation, even if the file is closed while queued', async () => {
       const thread = disk.thread('test');
       const file = disk.open(`${top}/f`, { write: true, create: true });
       const big = new Uint8Array(3_000_000).map((_, i) => i);
@@ -186,28 +186,31 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
     });
 
     // Urgent threads only write.
-    test.skipIf(kind.includes('urgent'))('a thread fills a buffer from a file, or fails at its end', async () => {
-      write(`${top}/a`, 'some text');
-      const file = disk.open(`${top}/a`, { write: false });
-      const thread = disk.thread('t');
-      const read = (bytes: number, position: number): Promise<string> => {
-        const into = Buffer.alloc(bytes);
-        return new Promise((resolve) =>
-          thread.submit([{ kind: 'read', file, into, position }], (error) => resolve(error?.code ?? into.toString())),
-        );
-      };
-      expect(await Promise.all([read(4, 0), read(4, 5), read(0, 9), read(4, 6), read(1, 9)])).toEqual([
-        'some',
-        'text',
-        '',
-        'EIO',
-        'EIO',
-      ]);
-      file.close();
-      thread.close();
-    });
+    test.skipIf(kind.includes('urgent'))(
+      'a thread reads into a buffer, and fails with EIO past the end of the file',
+      async () => {
+        write(`${top}/a`, 'some text');
+        const file = disk.open(`${top}/a`, { write: false });
+        const thread = disk.thread('t');
+        const read = (bytes: number, position: number): Promise<string> => {
+          const into = Buffer.alloc(bytes);
+          return new Promise((resolve) =>
+            thread.submit([{ kind: 'read', file, into, position }], (error) => resolve(error?.code ?? into.toString())),
+          );
+        };
+        expect(await Promise.all([read(4, 0), read(4, 5), read(0, 9), read(4, 6), read(1, 9)])).toEqual([
+          'some',
+          'text',
+          '',
+          'EIO',
+          'EIO',
+        ]);
+        file.close();
+        thread.close();
+      },
+    );
 
-    test('the first error of a job ends it; the next job runs', async () => {
+    test('a thread aborts a job at its first error and runs the next job', async () => {
       const thread = disk.thread('test');
       const file = disk.open(`${top}/f`, { write: true, create: true });
       const errors: (DiskError | undefined)[] = [];
@@ -238,7 +241,7 @@ export function diskContract(kinds: Readonly<Record<string, () => Disk>>): void 
       file.close();
     });
 
-    test('jobs queued at close are done', async () => {
+    test('a thread completes queued jobs after it is closed', async () => {
       const thread = disk.thread('test');
       const file = disk.open(`${top}/f`, { write: true, create: true });
       const done = new Promise<void>((resolve) => {

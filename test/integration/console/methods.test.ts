@@ -30,7 +30,7 @@ beforeAll(async () => {
 afterEach(() => visitor.member.client.delete('', { prefix: true }));
 afterAll(() => visitor.close());
 
-it('bytes come back as they went', () => {
+it('toJsonBytes and parseJsonBytes round-trip arbitrary bytes', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 20 }), (bytes) => {
       const sent = JSON.parse(JSON.stringify(toJsonBytes(bytes))) as unknown;
@@ -40,7 +40,7 @@ it('bytes come back as they went', () => {
   );
 });
 
-describe('folders', () => {
+describe('console prefix listing', () => {
   /** As one would do it with all keys at hand. */
   function expected(keys: readonly string[], prefix: string, separator: string): PrefixListEntry[] {
     const seen = new Set<string>();
@@ -58,7 +58,7 @@ describe('folders', () => {
     return entries;
   }
 
-  it('are the same page by page as in one', async () => {
+  it('returns every key and sub-prefix in order when read page by page', async () => {
     const letter = fc.constantFrom('a', 'b', '/', '//', '.', 'é', '0');
     const key = fc.array(letter, { minLength: 1, maxLength: 6 }).map((parts) => parts.join(''));
     await fc.assert(
@@ -96,7 +96,7 @@ describe('folders', () => {
     );
   });
 
-  it('name the revision after which somebody may have written what they lack', async () => {
+  it('reports a revision older than a concurrent write that it missed', async () => {
     const { client } = visitor.member;
     for (const key of ['b/1', 'c/1']) await client.put(key, '');
     let written = 0;
@@ -116,7 +116,7 @@ describe('folders', () => {
     expect(revision).toBeLessThan(written);
   });
 
-  it('cost a read each, however much lies below', async () => {
+  it('skips over the keys under each sub-prefix instead of reading them all', async () => {
     const { client } = visitor.member;
     for (const folder of ['a', 'b', 'c']) for (let i = 0; i < 100; i++) await client.put(`${folder}/${i}`, '');
     const { call } = visitor.access.client;
@@ -136,8 +136,8 @@ describe('folders', () => {
   });
 });
 
-describe('a search', () => {
-  it('finds by part, beginning and pattern, in values too', async () => {
+describe('console search', () => {
+  it('matches by substring, prefix or pattern, in keys and values', async () => {
     const { client } = visitor.member;
     for (const [key, value] of [
       ['app/one', 'red'],
@@ -169,7 +169,7 @@ describe('a search', () => {
     expect(await find({ text: 'o', ranges: two })).toEqual(['app/two', 'other']);
   });
 
-  it('says when there is more than it shows', async () => {
+  it('stops at 1,000 matches and reports that the result is truncated', async () => {
     const { client } = visitor.member;
     for (let i = 0; i < 1100; i++) await client.put(`many/${i}`, '');
     const lines = await visitor.lines('search', {
@@ -184,7 +184,7 @@ describe('a search', () => {
   });
 });
 
-it('what several roles allow is found and told once', async () => {
+it('search and the change feed report a key once when the permitted ranges overlap', async () => {
   const { client } = visitor.member;
   await client.put('a/x', '1');
   const ranges = [
@@ -216,7 +216,7 @@ it('what several roles allow is found and told once', async () => {
   expect(told.map(({ key }) => key)).toEqual(['a/x']);
 });
 
-it('a lease is revoked only with the keys that were shown', async () => {
+it('the console refuses to revoke a lease whose keys changed since they were shown', async () => {
   const { client } = visitor.member;
   const { ID } = await client.grantLease(60);
   await client.put('b', '', { lease: ID });
@@ -233,7 +233,7 @@ it('a lease is revoked only with the keys that were shown', async () => {
   expect(await client.getText('a')).toBeUndefined();
 });
 
-it('a role whose permission is refused leaves its name free', async () => {
+it('add-role leaves no role behind when its permission is invalid', async () => {
   const role = { what: 'add-role', role: 'reader' } as const;
   const permission = (start: string, end: string): object => ({ permission: { type: 'read', range: { start, end } } });
   await expect(visitor.params('administer', { ...role, ...permission('b', 'a') })).rejects.toThrow();
@@ -245,22 +245,19 @@ it.each([
   ['write', 'read', 'readwrite'],
   ['readwrite', 'read', 'readwrite'],
   ['read', 'read', 'read'],
-] as const)(
-  'a role that may %s keeps that right when it is allowed to %s the same keys',
-  async (before, more, after) => {
-    const range = { start: 'config/', end: 'config0' };
-    const role = 'operator';
-    await visitor.params('administer', { what: 'add-role', role, permission: { type: before, range } });
-    await visitor.params('administer', { what: 'grant', role, permission: { type: more, range } });
-    expect((await visitor.params('users', {})).roles.find(({ name }) => name === role)?.permissions).toEqual([
-      { type: after, range },
-    ]);
-    await visitor.params('administer', { what: 'delete-role', role });
-  },
-);
+] as const)('a role keeps its %s permission when %s is granted on the same range', async (before, more, after) => {
+  const range = { start: 'config/', end: 'config0' };
+  const role = 'operator';
+  await visitor.params('administer', { what: 'add-role', role, permission: { type: before, range } });
+  await visitor.params('administer', { what: 'grant', role, permission: { type: more, range } });
+  expect((await visitor.params('users', {})).roles.find(({ name }) => name === role)?.permissions).toEqual([
+    { type: after, range },
+  ]);
+  await visitor.params('administer', { what: 'delete-role', role });
+});
 
-describe('a write', () => {
-  it('goes through only on what was seen', async () => {
+describe('console save', () => {
+  it('writes only if the key still has the expected revision', async () => {
     const { client } = visitor.member;
     const first = await visitor.params('save', { key: 'k', value: 'a', expected: 0 });
     expect(first.saved).toBe(true);
@@ -275,7 +272,7 @@ describe('a write', () => {
     expect(await client.getText('k')).toBeUndefined();
   });
 
-  it('leaves the key its lease', async () => {
+  it("keeps the key's lease", async () => {
     const { client } = visitor.member;
     const { ID } = await client.grantLease(60);
     await client.put('leased', 'a', { lease: ID });
@@ -284,7 +281,7 @@ describe('a write', () => {
     expect((await client.getOne('leased'))?.lease).toBe(ID);
   });
 
-  it('that gives a key a time is not followed by its deletion when the answer gets lost', async () => {
+  it('does not delete a key saved with a TTL when the response is lost', async () => {
     const { client } = visitor.member;
     const seen = (await client.put('k', 'a')).header?.revision;
     const { call } = client;
@@ -300,7 +297,7 @@ describe('a write', () => {
   });
 });
 
-it('history goes back as far as the store does', async () => {
+it("history lists a key's versions back to the compacted revision", async () => {
   const { client } = visitor.member;
   for (const value of ['1', '2', '3']) await client.put('h', value);
   await client.delete('h');
@@ -319,7 +316,7 @@ it('history goes back as far as the store does', async () => {
   expect(later.compacted).toBeGreaterThan(0);
 });
 
-it('locks are told with who holds them and who waits', async () => {
+it('the console lists each lock with its holder and waiters in order', async () => {
   const { client } = visitor.member;
   const leases = [await client.grantLease(60), await client.grantLease(60)].map((l) => l.ID);
   for (const lease of leases.toReversed()) await client.put(`my/lock/${lease.toString(16)}`, '', { lease });
@@ -331,7 +328,7 @@ it('locks are told with who holds them and who waits', async () => {
   for (const lease of leases) await client.revokeLease(lease);
 });
 
-it('a member that is added is told all the flags that its start needs', async () => {
+it('add-member returns the flags needed to start the new member', async () => {
   const peerUrl = 'http://127.0.0.1:1';
   const { text } = await visitor.params('operate', { what: 'add-member', peerUrls: [peerUrl], learner: true });
   expect(text).toMatch(
@@ -341,7 +338,7 @@ it('a member that is added is told all the flags that its start needs', async ()
   await visitor.params('operate', { what: 'remove-member', member: (added?.ID ?? 0n).toString(16) });
 });
 
-it('a download that cannot be is refused before the browser begins it', async () => {
+it('a download ticket is refused for a missing key or an unknown member', async () => {
   for (const question of [
     { what: 'value', key: 'not there' },
     { what: 'snapshot', member: 'abc' },
@@ -349,7 +346,7 @@ it('a download that cannot be is refused before the browser begins it', async ()
     expect((await visitor.post('ticket', question)).status).toBe(400);
 });
 
-it('an export has all its folders as they were at one revision', async () => {
+it('export reads all prefixes at one revision despite concurrent writes', async () => {
   const { client } = visitor.member;
   for (const key of ['a/x', 'b/x']) await client.put(key, 'old');
   // Somebody writes while the first folder is read.
@@ -369,7 +366,7 @@ it('an export has all its folders as they were at one revision', async () => {
   expect(pairs.map((line) => (JSON.parse(line) as { readonly value: string }).value)).toEqual(['old', 'old']);
 });
 
-it('an export of one folder names it, so that it can be imported under another name', async () => {
+it('the export header names a prefix only when exactly one prefix is exported', async () => {
   const head = async (...ranges: readonly AccessRange[]): Promise<unknown> => {
     const { path } = await visitor.params('ticket', { what: 'export', ranges });
     return JSON.parse((await request(visitor.served, path)).text.split('\n', 1)[0] ?? '');
@@ -384,7 +381,7 @@ it('an export of one folder names it, so that it can be imported under another n
     expect(await head(...ranges)).not.toHaveProperty('prefix');
 });
 
-it('the cluster and its figures are told', async () => {
+it('the console reports the members, the leader and current metrics', async () => {
   const { members, leader, findings } = await visitor.params('cluster', {});
   expect(members.length).toBe(1);
   expect(leader).toBe(members[0]?.id);
@@ -394,7 +391,7 @@ it('the cluster and its figures are told', async () => {
   expect((await visitor.params('figures', {})).members[0]?.values?.puts).toBe(before + 1);
 });
 
-it('a history has the sizes of long values, and holds no more of them', async () => {
+it('history returns the size of a large value but omits its content', async () => {
   const { client } = visitor.member;
   for (const size of [100_000, 10]) await client.put('long', 'x'.repeat(size));
   const { versions } = await visitor.params('history', { key: 'long' });
@@ -404,7 +401,7 @@ it('a history has the sizes of long values, and holds no more of them', async ()
   ]);
 });
 
-it('a feed that goes on where another ended repeats nothing, and holds up no history of a quiet cluster', async () => {
+it('a resumed change feed repeats no event and does not block history on an idle cluster', async () => {
   await visitor.member.client.put('quiet', '1');
   // The end of its history is then no change of the key: the member has to say how far it is.
   await visitor.member.client.put('other', '1');
@@ -427,7 +424,7 @@ it('a feed that goes on where another ended repeats nothing, and holds up no his
   expect(changes).toEqual([]);
 });
 
-it('a feed ends with a word when the page has seen another store', async () => {
+it("the change feed reports a replaced store when the page's revision is in the future", async () => {
   const { client } = visitor.member;
   const { header } = await client.put('here', '1');
   const seen = (header?.revision ?? 0) + 1_000;

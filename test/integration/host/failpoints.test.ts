@@ -21,8 +21,8 @@ const points = (): Failpoints =>
     },
   });
 
-describe('terms', () => {
-  it('are read with their modifiers and values', () => {
+describe('failpoint parser', () => {
+  it('parses the count, percentage, action and value of each term', () => {
     expect(parseFailpointTerms('3*sleep("1s")->25%return("a->b")->off')).toEqual([
       { action: 'sleep', value: '1s', left: 3, percent: 100 },
       { action: 'return', value: 'a->b', left: Infinity, percent: 25 },
@@ -31,13 +31,13 @@ describe('terms', () => {
   });
 
   it.each(['', 'nope', 'sleep', 'sleep("soon")', 'return(x)', '1*', 'panic->', 'return("a'])(
-    'are refused when they are %j',
+    'rejects the malformed terms %j',
     (text) => {
       expect(() => parseFailpointTerms(text)).toThrow(FailpointError);
     },
   );
 
-  it('of several points are split where no text is', () => {
+  it('splits a list of failpoints at semicolons outside quoted strings', () => {
     expect([...parseFailpoints('a=return("x;y");b=2*panic;')]).toEqual([
       ['a', 'return("x;y")'],
       ['b', '2*panic'],
@@ -47,8 +47,8 @@ describe('terms', () => {
   });
 });
 
-describe('a point', () => {
-  it('yields its value, as often as its terms say, and counts', () => {
+describe('Failpoints', () => {
+  it("returns each term's value the configured number of times and counts hits", () => {
     const p = points();
     expect(p.hit('a')).toBeUndefined();
     p.enable('a', '2*return("x")->1*return(7)');
@@ -59,7 +59,7 @@ describe('a point', () => {
     expect(p.hit('a')).toBeUndefined();
   });
 
-  it('runs as often as its percentage says, and a time may be short', () => {
+  it('triggers a term with its configured probability, and accepts a 0.5 ms sleep', () => {
     const p = points();
     p.enable('a', '25%return("x")->return("y")');
     const random = vi.spyOn(Math, 'random');
@@ -73,13 +73,13 @@ describe('a point', () => {
     expect(p.hit('a')).toBeUndefined();
   });
 
-  it('panics', () => {
+  it('throws on a panic term', () => {
     const p = points();
     p.enable('a', 'panic("text")');
     expect(() => p.hit('a')).toThrow('failpoint panic: text');
   });
 
-  it('holds up what follows, or the whole thread in a synchronous section', async () => {
+  it('blocks the thread in hit() and delays the callback in pass() on a sleep term', async () => {
     const p = points();
     p.enable('a', 'sleep(30)');
     const start = performance.now();
@@ -100,12 +100,12 @@ describe('a point', () => {
     expect(passed).toBe(true);
   });
 
-  it('has a name that is known', () => {
+  it('refuses to enable an unknown failpoint', () => {
     expect(() => points().enable('c', 'panic')).toThrow(withReason('failpointUnknown', '"c"'));
   });
 });
 
-describe('the HTTP control', () => {
+describe('failpoint HTTP server', () => {
   const p = points();
   const server = createFailpointServer(p);
   beforeAll(() => new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve)));
@@ -127,7 +127,7 @@ describe('the HTTP control', () => {
       r.end(body);
     });
 
-  it('lists, sets, counts and clears', async () => {
+  it('lists, sets, counts and clears failpoints', async () => {
     expect(await ask('GET', '/')).toEqual([200, 'a=\nb=\n']);
     expect(await ask('PUT', '/a', 'return("v")')).toEqual([204, '']);
     p.hit('a');
@@ -144,12 +144,12 @@ describe('the HTTP control', () => {
     expect((await ask('POST', '/a', 'panic'))[0]).toBe(405);
   });
 
-  it('takes no more than 64 KiB', async () => {
+  it('rejects a request body over 64 KiB', async () => {
     expect((await ask('PUT', '/a', 'x'.repeat(65_536)))[0]).toBe(400);
     await expect(ask('PUT', '/a', 'x'.repeat(65_537))).rejects.toThrow();
   });
 
-  it('is set by the environment, which may name points of other versions', async () => {
+  it('is configured by GOFAIL_* variables, ignoring unknown failpoint names', async () => {
     const [port] = await freePorts(1);
     const env = { GOFAIL_FAILPOINTS: 'walBeforeSync=return("x");unknown=panic', GOFAIL_HTTP: `127.0.0.1:${port}` };
     const made = await failpointsFromEnv(env);
@@ -163,7 +163,7 @@ describe('the HTTP control', () => {
     );
   });
 
-  it('is for this machine alone', () => {
+  it('accepts only a loopback listen address', () => {
     expect(parseLoopbackAddress('127.0.0.1:22381')).toEqual({ host: '127.0.0.1', port: 22381 });
     expect(parseLoopbackAddress('[::1]:1')).toEqual({ host: '::1', port: 1 });
     for (const bad of ['0.0.0.0:1', ':1', '10.0.0.1:1', 'failpoints.invalid:1', '127.0.0.1'])

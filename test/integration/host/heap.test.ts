@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest';
 import { collectGarbageWhenIdle, realHeapControl } from '../../../src/host/heap.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
-describe('a collection of the heap', () => {
+describe('collectGarbageWhenIdle', () => {
   interface Heap {
     cpu: number;
     readonly collected: number;
@@ -31,7 +31,7 @@ describe('a collection of the heap', () => {
     return { heap, lookAfter };
   }
 
-  it('comes once after each busy time, when the member has been idle for a while', async () => {
+  it('collects once after each busy period, when the member has become idle', async () => {
     const { heap, lookAfter } = member(32 * 2 ** 20);
     for (const cpuMs of [8_000, 149, 149, 150, 149, 149, 149]) await lookAfter(cpuMs);
     expect(heap.collected).toBe(0);
@@ -43,7 +43,7 @@ describe('a collection of the heap', () => {
     expect(heap.collected).toBe(2);
   });
 
-  it('is left out where it would free little', async () => {
+  it('skips the collection when it would free little memory', async () => {
     const small = 2 * 2 ** 20;
     for (const [cacheBytes, collected] of [
       [small - 1, 0],
@@ -55,7 +55,7 @@ describe('a collection of the heap', () => {
     }
   });
 
-  it('does not keep what the C library holds free from going back, under load and once after it', async () => {
+  it("trims malloc's free memory under load and once afterwards, without a collection", async () => {
     const { heap, lookAfter } = member(0);
     for (let i = 0; i < 3; i++) await lookAfter(5_000);
     expect(heap.trimmed).toBe(3);
@@ -63,7 +63,7 @@ describe('a collection of the heap', () => {
     expect([heap.trimmed, heap.collected]).toEqual([4, 0]);
   });
 
-  it('gives the memory back', async () => {
+  it('reduces the memory use of the real V8 heap', async () => {
     // Objects that live on make the young generation grow.
     const kept: object[] = [];
     while (realHeapControl.youngBytes() < 4 * 2 ** 20) for (let i = 0; i < 10_000; i++) kept.push({ i });
@@ -85,8 +85,8 @@ describe('a collection of the heap', () => {
   });
 });
 
-describe('the young generation of a member', () => {
-  it('stays small under load, and grows again after a rest', () => {
+describe('V8 young generation limit', () => {
+  it('keeps the young generation small under load and lets it regrow after idling', () => {
     const dir = mkdtempSync(join(tmpdir(), 'tsetcd-heap-'));
     try {
       const bundle = join(dir, 'heap.mjs');

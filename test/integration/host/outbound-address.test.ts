@@ -5,7 +5,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { expect, it, vi } from 'vitest';
 import { findOutboundAddress } from '../../../src/host/outbound-address.ts';
 
-it('to this machine it is the loopback address, by number and by name', async () => {
+it('findOutboundAddress returns loopback for a local address or name, and sends nothing', async () => {
   const socket = createSocket('udp4');
   await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve));
   let received = 0;

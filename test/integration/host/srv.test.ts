@@ -21,7 +21,7 @@ afterAll(() => {
 });
 beforeEach(() => dns.records.clear());
 
-it('lower priorities come first, and within one those with more weight more often', async () => {
+it('lookupSrv orders records by priority, then randomly by weight', async () => {
   dns.records.set('_etcd-server._tcp.test', [
     { target: 'last.test', port: 3, priority: 20, weight: 100 },
     { target: 'often.test', port: 1, priority: 10, weight: 90 },
@@ -43,7 +43,7 @@ it('lower priorities come first, and within one those with more weight more ofte
   expect(first.get('seldom.test')).toBeGreaterThan(10);
 });
 
-it('a short domain is completed by the search list, and names a failure as it was asked for', async () => {
+it('lookupSrv applies the DNS search list and names the original domain in errors', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'srv-'));
   const conf = join(dir, 'resolv.conf');
   writeFileSync(conf, 'search default.svc.test svc.test\noptions ndots:5\n');
@@ -56,7 +56,7 @@ it('a short domain is completed by the search list, and names a failure as it wa
   rmSync(dir, { recursive: true });
 });
 
-it('clients find endpoints with TLS first, of their service alone', async () => {
+it("discoverClients returns only the named service's endpoints, TLS ones first", async () => {
   dns.records.set('_etcd-client._tcp.test', [{ target: 'a.test', port: 1 }]);
   dns.records.set('_etcd-client-ssl._tcp.test', [{ target: 'b.test', port: 2 }]);
   dns.records.set('_etcd-client-blue._tcp.test', [{ target: 'c.test', port: 3 }]);
@@ -68,7 +68,7 @@ it('clients find endpoints with TLS first, of their service alone', async () => 
   );
 });
 
-it('an address is its own host, and one with colons needs brackets before a port', async () => {
+it('lookupHost returns IP literals unchanged, and formatSrvAddress brackets IPv6', async () => {
   expect([await lookupHost('127.0.0.1'), await lookupHost('::1')]).toEqual([['127.0.0.1'], ['::1']]);
   expect([formatSrvAddress({ target: 'a', port: 1 }), formatSrvAddress({ target: '::1', port: 2 })]).toEqual([
     'a:1',

@@ -18,18 +18,21 @@ import { fileOf } from '../../unit/store/bbolt/harness.ts';
 
 const place = scratch();
 
-it.each([false, true])('is whole when the builder says so (without syncs: %s)', async (unsafeNoFsync) => {
-  const [from, to] = [join(place.dir, `file-${unsafeNoFsync}`), join(place.dir, `store-${unsafeNoFsync}`)];
-  writeFileSync(from, await fileOf(sample));
-  await createStoreBuilder({ unsafeNoFsync })(from, to);
-  expect(await readSnapshotStatus(toolOn(new RealDisk()), to)).toMatchObject({
-    revision: 6,
-    totalKey: 3,
-    version: '3.7.0',
-  });
-});
+it.each([false, true])(
+  'createStoreBuilder builds a complete store from a bbolt file (unsafeNoFsync: %s)',
+  async (unsafeNoFsync) => {
+    const [from, to] = [join(place.dir, `file-${unsafeNoFsync}`), join(place.dir, `store-${unsafeNoFsync}`)];
+    writeFileSync(from, await fileOf(sample));
+    await createStoreBuilder({ unsafeNoFsync })(from, to);
+    expect(await readSnapshotStatus(toolOn(new RealDisk()), to)).toMatchObject({
+      revision: 6,
+      totalKey: 3,
+      version: '3.7.0',
+    });
+  },
+);
 
-it('is refused with the file’s name when that is no store', async () => {
+it('createStoreBuilder rejects an invalid bbolt file and names it', async () => {
   const from = join(place.dir, 'junk');
   writeFileSync(from, 'junk');
   await expect(createStoreBuilder({ unsafeNoFsync: false })(from, join(place.dir, 'none'))).rejects.toMatchObject({
@@ -39,7 +42,7 @@ it('is refused with the file’s name when that is no store', async () => {
   expect(existsSync(from)).toBe(true);
 });
 
-describe('the missing index of a store', () => {
+describe('createIndexBuilder', () => {
   const make = async (name: string): Promise<string> => {
     const [from, to] = [join(place.dir, `${name}.db`), join(place.dir, name)];
     writeFileSync(from, await fileOf(sample));
@@ -48,7 +51,7 @@ describe('the missing index of a store', () => {
     return to;
   };
 
-  it('is there when the builder says so', async () => {
+  it('rebuilds a missing index and logs a warning', async () => {
     const dir = await make('without-index');
     const lines: unknown[] = [];
     const log: Log = { ...silentLog, warn: (_, fields) => void lines.push(fields?.['event']) };
@@ -58,7 +61,7 @@ describe('the missing index of a store', () => {
     expect(await readSnapshotStatus(toolOn(new RealDisk()), dir)).toMatchObject({ revision: 6, totalKey: 3 });
   });
 
-  it('stays missing beside damaged rows, which the member has to see itself', async () => {
+  it('writes no index checkpoint when the store has corrupt records', async () => {
     const dir = await make('damaged');
     const segment = join(dir, readdirSync(dir).find((f) => f.endsWith('.seg')) ?? '');
     const bytes = readFileSync(segment);
@@ -71,7 +74,7 @@ describe('the missing index of a store', () => {
 
   const fates = ['works', 'is ended', ...(existsSync('/dev/full') ? ['finds the disk full'] : [])];
 
-  it.each(fates)('is read by two threads if the log is long (the second one %s)', async (fate) => {
+  it.each(fates)('rebuilds the index of a large log with two threads when the second %s', async (fate) => {
     const [disk, clock, dir] = [new RealDisk(), new RealClock(), join(place.dir, `long-${fates.indexOf(fate)}`)];
     const options = { ...defaultBackendOptions, disk, clock, log: silentLog, dir };
     const rows = 40_000;

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { deferV8Optimisation } from '../../../src/host/v8-optimizer.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
-describe('optimising a young member', () => {
+describe('deferV8Optimisation', () => {
   function member(v8: string): { flags: string[]; lookAfter: (cpuMs: number) => void } {
     const clock = new FakeClock({ startMs: 1000 });
     const flags: string[] = [];
@@ -20,7 +20,7 @@ describe('optimising a young member', () => {
     ['11.3.244.8-node.33', '--interrupt-budget=540672', '--interrupt-budget=67584'],
     ['13.6.233.17-node.66', '--turbo-filter=-*', '--turbo-filter=*'],
     ['14.6.202.34-node.59', '--turbo-filter=-*', '--turbo-filter=*'],
-  ])('waits until the member has worked for 900 ms, then goes on as V8 %s does by itself', (v8, young, grown) => {
+  ])('restores the default optimiser flag of V8 %s after 900 ms of CPU time', (v8, young, grown) => {
     const { flags, lookAfter } = member(v8);
     expect(flags).toEqual([young]);
     for (const ms of [0, 500, 399]) lookAfter(ms);
@@ -31,7 +31,7 @@ describe('optimising a young member', () => {
     }
   });
 
-  it('is asked for in words that this V8 knows', () => {
+  it('uses only flags that the running V8 accepts', () => {
     const { flags, lookAfter } = member(process.versions.v8);
     lookAfter(900);
     for (const flag of flags) {
@@ -42,7 +42,7 @@ describe('optimising a young member', () => {
     }
   });
 
-  it('is left to a V8 that has nothing in between', () => {
+  it('sets no flags on V8 12.4', () => {
     expect(member('12.4.254.21-node.33').flags).toEqual([]);
   });
 });

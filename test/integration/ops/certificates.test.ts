@@ -53,8 +53,8 @@ beforeAll(async () => {
   await issue('server', { purpose: 'server', hosts: ['db.example.net', '*.svc.example.net'] });
 });
 
-describe('an authority', () => {
-  it('issues what has nothing wrong with it', () => {
+describe('certificate tools', () => {
+  it('issue member, client and server certificates that pass inspection', () => {
     expect(bad('m1')).toEqual([]);
     expect(bad('alice', { purpose: 'client', hosts: [], commonName: 'alice' })).toEqual([]);
     expect(bad('server', { purpose: 'server', hosts: ['db.example.net', 'a.svc.example.net'] })).toEqual([]);
@@ -68,7 +68,7 @@ describe('an authority', () => {
     expect([ca.ca, ca.verify(ca.publicKey)]).toEqual([true, true]);
   });
 
-  it('keeps its keys from others, whatever the umask', async () => {
+  it('create the CA key with mode 0600 regardless of the umask', async () => {
     const before = process.umask(0);
     try {
       const own = join(place.dir, 'open');
@@ -80,7 +80,7 @@ describe('an authority', () => {
     }
   });
 
-  it('replaces nothing unasked, and a link instead of what it leads to', async () => {
+  it('overwrite files only with force, and replace a symlink rather than its target', async () => {
     await expect(createCa(dir, { name: 'x', days: 10, nowMs: now, force: false })).rejects.toThrow(
       withReason('fileExists'),
     );
@@ -93,7 +93,7 @@ describe('an authority', () => {
     expect(bad('link')).toEqual([]);
   });
 
-  it('lets nothing outlive itself, and signs no more once it has ended', async () => {
+  it("cap a certificate's validity at the CA's, and refuse an expired CA", async () => {
     const made = await issue('long', { days: 5000 });
     expect(made.notAfter.getTime()).toBe(Date.parse(new X509Certificate(readFileSync(join(dir, 'ca.crt'))).validTo));
     await expect(issue('late', { nowMs: now + 301 * dayMs })).rejects.toThrow(withReason('caExpired'));
@@ -115,11 +115,11 @@ describe('an authority', () => {
     ['ok', { hosts: ['a b'] }],
     ['ok', { days: 0 }],
     ['ok', { days: Number.NaN }],
-  ])('refuses to issue %j with %j', async (name, more) => {
+  ])('refuse the invalid certificate request %j with options %j', async (name, more) => {
     await expect(issue(name, more)).rejects.toThrow();
   });
 
-  it('signs with the authority of others, RSA too', async () => {
+  it('sign with an externally created CA, including an RSA one', async () => {
     const foreign = new Authority(join(place.dir, 'foreign'));
     copyFileSync(foreign.ca, join(place.dir, 'foreign/ca.crt'));
     await issueCertificate(join(place.dir, 'foreign'), { ...base, purpose: 'client', name: 'bob', commonName: 'bob' });
@@ -143,7 +143,7 @@ describe('an authority', () => {
     ).toBeUndefined();
   });
 
-  it('checks certificates as members do', () => {
+  it('verify certificate chains by the same rules as members', () => {
     const root = new Authority(join(place.dir, 'as-members'));
     const middle = new Authority(join(place.dir, 'between'), 'between', root);
     const about = (pair: Pair, caFile: string): string[] =>
@@ -166,8 +166,8 @@ describe('an authority', () => {
   });
 });
 
-describe('a check', () => {
-  it('tells of times', async () => {
+describe('inspectCertificate', () => {
+  it('reports expired, not yet valid and soon expiring certificates', async () => {
     await issue('old', { nowMs: now - 200 * dayMs });
     await issue('new', { nowMs: now + 5 * dayMs });
     await issue('soon', { days: 3 });
@@ -176,7 +176,7 @@ describe('a check', () => {
     expect(bad('soon')).toEqual([expect.stringMatching(/^warning validity: .* [23] days/)]);
   });
 
-  it('tells of names, use and common name', () => {
+  it('reports a wrong host name, key usage or common name', () => {
     expect(bad('m1', { hosts: ['10.0.0.9', 'localhost', 'elsewhere'] })).toEqual([
       mentioning('error names:', '10.0.0.9', 'localhost'),
       mentioning('error names:', 'elsewhere'),
@@ -191,7 +191,7 @@ describe('a check', () => {
     ]);
   });
 
-  it('tells of keys', () => {
+  it('reports a mismatched, invalid, encrypted or missing key', () => {
     expect(bad('m1', { keyFile: join(dir, 'alice.key') })).toEqual([
       'error key: the key does not match the certificate',
     ]);
@@ -215,7 +215,7 @@ describe('a check', () => {
     ]);
   });
 
-  it('tells of chains', async () => {
+  it('reports a wrong or expired CA', async () => {
     const other = join(place.dir, 'other');
     await createCa(other, { name: 'other CA', days: 10, nowMs: now, force: false });
     const twin = join(place.dir, 'twin');
@@ -236,7 +236,7 @@ describe('a check', () => {
     ]);
   });
 
-  it('tells of weak ones, and of authorities that serve', () => {
+  it('reports a CA certificate that is used as a server certificate', () => {
     const foreign = new Authority(join(place.dir, 'weak'));
     const served = inspectCertificate({
       certFile: foreign.ca,
@@ -252,7 +252,7 @@ describe('a check', () => {
     ).toEqual(['warning usage', 'error names']);
   });
 
-  it('never throws for what is in a file', () => {
+  it('never throws on randomly corrupted files', () => {
     const r = new SeededRandom(12_345);
     const next = (): number => r.u32();
     const whole = readFileSync(join(dir, 'm1.crt'), 'latin1') + readFileSync(join(dir, 'm1.key'), 'latin1');

@@ -22,22 +22,22 @@ for (const file of readdirSync(join(top, 'test'), { recursive: true, encoding: '
 /** Rows without a test, each with its reason: lines `| S-018 | why |`. */
 const reasons = new Map([...text.matchAll(/^\| (S-\d{3}) \| (.+) \|$/gm)].map((m) => [m[1] ?? '', m[2] ?? '']));
 
-describe('the checklist', () => {
-  it('S-125: has a test or a reason for each of its rows, and the threat model is written', () => {
+describe('security checklist', () => {
+  it('S-125: has a test or an exemption for each rule, and a threat model in SECURITY.md', () => {
     expect(rows.length).toBe(92);
     expect(rows.filter((id) => !tested.has(id) && !reasons.has(id))).toEqual([]);
     for (const heading of ['## Threat model', '## Unauthenticated clients', '## Limits', '## Rows without a test'])
       expect(text).toContain(heading);
   });
 
-  it('names no row that is not there, and gives no reason for what is tested', () => {
+  it('has no references to unknown rules and no exemptions for tested rules', () => {
     const known = new Set(rows);
     expect([...tested, ...reasons.keys()].filter((id) => !known.has(id))).toEqual([]);
     expect([...reasons.keys()].filter((id) => tested.has(id))).toEqual([]);
     for (const [id, reason] of reasons) expect(reason.length, id).toBeGreaterThan(40);
   });
 
-  it('has tests for all that happens before anybody is known', () => {
+  it('has a test for every pre-authentication rule', () => {
     const before = ['S-005', 'S-030', 'S-033', ...Array.from({ length: 10 }, (_, i) => `S-06${i}`)];
     expect(before.filter((id) => !tested.has(id))).toEqual([]);
   });

@@ -41,8 +41,8 @@ import { mentioning } from '../../support/error-reason.ts';
 const top = join(import.meta.dirname, '../../..');
 const b = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 
-describe('ranges', () => {
-  it('S-004, S-095: keys that a request reaches are keys that were granted, whatever its ends', () => {
+describe('request validation', () => {
+  it('S-004, S-095: permits a range only if every key in it is granted', () => {
     const r = new SeededRandom(404);
     const letters = ['\0', 'a', 'b', 'c'];
     const all = letters.flatMap((x) => [x, ...letters.map((y) => x + y)]);
@@ -76,7 +76,7 @@ describe('ranges', () => {
     expect(allowed).toBeGreaterThan(1000);
   });
 
-  it('S-032: a nested txn costs what is in it, and its depth and operations are bounded', () => {
+  it("S-032: charges a nested txn's writes to the quota and rejects deep nesting", () => {
     const of = (t: MessageInit<TxnRequest>): TxnRequest => TxnRequest.decode(TxnRequest.encode(t));
     let txn = of({ success: [{ requestPut: { key: b('k'), value: new Uint8Array(1000) } }] });
     const inner = putQuotaCost(txn.success[0]!.requestPut!);
@@ -87,7 +87,7 @@ describe('ranges', () => {
   });
 });
 
-describe('logins', () => {
+describe('login security', () => {
   /** A hasher with one thread that takes 60 ms a password, behind the line that is tested. */
   class Door {
     readonly clock = new FakeClock({ startMs: 1000, defer: setImmediate });
@@ -154,7 +154,7 @@ describe('logins', () => {
     ['40 others', 40, 'that nobody has used yet', 5000],
     ['4,000 others', 4000, 'that nobody has used yet', 5000],
   ])(
-    'S-091: behind a proxy that names nobody, %s guess at once and a password gets in %s %s',
+    'S-091: with %s guessing through one proxy (%s queued), accepts a password %s',
     (_, guessers, before, withinMs) => {
       const door = new Door();
       const proxy = '10.0.0.1:1';
@@ -171,7 +171,7 @@ describe('logins', () => {
     },
   );
 
-  it('S-091: the line has an end, forgets who has left it, and what it remembers is bounded', () => {
+  it('S-091: bounds the login queue and failure history, and drops abandoned logins', () => {
     const door = new Door();
     for (let i = 0; i < queuedLoginsMax + 4; i++)
       expect(door.try('a', `10.0.0.1:${i}`, 'u', `no${i}`, 1000)).toBe(true);
@@ -187,7 +187,7 @@ describe('logins', () => {
     expect(door.line.remembered).toBeLessThanOrEqual(4096);
   });
 
-  it('S-010, S-012, S-090: short passwords, failures and costs out of range are told in the log', () => {
+  it('S-010, S-012, S-090: logs short passwords, failed logins and invalid bcrypt costs', () => {
     const lines: [string, object | undefined][] = [];
     const log: Log = { ...silentLog, warn: (m, f) => void lines.push([m, f]), named: () => log };
     const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
@@ -231,7 +231,7 @@ describe('logins', () => {
     store.close();
   });
 
-  it('S-093: what is secret is compared in constant time, or found by its hash', () => {
+  it('S-093: compares JWT signatures in constant time and looks tokens up in a hash map', () => {
     const jwt = readFileSync(join(top, 'src/server/auth/jwt-tokens.ts'), 'utf8');
     expect(jwt).toContain('timingSafeEqual(own, signature)');
     expect(jwt).not.toMatch(/own === signature|signature === own|signature\.equals/);
@@ -239,7 +239,7 @@ describe('logins', () => {
   });
 });
 
-describe('abuse', () => {
+describe('abuse protection', () => {
   function server(limits: { watchersPerStreamMax: number; watchersMax: number; leasesMax: number }) {
     const member = new LoneMember();
     const table = new GrpcHandlerTable();
@@ -252,7 +252,7 @@ describe('abuse', () => {
     return { member, channel };
   }
 
-  it('S-112: watchers have a limit for each stream and for the member, and free their place at once', async () => {
+  it('S-112: limits watchers per stream and per member, and frees the slots of ended ones', async () => {
     const { member, channel } = server({ watchersPerStreamMax: 3, watchersMax: 4, leasesMax: 10 });
     const created: { reason: string; id: number }[] = [];
     const open = () => {
@@ -278,7 +278,7 @@ describe('abuse', () => {
     channel.close();
   });
 
-  it('S-113: leases have a limit, told before a grant is proposed', async () => {
+  it('S-113: rejects a grant over the lease limit before proposing it', async () => {
     const { member, channel } = server({ watchersPerStreamMax: 3, watchersMax: 4, leasesMax: 2 });
     for (let i = 1; i <= 2; i++) await channel.unary(Lease.leaseGrant, { ID: BigInt(i), TTL: 100 }, {});
     const index = member.appliedIndex;
@@ -289,13 +289,13 @@ describe('abuse', () => {
     channel.close();
   });
 
-  it('S-116: clients leave descriptors to the log, the store and peers', () => {
+  it('S-116: limits client connections to leave descriptors for the WAL, store and peers', () => {
     expect([0, 64, 256, 300, 1024, 65_536, 1 << 20].map(clientConnectionLimit)).toEqual([
       20_000, 32, 128, 150, 874, 20_000, 20_000,
     ]);
   });
 
-  it('S-071: a call that was given up does no more work', async () => {
+  it('S-071: does not read the store for cancelled calls', async () => {
     const { member, channel } = server({ watchersPerStreamMax: 3, watchersMax: 4, leasesMax: 2 });
     for (let i = 0; i < 50; i++) await channel.unary(KV.put, { key: b(`k${i}`) }, {});
     let reads = 0;
@@ -317,7 +317,7 @@ describe('abuse', () => {
     channel.close();
   });
 
-  it('S-001: no service can be set up without the table', () => {
+  it('S-001: only health and reflection register handlers outside the auth rule table', () => {
     expect(typeof ServiceContext).toBe('function');
     const { channel } = server({ watchersPerStreamMax: 1, watchersMax: 1, leasesMax: 1 });
     channel.close();
@@ -345,7 +345,7 @@ describe('configuration', () => {
     'max-wals',
     'max-snapshots',
     'auto-compaction-retention',
-  ])('S-020: --%s takes no nonsense', (flag) => {
+  ])('S-020: --%s rejects malformed and out-of-range numbers', (flag) => {
     for (const value of ['-1x', '1e400', 'NaN', 'text', '0x', '9'.repeat(40)])
       expect(() => build(`--${flag}=${value}`), `${flag}=${value}`).toThrow();
   });
@@ -356,8 +356,8 @@ describe('configuration', () => {
   });
 });
 
-describe('surroundings', () => {
-  it('S-043: a peer that sends us elsewhere is not followed', async () => {
+describe('untrusted input and dependencies', () => {
+  it('S-043: the peer client does not follow HTTP redirects', async () => {
     let elsewhere = 0;
     const target = createServer((_req, res) => {
       elsewhere++;
@@ -382,7 +382,7 @@ describe('surroundings', () => {
     sender.close();
   });
 
-  it('S-064, S-065, S-066, S-081, S-087: libraries are locked at versions without known holes, and few', () => {
+  it('S-064, S-065, S-066, S-081, S-087: dependencies are few and locked at patched versions', () => {
     const lock = JSON.parse(readFileSync(join(top, 'package-lock.json'), 'utf8')) as {
       packages: Record<
         string,
@@ -420,7 +420,7 @@ describe('surroundings', () => {
     expect(matching(/\.(decode|encode|verify|fromObject|toObject|create|setup|ctor)\b/)).not.toContain(parser);
   });
 
-  it('S-124: nothing is shared between callers of the gRPC proxy', () => {
+  it('S-124: the gRPC proxy treats different credentials as different identities', () => {
     const key = (entries: Record<string, string>): string =>
       identityFromMetadata(new Map(Object.entries(entries).map(([k, v]) => [k, [v]]))).key;
     const callers = [
@@ -435,7 +435,7 @@ describe('surroundings', () => {
     expect(key({ token: 'a', 'user-agent': 'x' })).toBe(key({ token: 'a' }));
   });
 
-  it('S-120: a terminal sees no control characters of keys and values', () => {
+  it('S-120: control characters in keys and values are escaped for the terminal', () => {
     const shown = (text: string): string =>
       Buffer.from(escapeBytesForTerminal(Buffer.from(text, 'utf8'))).toString('utf8');
     expect(shown('\x1b]0;owned\x07\x1b[2J')).toBe('\\x1b]0;owned\\x07\\x1b[2J');

@@ -27,7 +27,7 @@ describe('startMember', () => {
     for (const m of open.splice(0)) await m.close();
   });
 
-  it('serves in memory, without ports, and several at once', async () => {
+  it('runs several independent in-memory members without opening ports', async () => {
     const [a, b] = [await start(), await start()];
     await a.client.put('k', 'a');
     await b.client.put('k', 'b');
@@ -45,7 +45,7 @@ describe('startMember', () => {
     await client.close();
   });
 
-  it('listens where it is told to, under the name it is given', async () => {
+  it('uses the given listen URL and member name', async () => {
     const [port] = await freePorts(1);
     const url = `http://127.0.0.1:${port}`;
     const member = await start({ listen: url, name: 'mine' });
@@ -62,12 +62,12 @@ describe('startMember', () => {
     expect((await silent.client.call(Cluster.memberList, {})).members).toMatchObject([{ name: 'embedded' }]);
   });
 
-  it('keeps certificates of its own in a directory alone', async () => {
+  it('rejects auto-tls and peer-auto-tls without a data directory', async () => {
     for (const flag of ['auto-tls', 'peer-auto-tls'])
       await expect(startMember({ flags: { [flag]: true } })).rejects.toThrow(withReason('autoTlsWithoutDataDir'));
   });
 
-  it('writes its log where it is told to, from the level on that is wanted', async () => {
+  it('writes its log to the given output at the given level', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'tsetcd-embed-'));
     try {
       const levels: string[][] = [];
@@ -83,7 +83,7 @@ describe('startMember', () => {
     }
   });
 
-  it('logs users in for as long as --auth-token-ttl says', async () => {
+  it('issues auth tokens that another client can use', async () => {
     const member = await start({ flags: { 'bcrypt-cost': 4 } });
     const { client } = member;
     await client.call(Auth.userAdd, { name: 'root', password: 'p' });
@@ -96,7 +96,7 @@ describe('startMember', () => {
     known.close();
   });
 
-  it('gives a lock also to those who waited for longer than their token was valid', async () => {
+  it('grants a lock to a waiter whose token became invalid while waiting', async () => {
     const member = await start({ flags: { 'bcrypt-cost': 4 } });
     const { client } = member;
     await client.call(Auth.userAdd, { name: 'root', password: 'old' });
@@ -121,7 +121,7 @@ describe('startMember', () => {
     for (const c of [former, now]) c.close();
   });
 
-  it('keeps its data on disk, with the rights of a data directory', async () => {
+  it('keeps its data and member ID in dataDir across a restart', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'tsetcd-embed-'));
     try {
       const first = await startMember({ dataDir: join(dir, 'd') });
@@ -138,7 +138,7 @@ describe('startMember', () => {
     }
   });
 
-  it('says who has a directory that is opened twice', async () => {
+  it('reports whether this process or another holds a data directory that is in use', async () => {
     const dataDir = mkdtempSync(join(tmpdir(), 'tsetcd-embed-'));
     try {
       const first = await start({ dataDir });
@@ -155,14 +155,14 @@ describe('startMember', () => {
     }
   });
 
-  it('takes the flags of the program, and refuses bad ones', async () => {
+  it('applies server flags and rejects invalid ones', async () => {
     const member = await start({ flags: { 'max-txn-ops': 1, 'max-request-bytes': 1000 } });
     await expect(member.client.put('k', 'x'.repeat(2000))).rejects.toThrow('etcdserver: request is too large');
     await expect(startMember({ flags: { 'election-timeout': 1 } })).rejects.toThrow('at least as 5 times');
     await expect(startMember({ flags: { nope: 1 } })).rejects.toThrow('flag provided but not defined: -nope');
   });
 
-  it('holds the process open until it is closed, or could not start', async () => {
+  it('keeps the process alive until the member is closed or fails to start', async () => {
     const [begun, ended] = [vi.spyOn(globalThis, 'setInterval'), vi.spyOn(globalThis, 'clearInterval')];
     /** Of those that hold a process open: the seconds between two wake-ups, and whether it is over. */
     const timers = (): unknown[] =>
@@ -186,7 +186,7 @@ describe('startMember', () => {
     }
   });
 
-  it('leaves no handle behind, and ends what is open with "server stopped"', async () => {
+  it('leaks no handles and rejects requests after close', async () => {
     const kinds = (): string[] =>
       process
         .getActiveResourcesInfo()

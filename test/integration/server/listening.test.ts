@@ -105,7 +105,7 @@ const speaksHttp2 = (url: string): Promise<boolean> =>
     session.on('remoteSettings', () => over(true));
   });
 
-describe('ports for each purpose', () => {
+describe('a member with separate gRPC, HTTP, metrics, peer and console ports', () => {
   let [client, http, metrics, peer, console]: string[] = [];
   beforeAll(async () => {
     const [httpPort, consolePort] = await freePorts(2);
@@ -120,7 +120,7 @@ describe('ports for each purpose', () => {
   });
   afterAll(stopAll);
 
-  it('answer what they are for, and nothing else', async () => {
+  it('serves only the intended protocols and paths on each port', async () => {
     const table = await Promise.all(
       [client, http, metrics, peer, console].map(async (url) => [
         await speaksGrpc(url as string),
@@ -139,7 +139,7 @@ describe('ports for each purpose', () => {
     ]);
   });
 
-  it('the console sees this member without a network', async () => {
+  it('serves the console API for itself on the console port', async () => {
     const me = await new Promise<string>((resolve, reject) => {
       const headers = { 'content-type': 'application/json' };
       const request = httpRequest(`${console}/api/me`, { method: 'POST', headers }, (response) => {
@@ -169,7 +169,7 @@ describe('a client port', () => {
     expect(JSON.parse((await get(`${url}/revision?ago=0`, undefined, good)).text)).toMatchObject({ revision: 1 });
   });
 
-  it('without the gateway takes no JSON', async () => {
+  it('rejects JSON and WebSocket calls with --enable-grpc-gateway=false', async () => {
     const { server } = await start(['--enable-grpc-gateway=false']);
     const [url = ''] = server.clientUrls;
     expect(await statusOf(`${url}/v3/kv/range`)).toBe(404);
@@ -181,12 +181,12 @@ describe('a client port', () => {
     [[], 404],
     [['--enable-pprof'], 200],
     [['--log-level=debug'], 200],
-  ])('with %j answers %i where the log level is', async (args, status) => {
+  ])('with flags %j answers /debug/log/level with %i', async (args, status) => {
     const { server } = await start(args, { logLevel: { level: () => 'info', setLevel: () => true } });
     expect(await statusOf(`${server.clientUrls[0]}/debug/log/level`)).toBe(status);
   });
 
-  it('writes down who asked, and which read took long', async () => {
+  it('records reads in the audit log and warns about slow ones', async () => {
     const lines: string[] = [];
     const { log, lines: logged } = keptLog();
     const args = ['--audit-log=audit', '--warning-unary-request-duration=1ns', '--warning-apply-duration=1ns'];
@@ -202,7 +202,7 @@ describe('a client port', () => {
   });
 });
 
-describe('TLS', () => {
+describe('TLS listeners', () => {
   const dir = mkdtempSync(join(tmpdir(), 'tsetcd-listening-'));
   let [here, elsewhere]: Pair[] = [];
   let args: string[] = [];
@@ -217,7 +217,7 @@ describe('TLS', () => {
   afterEach(stopAll);
   afterAll(() => rmSync(dir, { recursive: true }));
 
-  it('is asked for by the URL; on peer and metrics ports a certificate must name its address', async () => {
+  it('follow the URL scheme, and check client SANs on peer and metrics ports', async () => {
     const [plain, both, http, console] = await freePorts(4);
     const { log, lines } = keptLog();
     const own = [
@@ -253,7 +253,7 @@ describe('TLS', () => {
     expect([told('stopped insecure grpc server'), told('stopped secure grpc server')]).toEqual([[plainAt], [bothAt]]);
   });
 
-  it('of peers can do without the address, and without TLS at all', async () => {
+  it('accept any SAN with --peer-skip-client-san-verification, and plain HTTP if configured', async () => {
     const [both] = await freePorts(1);
     const peer = `--listen-peer-urls=https://127.0.0.1:${both},http://127.0.0.1:${both}`;
     const { server } = await start([...args, peer, '--peer-skip-client-san-verification']);
@@ -263,7 +263,7 @@ describe('TLS', () => {
   });
 });
 
-describe('a stop', () => {
+describe('graceful shutdown', () => {
   it('leaves no timer, file, lock or thread', async () => {
     const clock = new CountedClock();
     const disk = new CountedDisk(clock);
@@ -297,7 +297,7 @@ describe('a stop', () => {
     await expect(channel.unary(KV.range, { key: Buffer.from('k') })).rejects.toMatchObject({ unsent: true });
   });
 
-  it('ends what has no end of its own first: the ports have nothing to wait for', async () => {
+  it('does not wait for open watch streams', async () => {
     const clock = new CountedClock();
     const member = await startOn(new CountedDisk(clock), { clock, listen: true });
     const client = connect({ endpoints: member.server.clientUrls });
@@ -311,7 +311,7 @@ describe('a stop', () => {
     client.close();
   });
 
-  describe('with a call under way', () => {
+  describe('with a request in flight', () => {
     const pause = (): Promise<void> => sleep(30);
     const clock = new CountedClock();
     let disk: CountedDisk;
@@ -335,7 +335,7 @@ describe('a stop', () => {
     }
     afterEach(() => client.close());
 
-    it('waits for its answer', async () => {
+    it('waits for the response', async () => {
       await putLate();
       const stopped = member.stop();
       await pause();
@@ -345,7 +345,7 @@ describe('a stop', () => {
       expect(outcome).toBe('answered');
     });
 
-    it('waits for as long as a request may take: 5 s and two election timeouts', async () => {
+    it('aborts the request after 5 s plus two election timeouts', async () => {
       const begun = clock.mono();
       clock.stopped = begun;
       await putLate();
@@ -363,7 +363,7 @@ describe('a stop', () => {
   });
 });
 
-it('spans go to the collector, from a member that others call', async () => {
+it('a listening member exports its trace spans to the OTLP collector', async () => {
   const asked: string[] = [];
   const collector = createServer().on('stream', (stream, headers) => {
     asked.push(String(headers[':path']));

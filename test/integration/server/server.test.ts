@@ -19,7 +19,7 @@ describe('a leader that stops', () => {
   const cluster = new TestCluster(['a', 'b', 'c']);
   afterEach(() => cluster.stop());
 
-  it('has another lead before it goes', async () => {
+  it('transfers leadership before it shuts down', async () => {
     await cluster.start();
     await until('a leader', () => cluster.leader !== undefined);
     const { leader } = cluster;
@@ -31,11 +31,11 @@ describe('a leader that stops', () => {
   });
 });
 
-describe('a member that was away for long', () => {
+describe('a member that is far behind after downtime', () => {
   const cluster = new TestCluster(['a', 'b', 'c']);
   afterEach(() => cluster.stop());
 
-  it('gets the whole store, and keeps no file of it', async () => {
+  it('catches up from a snapshot and leaves no temporary snapshot file', async () => {
     await cluster.start(['--snapshot-count=5', '--snapshot-catchup-entries=2']);
     await until('a leader', () => cluster.leader !== undefined);
     const [name] = [...cluster.servers].find(([, server]) => server !== cluster.leader) as [string, RunningServer];
@@ -63,7 +63,7 @@ describe('a member that was away for long', () => {
   });
 });
 
-it('a member whose log and store were replaced does not keep the times of the old ones', async () => {
+it('a member discards its revision timestamps when its WAL and store were deleted', async () => {
   const disk = new FaultyDisk(clock);
   const old = await startOn(disk);
   await old.client.put('k', 'v');
@@ -77,7 +77,7 @@ it('a member whose log and store were replaced does not keep the times of the ol
   await member.stop();
 });
 
-it('a member whose log and store were replaced by older copies keeps only the times of these', async () => {
+it('a member drops later revision timestamps when its WAL and store are older copies', async () => {
   const [disk, older] = [new FaultyDisk(clock), new FaultyDisk(clock)];
   for (const [one, writes] of [[disk, 3] as const, [older, 1] as const]) {
     const member = await startOn(one);
@@ -96,7 +96,7 @@ it('a member whose log and store were replaced by older copies keeps only the ti
 });
 
 describe('a start that fails', () => {
-  it('leaves the directory to the next one, and no disk thread', async () => {
+  it('releases the data directory lock and closes its disk threads', async () => {
     const disk = new FaultyDisk(clock);
     const make = disk.thread.bind(disk);
     const threads = new Set<object>();
@@ -128,7 +128,7 @@ const differing: PeerTransport = {
   hashes: (rev, done) => done(new Map([[9n, { hash: 1, hashRevision: rev, compactRevision: -1, revision: rev }]])),
 };
 
-describe('with the gate InitialCorruptCheck', () => {
+describe('InitialCorruptCheck feature gate', () => {
   const args = ['--feature-gates=InitialCorruptCheck=true'];
 
   it('a member is alive during the check, and ready only after it', async () => {
@@ -156,7 +156,7 @@ describe('with the gate InitialCorruptCheck', () => {
     await member.stop();
   });
 
-  it('a member that was here before compares itself with the others, and leaves nothing open when it must not serve', async () => {
+  it("a restart fails without leaking files or timers when the peers' hashes differ", async () => {
     const clock = new CountedClock();
     const disk = new CountedDisk(clock);
     const first = await startOn(disk, { args, clock, transport: differing });
@@ -177,7 +177,7 @@ it.each([
   [['--auto-free-space'], [5_000]],
   [['--auto-compaction-retention=1m'], [6_000]],
   [['--corrupt-check-time=7s'], [7_000]],
-])('with %j a member has a duty every %j ms, beside removing old files', async (args, duties) => {
+])('a member with flags %j schedules periodic tasks every %j ms in addition to file purging', async (args, duties) => {
   const clock = new CountedClock();
   const member = await startOn(new CountedDisk(clock), { args, clock });
   const periods = [...clock.timers.values()].map((timer) => Number(/^every (\d+) ms/.exec(timer)?.[1]));
@@ -185,7 +185,7 @@ it.each([
   await member.stop();
 });
 
-it('a lease lasts for an election and a half at least', async () => {
+it('LeaseGrant raises the TTL to at least 1.5 election timeouts', async () => {
   const member = await startOn(new FaultyDisk(clock), {
     args: ['--heartbeat-interval=100', '--election-timeout=5000'],
   });
@@ -195,7 +195,7 @@ it('a lease lasts for an election and a half at least', async () => {
   expect(ttls).toEqual([8, 8, 9]);
 });
 
-it('metrics tell of the process and its runtime as far as they are known', async () => {
+it('a member exports process and runtime metrics only when their sources are provided', async () => {
   const runtimeFigures = startRuntimeMetrics();
   const stats = { served: 3, refused: 4 };
   const silent: PasswordHasher = { hash() {}, compare() {}, close() {} };
@@ -219,7 +219,7 @@ it('metrics tell of the process and its runtime as far as they are known', async
   ).toEqual(names);
 });
 
-it('a member that was removed has nobody to hand over to, and says once that it ends', async () => {
+it('a removed member reports member-removed once and attempts no leadership transfer', async () => {
   const fatal: Error[] = [];
   const cluster = new TestCluster(['a', 'b', 'c']);
   await cluster.start();
@@ -235,7 +235,7 @@ it('a member that was removed has nobody to hand over to, and says once that it 
   await cluster.stop();
 });
 
-it('a stop ends the worker that checks passwords', async () => {
+it('stopping a member closes its password hasher', async () => {
   let closed = 0;
   const hasher: PasswordHasher = {
     hash: (_password, _cost, done) => done(undefined, ''),
@@ -248,10 +248,10 @@ it('a stop ends the worker that checks passwords', async () => {
   expect(closed).toBe(1);
 });
 
-describe('a disk that fails', () => {
+describe('a member whose disk fails', () => {
   let member: Member;
 
-  it('ends the member: that is told once, and nothing more is written', async () => {
+  it('reports one fatal error and stops writing to the store', async () => {
     const disk = new FaultyDisk(clock);
     const fatal: Error[] = [];
     member = await startOn(disk, { onFatal: (error) => fatal.push(error) });

@@ -101,7 +101,7 @@ const harms: Readonly<Record<string, (disk: FaultyDisk) => void>> = {
   'as it was left': () => undefined,
   'without a checkpoint of the index': (disk) => disk.unlink(`${dir}/index.ckpt`),
   'without the index file': (disk) => disk.unlink(named(disk, '.pages')),
-  'without either': (disk) => {
+  'without the index file and its checkpoint': (disk) => {
     disk.unlink(`${dir}/index.ckpt`);
     disk.unlink(named(disk, '.pages'));
   },
@@ -109,9 +109,9 @@ const harms: Readonly<Record<string, (disk: FaultyDisk) => void>> = {
   'with an index of a later layout': (disk) => change(disk, `${dir}/index.ckpt`, '9', 7),
   'with a checkpoint cut short': (disk) => cut(disk, `${dir}/index.ckpt`, 0.5),
   'with an empty checkpoint': (disk) => cut(disk, `${dir}/index.ckpt`, 0),
-  'with a damaged checkpoint': (disk) => change(disk, `${dir}/index.ckpt`, '?', 60),
+  'with a corrupt checkpoint': (disk) => change(disk, `${dir}/index.ckpt`, '?', 60),
   'with an index file cut short': (disk) => cut(disk, named(disk, '.pages'), 0.4),
-  'with a damaged index file': (disk) => {
+  'with a corrupt index file': (disk) => {
     const path = named(disk, '.pages');
     for (let at = 2000; at < disk.stat(path)!.bytes; at += 4096) change(disk, path, 'damaged', at);
   },
@@ -128,10 +128,10 @@ const harms: Readonly<Record<string, (disk: FaultyDisk) => void>> = {
   },
 };
 
-describe.each(storedStores)('the store %s', (name) => {
+describe.each(storedStores)('the store fixture %s from a released version', (name) => {
   const content = contentOf(name);
 
-  it('holds what the format has: a segment that stays, a rewritten one, kills, an image, tombstones', () => {
+  it('contains original and rewritten segments, tombstones, leases and users', () => {
     const disk = place(name, new FakeClock());
     const segments = disk.list(dir).filter((n) => n.endsWith('.seg'));
     expect(segments.length).toBeGreaterThan(2);
@@ -141,7 +141,7 @@ describe.each(storedStores)('the store %s', (name) => {
     expect(content.store.buckets['authUsers']).toHaveLength(2);
   });
 
-  it.each(Object.keys(harms))('opens whole %s, and takes what comes', async (how) => {
+  it.each(Object.keys(harms))('opens with all its data %s, and accepts new writes', async (how) => {
     const clock = new FakeClock();
     const disk = place(name, clock);
     harms[how]!(disk);
@@ -197,12 +197,16 @@ describe.each(storedStores)('the store %s', (name) => {
   });
 });
 
-describe('a data directory whose entries have times', () => {
+describe('a data directory fixture with timestamped entries', () => {
   // Revision 5 was stamped with 30, by a clock that was set back.
   it.each([
     ['as it was left', undefined, [10, 20, 40, 30, 50]],
-    ['without its file of times, from the WAL alone', 'member/revision-times', [undefined, undefined, 40, 30, 50]],
-  ])('opens with the times of its revisions: %s', async (_, lost, seconds) => {
+    [
+      'without the revision-times file, from the WAL alone',
+      'member/revision-times',
+      [undefined, undefined, 40, 30, 50],
+    ],
+  ])('restores revision timestamps when opened %s', async (_, lost, seconds) => {
     const top = mkdtempSync(join(tmpdir(), 'tsetcd-stored-'));
     try {
       for (const [path, bytes] of filesOf('stamped-entries-killed')) {

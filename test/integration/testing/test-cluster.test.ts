@@ -11,7 +11,7 @@ const readAt = (member: string, key: string): Promise<string | undefined> =>
   cluster.connect({ member }).getText(key, { serializable: true });
 const follower = (): string => cluster.members.find((m) => m !== cluster.leader)!;
 
-it.each([1, 2, 3, 5])('%d members serve as one cluster', async (members) => {
+it.each([1, 2, 3, 5])('startCluster forms a working cluster of %d members', async (members) => {
   const { client } = await start({ members });
   await client.put('a', '1');
   expect((await client.members()).map((m) => m.name).sort()).toEqual(cluster.members);
@@ -19,7 +19,7 @@ it.each([1, 2, 3, 5])('%d members serve as one cluster', async (members) => {
   expect(cluster.endpoints).toEqual([]);
 });
 
-it('has a new leader when stop resolves, and a restarted member has caught up', async () => {
+it('cluster.stop waits for a new leader, and cluster.start for the member to catch up', async () => {
   const { client, leader } = await start();
   await cluster.stop(leader);
   expect(cluster.leader).not.toBe(leader);
@@ -28,7 +28,7 @@ it('has a new leader when stop resolves, and a restarted member has caught up', 
   expect(await readAt(leader, 'a')).toBe('5');
 });
 
-it('keeps the data when all members stop', async () => {
+it('a test cluster keeps its data when all members stop and restart', async () => {
   const { client } = await start();
   await client.put('a', '1');
   for (const member of cluster.members) await cluster.stop(member);
@@ -48,7 +48,7 @@ it('an isolated member falls behind, and loses its leader', async () => {
   expect(await readAt(leader, 'a')).toBe('new');
 });
 
-it('sends a snapshot to a member that is far behind', async () => {
+it('a test cluster sends a snapshot to a member that is far behind', async () => {
   const { client } = await start({ flags: { 'snapshot-count': 10, 'snapshot-catchup-entries': 5 } });
   const behind = follower();
   await cluster.isolate(behind);
@@ -57,7 +57,7 @@ it('sends a snapshot to a member that is far behind', async () => {
   expect(await readAt(behind, 'a')).toBe('299');
 });
 
-it('elects the member that is asked for, or any other', async () => {
+it('cluster.elect moves leadership to the given member, or to another one by default', async () => {
   await start();
   const next = follower();
   await cluster.elect(next);
@@ -68,7 +68,7 @@ it('elects the member that is asked for, or any other', async () => {
   await expect(cluster.elect(next)).rejects.toThrow(next);
 });
 
-it('compacts, also twice', async () => {
+it('cluster.compact discards history and can be called twice in a row', async () => {
   const { client } = await start();
   const { header } = await client.put('a', '1');
   await client.put('a', '2');
@@ -77,7 +77,7 @@ it('compacts, also twice', async () => {
   await expect(client.get('a', { revision: header.revision })).rejects.toMatchObject({ reason: 'compacted' });
 });
 
-it('expires leases when time is advanced, except those that are kept alive', async () => {
+it('cluster.advanceTime expires leases unless they are kept alive', async () => {
   const { client } = await start();
   await client.put('short', '', { ttl: 60 });
   await client.put('long', '', { ttl: 3600 });
@@ -94,7 +94,7 @@ it('expires leases when time is advanced, except those that are kept alive', asy
   expect(await keys()).toEqual([]);
 });
 
-it('a client that is cut off loses its session', async () => {
+it('a client of an isolated member loses its session', async () => {
   const { client } = await start();
   const member = follower();
   const session = await Session.create(cluster.connect({ member }), { ttlSeconds: 60 });
@@ -104,7 +104,7 @@ it('a client that is cut off loses its session', async () => {
   expect(await client.leases()).toEqual([]);
 });
 
-it('listens on ports that stay the same, and drops connections there too', async () => {
+it('a listening test cluster keeps its ports across restarts and can drop TCP connections', async () => {
   await start({ listen: true });
   const outside = connect(cluster.endpoints[0]);
   onTestFinished(() => outside.close());
@@ -121,7 +121,7 @@ it('listens on ports that stay the same, and drops connections there too', async
   expect((await fetch(`${cluster.endpoints[0]}/health`, { headers: { connection: 'close' } })).status).toBe(200);
 });
 
-it('compacts and expires leases with authentication enabled', async () => {
+it('a test cluster compacts and expires leases with authentication enabled', async () => {
   const { client } = await start({ flags: { 'bcrypt-cost': 4 } });
   await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
   await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
@@ -134,7 +134,7 @@ it('compacts and expires leases with authentication enabled', async () => {
   await expect(root.get('a', { revision: header.revision })).rejects.toMatchObject({ reason: 'compacted' });
 });
 
-it('refuses wrong arguments, and stays usable', async () => {
+it('a test cluster rejects invalid arguments and stays usable', async () => {
   for (const wrong of [{ members: 0 }, { members: 1.5 }, { members: 100 }, { member: 3 }, 3])
     await expect(startCluster(wrong as ClusterOptions)).rejects.toThrow(TypeError);
   await expect(startCluster({ flags: { nonsense: 1 } })).rejects.toThrow('nonsense');

@@ -29,9 +29,9 @@ afterEach(async () => {
 const gathering: typeof connectHttp2 = (target, options) => connectHttp2(target, { ...options, gatherMs: 2 });
 
 describe.each([
-  ['our own channel', connectHttp2],
-  ['our own channel that reads at intervals', gathering],
-  ['the channel on @grpc/grpc-js', connectGrpcJs],
+  ['connectHttp2', connectHttp2],
+  ['connectHttp2 with batched reads', gathering],
+  ['connectGrpcJs', connectGrpcJs],
 ])('%s', (_name, connect) => {
   const isOurs = connect !== connectGrpcJs;
   /** For what @grpc/grpc-js decides by itself, and does not tell. */
@@ -81,7 +81,7 @@ describe.each([
     expect((await channel.unary(KV.range, { key: utf8Bytes('k') })).count).toBe(3);
   };
 
-  it('knows how much has come, also while an answer is incomplete', async () => {
+  it('counts the bytes of an incomplete response in bytesRead', async () => {
     const { channel } = await served((stream, n) => {
       if (n === 1) return answerThree(stream);
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' });
@@ -133,7 +133,7 @@ describe.each([
   const cut = { code: Code.Unavailable, message: 'error reading from server: EOF' };
 
   describe('a request', () => {
-    it('says who is asked what, and whatever its caller adds', async () => {
+    it("carries the gRPC headers, the caller's metadata and the framed message", async () => {
       const { peer, place, channel } = await served(answerThree);
       const request = { key: utf8Bytes('abc') };
       const metadata = { token: 'a.1', 'x-bin': '\x00\xff\x80a' };
@@ -153,7 +153,7 @@ describe.each([
       expect(peer.asked[0]?.body).toEqual(message(KV.range.request.encode(request)));
     });
 
-    it('is not sent with what no header can hold', async () => {
+    it('fails unsent when its metadata has an invalid header character', async () => {
       const { peer, channel } = await served(answerThree);
       const refused = await failure(channel.unary(KV.range, {}, { metadata: { token: 'a\nb' } }));
       expect(refused).toMatchObject({ code: Code.Unavailable, unsent: true });
@@ -162,7 +162,7 @@ describe.each([
       expect(peer.asked).toHaveLength(1);
     });
 
-    it('keeps its messages until there is a connection, and takes none behind its end', async () => {
+    it('buffers its messages until connected and ignores those after half-close', async () => {
       const { peer, channel } = await served();
       const [early, late] = [channel.stream(Watch.watch), channel.stream(Watch.watch)];
       early.send(watchOf('a'));
@@ -182,7 +182,7 @@ describe.each([
       expect(peer.asked[1]?.body).toEqual(framedWatches('d', 'e'));
     });
 
-    it('may be as large as is allowed, and is broken off for a byte more', async () => {
+    it('is sent up to sendBytesMax and fails with ResourceExhausted above it', async () => {
       // Two bytes of tag and length.
       const { peer, channel } = await served(answerThree, { sendBytesMax: 100 });
       await channel.unary(KV.range, { key: Buffer.alloc(98) });
@@ -203,7 +203,7 @@ describe.each([
     });
   });
 
-  describe('an answer', () => {
+  describe('a response', () => {
     it.each<[string, Parameters<ServerHttp2Stream['respond']>[0], Record<string, string> | undefined, Status]>([
       [
         'trailers',
@@ -217,38 +217,43 @@ describe.each([
         undefined,
         { code: 9, message: 'c' },
       ],
-      ['headers of another status', { ':status': 503, 'grpc-status': '8' }, undefined, { code: 8, message: '' }],
       [
-        'trailers that say nothing of it',
+        'headers with a non-200 HTTP status',
+        { ':status': 503, 'grpc-status': '8' },
+        undefined,
+        { code: 8, message: '' },
+      ],
+      [
+        'trailers without grpc-status',
         { ':status': 200, 'content-type': 'application/grpc+proto' },
         { x: '1' },
         { code: Code.Internal, message: 'server closed the stream without sending trailers' },
       ],
       [
-        'no gRPC, but a page',
+        'a non-gRPC web page',
         { ':status': 200, 'content-type': 'text/html' },
         undefined,
         isOurs ? { code: Code.Unknown, message: 'unexpected content-type "text/html" received from server' } : unended,
       ],
       [
-        'nothing at all',
+        'a response without gRPC headers',
         { ':status': 200 },
         undefined,
         isOurs ? { code: Code.Unknown, message: 'unexpected content-type "" received from server' } : unended,
       ],
       [
-        'a gateway without its server',
+        'the HTTP error of a gateway',
         { ':status': 503, 'content-type': 'application/grpc' },
         undefined,
         { code: Code.Unavailable, message: 'unexpected HTTP status code received from server: 503' },
       ],
       [
-        'a server of something else',
+        'the HTTP error of a non-gRPC server',
         { ':status': 404, 'content-type': 'text/plain' },
         undefined,
         { code: Code.Unimplemented, message: 'unexpected HTTP status code received from server: 404' },
       ],
-    ])('has its status from %s', async (_what, head, last, status) => {
+    ])('gets its gRPC status from %s', async (_what, head, last, status) => {
       const { channel } = await served((stream) => {
         stream.respond(head, last === undefined ? { endStream: true } : { waitForTrailers: true });
         stream.on('wantTrailers', () => stream.sendTrailers(last ?? {}));
@@ -257,7 +262,7 @@ describe.each([
       expect(await failure(channel.unary(KV.range, {}))).toEqual({ ...status, unsent: false });
     });
 
-    it('without a message is none to a call that wants one', async () => {
+    it('without a message fails a unary call but ends a stream normally', async () => {
       const { channel } = await served((stream) =>
         stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '0' }, { endStream: true }),
       );
@@ -300,15 +305,15 @@ describe.each([
         2,
       ],
       [
-        'ends within a length',
+        'ends within a length prefix',
         all.subarray(0, 3),
         '0',
         isOurs ? { code: Code.Internal, message: 'unexpected EOF' } : good,
         0,
       ],
-      ['ends within a message for a reason', all.subarray(0, -1), '5', { code: Code.NotFound, message: '' }, 2],
+      ['ends within a message with an error status', all.subarray(0, -1), '5', { code: Code.NotFound, message: '' }, 2],
       [
-        'is compressed though nobody asked for it',
+        'is unexpectedly compressed',
         Buffer.concat([all, Buffer.of(1, 0, 0, 0, 0), all]),
         '0',
         { code: Code.Internal, message: 'grpc: compressed flag set with identity or empty encoding' },
@@ -324,7 +329,7 @@ describe.each([
         },
         3,
       ],
-    ])('that %s says so, behind what is whole', async (_what, body, code, status, count) => {
+    ])('that %s delivers its complete messages, then the expected status', async (_what, body, code, status, count) => {
       const { peer, channel } = await framed();
       const heard = await askAll(channel, peer);
       const broken = count === 3;
@@ -335,7 +340,7 @@ describe.each([
       expect((await peer.heard()).filter((f) => f.type === Http2FrameType.rstStream)).toHaveLength(broken ? 1 : 0);
     });
 
-    it('that comes with the one at which its call was given up is not told', async () => {
+    it('delivers no further messages once onMessage cancels the call', async () => {
       const { peer, channel } = await framed();
       const stream = channel.stream(KV.rangeStream);
       const heard = hear(stream);
@@ -351,7 +356,7 @@ describe.each([
       expect([heard.messages.length, heard.status]).toEqual([1, cancelled]);
     });
 
-    it('may be as large as is allowed, and is broken off at the length of a larger one', async () => {
+    it('is accepted up to receiveBytesMax and fails with ResourceExhausted above it', async () => {
       const { peer, channel } = await framed({ receiveBytesMax: 100 });
       // Twice two bytes of tag and length.
       const answer = (bytes: number): Buffer =>
@@ -408,7 +413,7 @@ describe.each([
   });
 
   describe('a stream that its server resets', () => {
-    it('ends with a code of gRPC, and was never looked at when it was refused', async () => {
+    it('maps the HTTP/2 error to a gRPC code, and counts as unsent on REFUSED_STREAM', async () => {
       const { peer, channel } = await framed();
       const seen: unknown[] = [];
       const codes = [
@@ -443,7 +448,7 @@ describe.each([
       ]);
     });
 
-    it('because its deadline passed ends as one whose deadline passed here', async () => {
+    it('ends with DeadlineExceeded if its deadline has passed', async () => {
       const { peer, channel } = await framed();
       const call = failure(channel.unary(KV.range, {}, { timeoutMs: 60_000 }));
       await requested(peer);
@@ -460,11 +465,11 @@ describe.each([
     });
   });
 
-  describe('a call that its caller gives up', () => {
+  describe('call cancellation', () => {
     const isReset = (asked: Asked | undefined): boolean =>
       asked?.stream.closed === true && asked.stream.rstCode === Http2ErrorCode.cancel;
 
-    it('ends at once, here and at the server', async () => {
+    it('ends the call immediately on the client and the server', async () => {
       const { peer, channel } = await served((stream, n) => {
         if (n > 2) answerThree(stream);
       });
@@ -492,7 +497,7 @@ describe.each([
       expect(peer.asked).toHaveLength(3);
     });
 
-    it('before there is a connection is never sent', async () => {
+    it('prevents the call from being sent if the channel is not yet connected', async () => {
       const { peer, channel } = await served(answerThree);
       const stream = channel.stream(Watch.watch);
       const heard = hear(stream);
@@ -502,7 +507,7 @@ describe.each([
       expect([heard.status, peer.asked.length]).toEqual([cancelled, 1]);
     });
 
-    it('holds on to its signal no longer than it lasts', async () => {
+    it('removes its AbortSignal listener when the call completes', async () => {
       const { channel } = await served(answerThree);
       const { signal } = new AbortController();
       const call = channel.unary(KV.range, {}, { signal });
@@ -513,7 +518,7 @@ describe.each([
   });
 
   describe('a connection', () => {
-    it('is made when it is needed, once for all calls', async () => {
+    it('is opened on demand and shared by all calls', async () => {
       const { peer, channel, place } = await served(answerThree);
       expect([channel.ready, channel.endpoint]).toEqual([false, place.address]);
       await Promise.all([three(channel), three(channel), channel.connect()]);
@@ -523,7 +528,7 @@ describe.each([
       expect([peer.sessions.length, peer.asked.length]).toEqual([1, 3]);
     });
 
-    it('that is lost takes its calls along, and is made again for the next', async () => {
+    it('fails its calls when it is lost, and is reopened for the next call', async () => {
       const { peer, channel, place } = await served((stream, n) => {
         if (n > 1) answerThree(stream);
       });
@@ -535,7 +540,7 @@ describe.each([
       expect(peer.sessions).toHaveLength(2);
     });
 
-    it('that its server wants to close brings its last answers, while new calls go elsewhere', async () => {
+    it('finishes its calls after GOAWAY while new calls use a new connection', async () => {
       const [old, next] = [new FramePeer(), new Http2Peer(answerThree)];
       const place = await Place.open([old.greet, next.greet]);
       ends.push(() => place.close());
@@ -555,7 +560,7 @@ describe.each([
       expect([place.sockets.length, next.asked.length]).toEqual([2, 2]);
     });
 
-    it('that is closed to a call before the server looked at it leaves the call unsent', async () => {
+    it('marks a call as unsent when GOAWAY shows that it was not processed', async () => {
       const { peer, channel } = await framed();
       const call = failure(channel.unary(KV.range, {}));
       await requested(peer);
@@ -563,7 +568,7 @@ describe.each([
       expect(await call).toMatchObject({ code: Code.Unavailable, unsent: true });
     });
 
-    it('that cannot be made is told with its reason', async () => {
+    it('fails calls with Unavailable and the dial error when it is refused', async () => {
       const message = `connection error: desc = "transport: Error while dialing: connect ECONNREFUSED ${nobody}"`;
       const channel = channelTo(nobody, { failFast: true });
       await expect(channel.connect()).rejects.toMatchObject({
@@ -578,7 +583,7 @@ describe.each([
       expect(heard.status).toEqual({ code: Code.Unavailable, message });
     });
 
-    it('may lead through a socket of this machine, which calls name by the last part of its path', async () => {
+    it("works over a Unix socket, with the socket's file name as :authority", async () => {
       const folder = scratch();
       ends.push(() => folder.remove());
       const peer = new Http2Peer(answerThree);
@@ -587,7 +592,7 @@ describe.each([
       expect(peer.asked[0]?.headers).toMatchObject({ ':authority': 'm.sock', ':scheme': 'http' });
     });
 
-    it('with TLS names the server that is meant, but no address, and says nothing to another', async () => {
+    it('sends a host name but no IP address as TLS SNI, and rejects a mismatched server', async () => {
       const folder = scratch();
       ends.push(() => folder.remove());
       const authority = new Authority(`${folder.dir}/ca`);
@@ -619,11 +624,11 @@ describe.each([
     });
   });
 
-  describe('a channel', () => {
+  describe('shutdown', () => {
     const told = (frames: readonly Frame[]): unknown[] =>
       frames.map((f) => [f.type, f.id, f.payload.readUInt32BE(f.type === Http2FrameType.goaway ? 4 : 0)]);
 
-    it('that is closed ends its calls and its connection in order, and takes no more', async () => {
+    it('close() cancels calls, sends GOAWAY and rejects new calls', async () => {
       const { peer, channel, place } = await framed();
       const call = failure(channel.unary(KV.range, {}));
       await requested(peer);
@@ -639,7 +644,7 @@ describe.each([
       expect(place.sockets).toHaveLength(1);
     });
 
-    it('that drains ends with its last call', async () => {
+    it('drain() rejects new calls and disconnects after the last pending one', async () => {
       const { peer, channel, place } = await served();
       const last = three(channel);
       await until(() => peer.asked.length === 1);

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
 import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
 
-it('a server may send a megabyte in advance: a distant one need not wait, and pings come through a slow link', async () => {
+it('connectGrpcJs advertises an initial HTTP/2 window of 1 MiB', async () => {
   const server = createServer();
   const told = new Promise<number | undefined>((resolve) =>
     server.on('session', (session) => session.on('remoteSettings', (settings) => resolve(settings.initialWindowSize))),

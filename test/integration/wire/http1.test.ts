@@ -60,8 +60,8 @@ async function nth(n: number): Promise<Handled> {
   return handled[n - 1] as Handled;
 }
 
-describe('a request', () => {
-  it('names its host and its path, also when it is written for a proxy', async () => {
+describe('Http1Binding request parsing', () => {
+  it('extracts host and path from origin-form and absolute-form targets', async () => {
     await start();
     const targets = ['/a?b=1', 'http://member:2379/health?x=1', 'HTTPS://user@other', 'http://third?y'];
     dial(...targets.map((target) => get(target)));
@@ -75,7 +75,7 @@ describe('a request', () => {
     expect(handled[0]?.request).toMatchObject({ protocol: '1.1', secure: false, peer: { address: 'somebody' } });
   });
 
-  it('brings its headers, each under one name, and its body when that is wanted', async () => {
+  it('merges repeated headers and holds back the body until resumed', async () => {
     await start();
     const body = 'Content-Length: 4\r\nX-A: 1\r\nx-a: 2\r\nSet-Cookie: a\r\n\r\n';
     const { socket } = dial(`POST / HTTP/1.0\r\n${body}`);
@@ -99,14 +99,14 @@ describe('a request', () => {
   it.each([
     ['Host: a\r\nHost: b\r\n\r\n', 400],
     ['Host: a\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n', 501],
-  ])('is refused that others on the way may read otherwise: %j', async (rest, status) => {
+  ])('rejects ambiguous headers that allow request smuggling: %j', async (rest, status) => {
     await start();
     const client = dial(`POST / HTTP/1.1\r\n${rest}`);
     await until(() => client.over);
     expect([client.said.startsWith(`HTTP/1.1 ${status} `), handled.length]).toEqual([true, 0]);
   });
 
-  it('may have as many headers as are allowed', async () => {
+  it('answers 431 when the header count exceeds the limit', async () => {
     await start();
     const client = dial(get('/', 'A: 1', 'B: 1', 'C: 1', 'D: 1'));
     (await nth(1)).response.end();
@@ -122,7 +122,7 @@ describe('a request', () => {
     ['nonsense\r\n\r\n', ''],
     ['GET / HTTP/1.1\r\nno header\r\n\r\n', '400 Bad Request'],
     [get('/', `A: ${'a'.repeat(3_000)}`), '431 Request Header Fields Too Large'],
-  ])('that is none is refused, if it looks like one at all: %j', async (text, status) => {
+  ])('closes the connection without calling the handler on the invalid request %j', async (text, status) => {
     await start();
     const client = dial(text);
     await until(() => client.over);
@@ -135,8 +135,8 @@ describe('a request', () => {
   });
 });
 
-describe('an answer', () => {
-  it('in one piece tells its length, and only the first head counts', async () => {
+describe('Http1Binding response', () => {
+  it('sets Content-Length for a single write and ignores a second head()', async () => {
     await start();
     const client = dial(get('/', 'Connection: close'));
     const { response } = await nth(1);
@@ -154,7 +154,7 @@ describe('an answer', () => {
     expect(client.said).not.toContain('X-B');
   });
 
-  it('in pieces comes as they are made, its head at once', async () => {
+  it('sends headers immediately and streams writes as chunks', async () => {
     await start();
     const client = dial(get('/'));
     const { response } = await nth(1);
@@ -172,7 +172,7 @@ describe('an answer', () => {
     await until(() => client.said.endsWith('1\r\nx\r\n0\r\n\r\n'));
   });
 
-  it('that its client does not read waits for it', async () => {
+  it('applies backpressure until the client reads', async () => {
     await start();
     const { socket } = dial(get('/'));
     const { response } = await nth(1);
@@ -188,7 +188,7 @@ describe('an answer', () => {
     expect(response.bufferedBytes).toBe(0);
   });
 
-  it('that is broken off cuts the connection', async () => {
+  it('closes the connection when aborted', async () => {
     await start();
     const client = dial(get('/'));
     const one = await nth(1);
@@ -200,10 +200,10 @@ describe('an answer', () => {
   });
 });
 
-describe('a piece of an answer without an end', () => {
+describe('Http1Binding streaming response', () => {
   const bytes = (text: string): Uint8Array => Buffer.from(text);
 
-  it('is on its way when `write` returns, and whole pieces follow one another whatever their size', async () => {
+  it('sends each write immediately and keeps chunks of any size in order', async () => {
     await start();
     const client = dial(get('/'));
     const { response } = await nth(1);
@@ -232,8 +232,8 @@ describe('a piece of an answer without an end', () => {
   });
 
   it.each([
-    ['is left out when only the head was asked for', get('/').replace('GET', 'HEAD'), ''],
-    ['is not framed for a client that knows no frames', 'GET / HTTP/1.0\r\n\r\n', 'abc'],
+    ['omits the body for a HEAD request', get('/').replace('GET', 'HEAD'), ''],
+    ['uses no chunked encoding for an HTTP/1.0 client', 'GET / HTTP/1.0\r\n\r\n', 'abc'],
   ])('%s', async (_, request, expected) => {
     await start();
     const client = dial(request);
@@ -246,8 +246,8 @@ describe('a piece of an answer without an end', () => {
   });
 });
 
-describe('requests behind one another', () => {
-  it('are handled in turn', async () => {
+describe('pipelined HTTP/1.1 requests', () => {
+  it('are handled one at a time, in order', async () => {
     await start();
     const paths = Array.from({ length: 18 }, (_, i) => `/${i}`);
     const client = dial(...paths.map((path) => get(path)));
@@ -261,7 +261,7 @@ describe('requests behind one another', () => {
     expect(handled.map(({ request, aborts }) => [request.path, aborts])).toEqual(paths.map((path) => [path, 0]));
   });
 
-  it('are read no further while more than sixteen wait', async () => {
+  it('pause reading from the socket while more than 16 are queued', async () => {
     await start();
     const client = dial(...Array.from({ length: 18 }, () => get('/')));
     await nth(1);
@@ -276,7 +276,7 @@ describe('requests behind one another', () => {
     for (let n = 1; n <= 1_018; n++) (await nth(n)).response.end();
   });
 
-  it('are not handled behind an answer that ends the connection', async () => {
+  it('are dropped after a response that closes the connection', async () => {
     await start();
     const [drained, once] = [dial(get('/a').repeat(3)), dial(get('/b', 'Connection: close').repeat(3))];
     const all = [await nth(1), await nth(2)];
@@ -287,7 +287,7 @@ describe('requests behind one another', () => {
     expect(handled).toHaveLength(2);
   });
 
-  it('are not handled when their client is gone', async () => {
+  it('are dropped when the client disconnects', async () => {
     await start();
     const { socket } = dial(get('/a'), get('/b'));
     const first = await nth(1);
@@ -298,8 +298,8 @@ describe('requests behind one another', () => {
   });
 });
 
-describe('a client that ends its side', () => {
-  it('is given ten seconds for its answer', async () => {
+describe('Http1Binding after a client half-closes', () => {
+  it('allows 10 s for the response before aborting', async () => {
     await start();
     const client = dial();
     client.socket.end(get('/'));
@@ -317,7 +317,7 @@ describe('a client that ends its side', () => {
     expect([prompt.said.endsWith('here'), clock.timers.size]).toEqual([true, 0]);
   });
 
-  it('is gone when its answer has no end of its own', async () => {
+  it('aborts a streaming response immediately', async () => {
     await start();
     const { socket } = dial(get('/'));
     const one = await nth(1);
@@ -327,7 +327,7 @@ describe('a client that ends its side', () => {
     expect(clock.timers.size).toBe(0);
   });
 
-  it('is gone at once when its answer may wait for others, also behind an answer that it was owed', async () => {
+  it('aborts a blocking request such as a lock immediately, even if pipelined', async () => {
     await start({
       handler: (request, response) => {
         const one: Handled = { request, response, body: '', whole: false, aborts: 0 };
@@ -355,8 +355,8 @@ describe('a client that ends its side', () => {
   });
 });
 
-describe('a stop', () => {
-  it('waits for answers that are owed, not for those without an end', async () => {
+describe('Http1Binding shutdown', () => {
+  it('counts pending responses as busy, but not streaming ones', async () => {
     await start();
     expect(binding.busy).toBe(false);
     const { socket } = dial(get('/a'));
@@ -374,7 +374,7 @@ describe('a stop', () => {
     await until(() => !binding.busy);
   });
 
-  it('ends connections: idle ones at once, others with their answer', async () => {
+  it('closes idle connections immediately and busy ones after their response', async () => {
     await start();
     const [idle, busy] = [dial(get('/a')), dial()];
     (await nth(1)).response.end('x');
@@ -395,8 +395,8 @@ describe('a stop', () => {
   });
 });
 
-describe('an offer to speak another protocol', () => {
-  it('is no more than an unknown path when something should be forwarded', async () => {
+describe('Http1Binding protocol upgrade', () => {
+  it('answers CONNECT with 404', async () => {
     await start();
     const client = dial(get('/a'), 'CONNECT other:443 HTTP/1.1\r\nHost: other:443\r\n\r\n');
     (await nth(1)).response.end('first');
@@ -407,7 +407,7 @@ describe('an offer to speak another protocol', () => {
     expect(handled).toHaveLength(1);
   });
 
-  it('is taken for WebSocket alone', async () => {
+  it('accepts only WebSocket and serves other upgrade requests as plain HTTP', async () => {
     const upgraded: string[] = [];
     await start({
       upgrade: (request: HttpRequest, socket: Duplex, head: Uint8Array) => {
@@ -429,7 +429,7 @@ describe('an offer to speak another protocol', () => {
     expect([upgraded.length, other.said.endsWith('plain')]).toEqual([1, true]);
   });
 
-  it('leaves a client ten seconds to close its side after the server', async () => {
+  it('gives the client 10 s to close after the server ends an upgraded connection', async () => {
     await start({ upgrade: (_request: HttpRequest, socket: Duplex) => void socket.end('closed') });
     const upgrade = get('/a', 'Connection: Upgrade', 'Upgrade: websocket');
     const stays = dial(upgrade);
@@ -445,7 +445,7 @@ describe('an offer to speak another protocol', () => {
     await until(() => place.over === 2 && clock.timers.size === 0);
   });
 
-  it('that nobody takes leaves a request as it was, in its turn', async () => {
+  it('serves the request as plain HTTP, in order, when there is no upgrade handler', async () => {
     await start();
     const client = dial(get('/a'));
     const first = await nth(1);

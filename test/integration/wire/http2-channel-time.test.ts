@@ -62,8 +62,8 @@ function outcome(call: Promise<unknown>): { error: RpcError | undefined } {
 const dialing = (reason: string): string => `connection error: desc = "transport: Error while dialing: ${reason}"`;
 const closing = { code: Code.Canceled, message: 'grpc: the client connection is closing', unsent: true };
 
-describe('a server that cannot be reached', () => {
-  it('is tried again ever later, each second at last, while there is time for another attempt', async () => {
+describe('connectHttp2 with an unreachable server', () => {
+  it('retries with a backoff of up to 1 s until the connect timeout', async () => {
     const { place, channel } = await open([babbling], { connectTimeoutMs: 5_550 });
     const failed = outcome(channel.connect());
     for (let n = 1; ; n++) {
@@ -85,14 +85,14 @@ describe('a server that cannot be reached', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it('is tried once when there are others', async () => {
+  it('makes only one attempt with failFast', async () => {
     const { place, channel } = await open([babbling], { failFast: true });
     const failed = outcome(channel.connect());
     await until(() => failed.error !== undefined);
     expect([failed.error?.message, place.cameAt, vi.getTimerCount()]).toEqual([dialing(babble), [0], 0]);
   });
 
-  it('is waited for by calls', async () => {
+  it('holds a call until a retry connects', async () => {
     const peer = answering();
     const { place, channel } = await open([babbling, peer.greet]);
     const call = channel.unary(KV.range, {});
@@ -105,7 +105,7 @@ describe('a server that cannot be reached', () => {
     expect([place.cameAt, vi.getTimerCount()]).toEqual([[0, 50], 0]);
   });
 
-  it('may take as long as a connection may, and no longer', async () => {
+  it('fails a call with Unavailable at the connect timeout', async () => {
     const { place, channel } = await open([silent]);
     const failed = outcome(channel.unary(KV.range, {}));
     await until(() => place.sockets.length === 1);
@@ -123,7 +123,7 @@ describe('a server that cannot be reached', () => {
     expect([place.cameAt, vi.getTimerCount()]).toEqual([[0], 0]);
   });
 
-  it('is told with what was wrong with it, not with the attempt that time ended', async () => {
+  it("reports the earlier connection error rather than the last attempt's timeout", async () => {
     const { place, channel } = await open([babbling, silent, answering().greet, silent]);
     const first = outcome(channel.unary(KV.range, {}));
     await until(() => place.over === 1);
@@ -143,7 +143,7 @@ describe('a server that cannot be reached', () => {
     expect(last.error?.message).toBe(dialing('connection timed out'));
   });
 
-  it('is the reason why a call passed its deadline unsent', async () => {
+  it('gives the connection error as the cause of DeadlineExceeded', async () => {
     const { place, channel } = await open([babbling]);
     const failed = outcome(channel.unary(KV.range, {}, { timeoutMs: 30 }));
     await until(() => place.over === 1);
@@ -157,7 +157,7 @@ describe('a server that cannot be reached', () => {
     expect((failed.error?.cause as Error).message).toBe(babble);
   });
 
-  it('is left alone when the channel closes, in an attempt or between two', async () => {
+  it('stops retrying when the channel is closed during or between attempts', async () => {
     const between = await open([babbling]);
     const first = outcome(between.channel.connect());
     await until(() => between.place.over === 1);
@@ -176,7 +176,7 @@ describe('a server that cannot be reached', () => {
     expect([second.error, within.place.sockets.length, vi.getTimerCount()]).toMatchObject([closing, 1, 0]);
   });
 
-  it('has one time for TLS and HTTP/2 together', async () => {
+  it('applies one connect timeout to the TLS and HTTP/2 handshakes together', async () => {
     const folder = scratch();
     ends.push(() => folder.remove());
     const authority = new Authority(`${folder.dir}/ca`);
@@ -220,8 +220,8 @@ describe('a server that cannot be reached', () => {
   });
 });
 
-describe('a deadline', () => {
-  it('is told to the server, and ends the call on both sides', async () => {
+describe('connectHttp2 call deadline', () => {
+  it('is sent to the server and cancels the stream when it expires', async () => {
     const peer = new Http2Peer();
     const { channel } = await open([peer.greet]);
     await channel.connect();
@@ -241,7 +241,7 @@ describe('a deadline', () => {
     expect([failed.error?.cause, peer.asked[0]?.stream.rstCode]).toEqual([undefined, Http2ErrorCode.cancel]);
   });
 
-  it('may be farther away than a timer reaches', async () => {
+  it("expires on time even beyond setTimeout's maximum delay", async () => {
     const peer = new Http2Peer();
     const { channel } = await open([peer.greet]);
     await channel.connect();
@@ -259,7 +259,7 @@ describe('a deadline', () => {
     expect(failed.error?.code).toBe(Code.DeadlineExceeded);
   });
 
-  it('costs nothing when there is none, or when the call is over', async () => {
+  it('uses no timer when unset or after the call completes', async () => {
     const peer = new Http2Peer((stream, n) => {
       if (n > 1) reply(stream, KV.range.response.encode({ count: 3 }));
     });
@@ -275,7 +275,7 @@ describe('a deadline', () => {
   });
 });
 
-describe('pings', () => {
+describe('connectHttp2 keepalive', () => {
   const pong = frame(Http2FrameType.ping, Http2Flag.ack, 0, Buffer.alloc(8));
   async function pinged(
     more: Partial<ChannelOptions>,
@@ -293,7 +293,7 @@ describe('pings', () => {
     return pings();
   };
 
-  it('are sent every ten seconds at most, while calls are open, and a server that does not answer is left', async () => {
+  it('pings at most every 10 s while calls are open, and disconnects without a reply', async () => {
     const { peer, channel, pings } = await pinged({ keepaliveMs: 2_000 });
     expect(await within(10_000, pings)).toBe(0);
     let status: Status | undefined;
@@ -320,7 +320,7 @@ describe('pings', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it('may be answered late while other bytes come: a large answer is before them', async () => {
+  it('extends the ping timeout while other data arrives', async () => {
     const { peer, channel, pings } = await pinged({ keepaliveMs: 12_000, keepaliveWithoutCalls: true });
     expect(await within(12_000, pings)).toBe(1);
     const before = channel.bytesRead;
@@ -332,7 +332,7 @@ describe('pings', () => {
     expect(channel.ready).toBe(false);
   });
 
-  it('are sent without calls as well where that is wanted, and never where none are', async () => {
+  it('pings without calls if keepaliveWithoutCalls is set, and never with keepaliveMs 0', async () => {
     const { pings } = await pinged({ keepaliveMs: 12_000, keepaliveWithoutCalls: true });
     expect(await within(11_999, pings)).toBe(0);
     expect(await within(1, pings)).toBe(1);
@@ -342,7 +342,7 @@ describe('pings', () => {
     expect(quiet.channel.ready).toBe(true);
   });
 
-  it('are half as many on the next connection when a server says that they are too many', async () => {
+  it('doubles the ping interval after a too_many_pings GOAWAY', async () => {
     const { peer, channel, pings } = await pinged({ keepaliveMs: 12_000, keepaliveWithoutCalls: true });
     const periods: number[] = [];
     const goaways: readonly (readonly [number, string])[] = [

@@ -76,8 +76,8 @@ async function isServed(from?: string): Promise<boolean> {
 }
 const answered = (client: Client): Promise<true> => until(() => client.said.endsWith('is here'));
 
-describe('a port', () => {
-  it('tells where it is', async () => {
+describe('ClientListener', () => {
+  it('reports its bound address and port', async () => {
     await listen();
     expect(listener.address).toBe(`127.0.0.1:${listener.port}`);
     expect(listener.port).toBeGreaterThan(0);
@@ -89,7 +89,7 @@ describe('a port', () => {
     expect([listener.address, listener.port]).toEqual([`${folder.dir}/a.sock`, 0]);
   });
 
-  it('has as many connections as are allowed', async () => {
+  it('rejects connections over connectionsMax', async () => {
     await listen({ connectionsMax: 2 });
     const [a, b] = [dial(get('/')), dial(get('/'))];
     await answered(a);
@@ -100,7 +100,7 @@ describe('a port', () => {
     expect(await isServed()).toBe(true);
   });
 
-  it('shares that number with other ports, but always takes eight', async () => {
+  it('shares connectionsMax with other listeners but always accepts 8 connections', async () => {
     const shared = { open: 0 };
     await listen({ connectionsMax: 10 }, { shared });
     const others = Array.from({ length: 10 }, () => dial(get('/')));
@@ -113,13 +113,13 @@ describe('a port', () => {
     expect(await isServed()).toBe(true);
   });
 
-  it('may get only a share of them', async () => {
+  it('accepts only its shareMax fraction of connectionsMax', async () => {
     await listen({ connectionsMax: 40 }, { shareMax: 1 / 4 });
     await Promise.all(Array.from({ length: 10 }, () => answered(dial(get('/')))));
     expect(await isServed()).toBe(false);
   });
 
-  it('has few of those that have not said yet what they are', async () => {
+  it('limits pending handshakes to handshakesMax', async () => {
     await listen({ handshakesMax: 2 });
     const [a] = [dial(), dial()];
     await until(() => listener.connections === 2);
@@ -129,7 +129,7 @@ describe('a port', () => {
     expect(await isServed()).toBe(true);
   });
 
-  it.runIf(process.platform === 'linux')('has fewer still from one address', async () => {
+  it.runIf(process.platform === 'linux')('limits pending handshakes per remote address', async () => {
     await listen({ handshakesPerAddressMax: 2 });
     const [a, b] = [dial(), dial()];
     await until(() => listener.connections === 2);
@@ -148,7 +148,7 @@ describe('a port', () => {
     expect(await isServed()).toBe(false);
   });
 
-  it('cuts those that have not said in time what they are, and no others', async () => {
+  it('closes only connections whose protocol is still unknown after handshakeMs', async () => {
     await listen({ handshakeMs: 3_000 });
     const [spoken, silent, undecided] = [dial(get('/')), dial(), dial('PRI * HTTP')];
     await answered(spoken);
@@ -165,11 +165,11 @@ describe('a port', () => {
   });
 });
 
-describe('the first bytes of a connection', () => {
+describe('ClientListener protocol detection', () => {
   const typesOf = (client: Client): number[] =>
     parseFrames(Buffer.from(client.said, 'latin1')).frames.map((f) => f.type);
 
-  it('tell HTTP/2 from HTTP/1.1, in whatever pieces they come', async () => {
+  it('distinguishes HTTP/2 from HTTP/1.1 when the first bytes arrive in fragments', async () => {
     await listen();
     const [whole, pieces, old] = [dial(http2Preface.toString('latin1')), dial('PRI * HTTP/2.0\r\n\r\nSM'), dial('P')];
     await until(() => whole.said !== '');
@@ -182,25 +182,22 @@ describe('the first bytes of a connection', () => {
     expect([typesOf(pieces)[0], old.said.endsWith('/b is here')]).toEqual([Http2FrameType.settings, true]);
   });
 
-  it.each([false, true])(
-    'may be a request written by hand, with line feeds alone (HTTP/1.1 only: %s)',
-    async (http1Only) => {
-      await listen({}, { http1Only });
-      const [whole, pieces, body] = [
-        dial('GET /a HTTP/1.0\n\n'),
-        dial('GET /b HTTP/1.0\n'),
-        dial('POST /c HTTP/1.0\nContent-Length: 2\n\n\n\n'),
-      ];
-      await until(() => whole.said.endsWith('/a is here') && body.said.endsWith('/c is here'));
-      pieces.socket.write('Host: x\n\n');
-      await until(() => pieces.said.endsWith('/b is here'));
-      const mixed = dial('GET /d HTTP/1.0\nA: b\r\n\n');
-      await until(() => mixed.over || mixed.said !== '');
-      expect(mixed.said).not.toContain('/d is here');
-    },
-  );
+  it.each([false, true])('accepts a request with bare LF line endings (http1Only: %s)', async (http1Only) => {
+    await listen({}, { http1Only });
+    const [whole, pieces, body] = [
+      dial('GET /a HTTP/1.0\n\n'),
+      dial('GET /b HTTP/1.0\n'),
+      dial('POST /c HTTP/1.0\nContent-Length: 2\n\n\n\n'),
+    ];
+    await until(() => whole.said.endsWith('/a is here') && body.said.endsWith('/c is here'));
+    pieces.socket.write('Host: x\n\n');
+    await until(() => pieces.said.endsWith('/b is here'));
+    const mixed = dial('GET /d HTTP/1.0\nA: b\r\n\n');
+    await until(() => mixed.over || mixed.said !== '');
+    expect(mixed.said).not.toContain('/d is here');
+  });
 
-  it('may be of a client that speaks TLS, which learns at once that nobody else does', async () => {
+  it('closes the connection on a TLS ClientHello to a plain-text port', async () => {
     await listen();
     // The beginning of a greeting with a line feed among its random bytes, as most have one.
     const client = dial('\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03ab\ncd');
@@ -208,7 +205,7 @@ describe('the first bytes of a connection', () => {
     expect(await isServed()).toBe(true);
   });
 
-  it('lead to no HTTP/2 where it is not served', async () => {
+  it('rejects the HTTP/2 preface with http1Only', async () => {
     await listen({}, { http1Only: true });
     const client = dial(http2Preface.toString('latin1'));
     await until(() => client.over);
@@ -216,7 +213,7 @@ describe('the first bytes of a connection', () => {
     expect(await isServed()).toBe(true);
   });
 
-  it('lead to no page where gRPC is served alone', async () => {
+  it('answers HTTP/1.1 and WebSocket requests with 404 with grpcOnly', async () => {
     const upgrades: Duplex[] = [];
     await listen({}, { grpcOnly: true, upgrade: (_request, socket) => void upgrades.push(socket.end()) });
     for (const more of [[], ['Upgrade: websocket', 'Connection: Upgrade']]) {
@@ -228,7 +225,7 @@ describe('the first bytes of a connection', () => {
   });
 });
 
-it('a handler that throws fails its own request alone', async () => {
+it('ClientListener answers 500 when a handler throws and keeps serving the connection', async () => {
   const bug = new TypeError('a bug');
   await listen(
     {},
@@ -246,7 +243,7 @@ it('a handler that throws fails its own request alone', async () => {
   await until(() => client.said.endsWith('well'));
 });
 
-describe('a stop', () => {
+describe('ClientListener shutdown', () => {
   /** Lets time pass as the stop looks at it. */
   const pass = async (ms: number): Promise<void> => {
     for (let t = 0; t < ms; t += 10) {
@@ -255,7 +252,7 @@ describe('a stop', () => {
     }
   };
 
-  it('waits for answers that are owed, as long as it may', async () => {
+  it('waits for pending responses up to the timeout', async () => {
     for (const answers of [true, false]) {
       await listen();
       const client = dial(get('/wait'));
@@ -277,7 +274,7 @@ describe('a stop', () => {
     }
   });
 
-  it('waits for nobody when nothing is owed', async () => {
+  it('does not wait when no response is pending', async () => {
     await listen();
     await answered(dial(get('/')));
     const began = clock.now;
@@ -285,7 +282,7 @@ describe('a stop', () => {
     expect(clock.now).toBe(began);
   });
 
-  it('ends in the end what does not end by itself, and at once what has not begun', async () => {
+  it('closes silent connections immediately and streaming ones after the grace period', async () => {
     await listen();
     const [silent, lasting] = [dial(), dial(get('/wait'))];
     await until(() => asked.length === 1 && listener.connections === 2);
@@ -301,7 +298,7 @@ describe('a stop', () => {
   });
 });
 
-describe('who is at the other end', () => {
+describe('socketPeerInfo', () => {
   const ends4 = { remoteAddress: '::ffff:10.0.0.1', remotePort: 5, localAddress: '10.0.0.2', localPort: 6 };
   const certificate = (subject: object): object => ({
     ...ends4,
@@ -311,25 +308,25 @@ describe('who is at the other end', () => {
   });
 
   it.each<[string, object, object]>([
-    ['an address of either family', ends4, { address: '10.0.0.1:5', local: '10.0.0.2:6', commonName: undefined }],
+    ['an IPv4 address', ends4, { address: '10.0.0.1:5', local: '10.0.0.2:6', commonName: undefined }],
     [
-      'one of the newer family',
+      'an IPv6 address',
       { remoteAddress: '::1', remotePort: 5, localAddress: '::ffff:0:1', localPort: 6 },
       { address: '[::1]:5', local: '[::ffff:0:1]:6' },
     ],
-    ['a socket of this machine', {}, { address: 'unix', local: '' }],
+    ['a Unix socket', {}, { address: 'unix', local: '' }],
     ['a certificate', certificate({ CN: 'a' }), { address: '10.0.0.1:5', commonName: 'a' }],
     // As in Go the last one counts.
-    ['one with two names', certificate({ CN: ['a', 'b'] }), { commonName: 'b' }],
-    ['one without a name', certificate({ O: 'a' }), { commonName: '' }],
-    ['one that was not verified', { ...certificate({ CN: 'a' }), authorized: false }, { commonName: undefined }],
-    ['none', { ...certificate({}), getPeerCertificate: () => ({}) }, { commonName: undefined }],
-  ])('%s', (_what, socket, peer) => {
+    ['a certificate that has two common names', certificate({ CN: ['a', 'b'] }), { commonName: 'b' }],
+    ['a certificate that has no common name', certificate({ O: 'a' }), { commonName: '' }],
+    ['an unverified certificate', { ...certificate({ CN: 'a' }), authorized: false }, { commonName: undefined }],
+    ['no certificate', { ...certificate({}), getPeerCertificate: () => ({}) }, { commonName: undefined }],
+  ])('describes the peer of a connection with %s', (_what, socket, peer) => {
     expect(socketPeerInfo(socket as Duplex)).toMatchObject({ ...peer, viaGateway: false });
   });
 });
 
-describe('with TLS', () => {
+describe('ClientListener with TLS', () => {
   const folder = scratch();
   let own: Pair;
   let stranger: Pair;
@@ -367,19 +364,19 @@ describe('with TLS', () => {
   };
 
   it.each<[string, NonNullable<ListenerTls['verify']>, boolean]>([
-    ['says nothing', () => undefined, true],
-    ['says nothing later', () => Promise.resolve(undefined), true],
-    ['gives a reason', () => 'why', false],
-    ['gives a reason later', () => Promise.resolve('why'), false],
+    ['returns no error', () => undefined, true],
+    ['resolves with no error', () => Promise.resolve(undefined), true],
+    ['returns an error', () => 'why', false],
+    ['resolves with an error', () => Promise.resolve('why'), false],
     [
-      'fails',
+      'throws',
       () => {
         throw new Error('why');
       },
       false,
     ],
-    ['fails later', () => Promise.reject(new Error('why')), false],
-  ])('a client is served when its judge %s', async (_what, verify, good) => {
+    ['rejects', () => Promise.reject(new Error('why')), false],
+  ])('admits or rejects a client accordingly when verify() %s', async (_what, verify, good) => {
     const told: unknown[] = [];
     await secure({ verify }, { log: { ...silentLog, warn: (_message, fields) => void told.push(fields?.['error']) } });
     const client = dialTls(get('/a', 'Connection: close'), keyPair(stranger));
@@ -391,14 +388,14 @@ describe('with TLS', () => {
     if (good) expect(asked[0]?.request.peer.commonName).toBe('stranger');
   });
 
-  it('a certificate that nobody has judged names nobody', async () => {
+  it('ignores the common name of an unverified certificate', async () => {
     await secure();
     const client = dialTls(get('/a', 'Connection: close'), keyPair(stranger));
     await until(() => client.over);
     expect(asked.map(({ request }) => [request.secure, request.peer.commonName])).toEqual([[true, undefined]]);
   });
 
-  it('files that cannot be read close a connection, and the next finds them mended', async () => {
+  it('closes a connection while the TLS files are unreadable, and recovers afterwards', async () => {
     let broken = true;
     await secure({
       refresh: () => {
@@ -417,14 +414,14 @@ describe('with TLS', () => {
   it.each([
     [false, 'h2'],
     [true, 'http/1.1'],
-  ])('HTTP/2 is offered unless HTTP/1.1 is served alone (%s): %s', async (http1Only, protocol) => {
+  ])('with http1Only %s negotiates %s by ALPN', async (http1Only, protocol) => {
     await secure({}, { http1Only });
     const { socket } = dialTls('', { ALPNProtocols: ['h2', 'http/1.1'] });
     await new Promise((resolve) => socket.once('secureConnect', resolve));
     expect(socket.alpnProtocol).toBe(protocol);
   });
 
-  it('the time for saying what one is ends with that', async () => {
+  it('does not apply the handshake timeout to established connections', async () => {
     await secure();
     const clients = [dialTls(get('/a')), dialTls(get('/a'), { ALPNProtocols: ['http/1.1'] })];
     const address = `127.0.0.1:${listener.port}`;

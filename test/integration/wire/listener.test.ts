@@ -104,8 +104,8 @@ function exchange(socket: ReturnType<typeof connectPlain>, text: string): Promis
 
 const get = (extra = ''): string => `GET /a HTTP/1.1\r\nHost: x\r\n${extra}Connection: close\r\n\r\n`;
 
-describe('a port', () => {
-  it.runIf(hasTcpTable)('has every connection probed, so that clients who went without a word are found', async () => {
+describe('ClientListener', () => {
+  it.runIf(hasTcpTable)('enables TCP keepalive on accepted connections', async () => {
     const { port } = await listen({});
     const client = connectPlain(port, '127.0.0.1');
     client.write('GET /a HTTP/1.1\r\nHost: x\r\n\r\n');
@@ -114,7 +114,7 @@ describe('a port', () => {
     client.destroy();
   });
 
-  it('for both serves TLS and plain text', async () => {
+  it('serves TLS and plain text on one port with plainToo', async () => {
     const listener = await listen({
       tls: files(own, { clientCertAuth: false, trustedCaFile: '' }).listenerTls(),
       plainToo: true,
@@ -125,7 +125,7 @@ describe('a port', () => {
     expect(await exchange(connectTls(options), get())).toContain('GET /a - ');
   });
 
-  it('with TLS tells of probes at debug level alone, with their address', async () => {
+  it('logs TCP probes of a TLS port only at debug level, with their address', async () => {
     const [warned, debugged]: [unknown[], unknown[]] = [[], []];
     const log: Log = {
       ...silentLog,
@@ -143,7 +143,7 @@ describe('a port', () => {
     await expect.poll(() => warned, { timeout: 30_000 }).toHaveLength(1);
   });
 
-  it('answers a request as it is when it offers a protocol that is not served', async () => {
+  it('ignores an h2c upgrade and answers over HTTP/1.1', async () => {
     const listener = await listen({});
     const offer = 'Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n';
     const post = `POST /b HTTP/1.1\r\nHost: x\r\n${offer}Content-Length: 4\r\n\r\nbody`;
@@ -154,7 +154,7 @@ describe('a port', () => {
   });
 });
 
-describe('a certificate that is refused', () => {
+describe('TLS certificate verification', () => {
   const client = (port: number, pair: Pair | undefined, over: ConnectionOptions = {}): ReturnType<typeof connectTls> =>
     connectTls({
       port,
@@ -164,7 +164,7 @@ describe('a certificate that is refused', () => {
       ...over,
     });
 
-  it('is answered with an alert, whatever the cipher', async () => {
+  it('sends an alert for a rejected client certificate with each TLS 1.3 cipher', async () => {
     const listener = await listen({ tls: files(own, { allowedCommonNames: ['own'] }).listenerTls() });
     const { port } = listener;
     expect(await exchange(client(port, undefined), '')).toMatch(/_ALERT_CERTIFICATE_REQUIRED$/);
@@ -180,7 +180,7 @@ describe('a certificate that is refused', () => {
     expect(await exchange(client(port, own), get())).toContain('GET /a');
   });
 
-  it('is refused by a member that dials as well, before it sends anything, and the other logs the alert', async () => {
+  it('stops a dialling member before it sends a request, and the rejected server logs the alert', async () => {
     const logged: unknown[] = [];
     const log: Log = { ...silentLog, warn: (_message, fields) => void logged.push(fields?.['error']) };
     let requests = 0;
@@ -213,7 +213,7 @@ describe('a certificate that is refused', () => {
     expect(requests).toBe(1);
   });
 
-  it('may have the name of its authority, on either side', async () => {
+  it('checks the signature of a certificate that has the same subject as its CA', async () => {
     // Neither says by key ids who signed it: OpenSSL takes such a certificate for one that signed itself, Go looks at the signature.
     const twin = (by: Authority, san = 'IP:127.0.0.1', usage = 'serverAuth,clientAuth'): Pair =>
       by.issue(`twin${twins++}`, { cn: 'test authority', san, usage, keyIds: false });
@@ -234,7 +234,7 @@ describe('a certificate that is refused', () => {
     ])
       expect((await ask(own, from))[1]).toEqual(expect.any(String));
   });
-  it("is not refused for what Go takes no offence at: an intermediate authority alone, Kubernetes' key usage, any usage", async () => {
+  it('accepts, like Go, an intermediate CA as root, Kubernetes\' key usage and "any" usage', async () => {
     const middle = new Authority(`${place.dir}/middle`, 'middle', authority);
     const pairs: [string, Pair, string][] = [
       ['by an intermediate authority', middle.issue('m', { san: 'IP:127.0.0.1' }), middle.ca],
@@ -284,8 +284,8 @@ async function connected(port: number, tls: ChannelTls): Promise<void> {
   }
 }
 
-describe('a client', () => {
-  it('believes alternative names alone, and says why it does not believe', async () => {
+describe('a TLS client', () => {
+  it('matches the server by SANs only and reports why verification failed', async () => {
     const at = async (pair: Pair): Promise<number> =>
       (await listen({ tls: files(pair, { clientCertAuth: false, trustedCaFile: '' }).listenerTls() })).port;
     const ca = readFileSync(authority.ca);

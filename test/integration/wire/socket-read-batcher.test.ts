@@ -13,7 +13,7 @@ afterEach(() => {
   for (const end of ends.splice(0).reverse()) end();
 });
 
-describe.each(['TCP', 'TLS'])('over %s', (kind) => {
+describe.each(['TCP', 'TLS'])('SocketReadBatcher over %s', (kind) => {
   /** Reads everything that a server sends until it closes the connection. */
   async function read(pauseMsMax: number, send: (socket: Socket) => Promise<void>): Promise<Buffer[]> {
     const serve = (socket: Socket): void => void send(socket).then(() => socket.end());
@@ -45,7 +45,7 @@ describe.each(['TCP', 'TLS'])('over %s', (kind) => {
     return pieces;
   }
 
-  it('takes many small messages together', async () => {
+  it('combines many small messages into few reads', async () => {
     const messages = Array.from({ length: 200 }, (_, i) => `message ${i};`);
     const pieces = await read(250, async (socket) => {
       for (const message of messages) {
@@ -57,7 +57,7 @@ describe.each(['TCP', 'TLS'])('over %s', (kind) => {
     expect(pieces.length).toBeLessThan(messages.length / 4);
   });
 
-  it('loses nothing that comes in one turn with the end', async () => {
+  it('delivers all data that arrives together with the end of the stream', async () => {
     const messages = Array.from({ length: 5000 }, (_, i) => `message ${i};`);
     const pieces = await read(5, (socket) => {
       for (const message of messages) socket.write(message);
@@ -66,7 +66,7 @@ describe.each(['TCP', 'TLS'])('over %s', (kind) => {
     expect(Buffer.concat(pieces).toString()).toBe(messages.join(''));
   });
 
-  it('makes no long pauses while much arrives', async () => {
+  it('does not pause between batches of a large transfer', async () => {
     const much = Buffer.alloc(16 * 1024 * 1024, 'much ');
     // This is 64 batches, so a full pause after each would exceed the test's timeout. A single one is correct, if the
     // sender falls behind.

@@ -40,7 +40,7 @@ async function startCluster() {
 }
 const serverOf = (machine: Machine) => machine.process!.server!;
 
-it.each([1100, 2500])('elects a new leader when every sync takes %i ms', async (latencyMinMs) => {
+it.each([1100, 2500])('a cluster elects a new leader when every sync takes %i ms', async (latencyMinMs) => {
   const { cluster, leader, run } = await startCluster();
   for (const { disk } of cluster.machines) disk.faults.latencyMinMs = latencyMinMs;
   leader.die('process');
@@ -48,7 +48,7 @@ it.each([1100, 2500])('elects a new leader when every sync takes %i ms', async (
   expect(cluster.leader()).toBeDefined();
 });
 
-it('moves leadership within 1.5 s when only the disk of the leader hangs', async () => {
+it("a cluster moves leadership within 1.5 s when only the leader's disk hangs", async () => {
   const { cluster, leader, follower, other, put, run } = await startCluster();
   leader.disk.faults.latencyMinMs = 1e9;
   put();
@@ -56,7 +56,7 @@ it('moves leadership within 1.5 s when only the disk of the leader hangs', async
   expect([follower.name, other.name]).toContain(cluster.leader()?.name);
 });
 
-it('keeps a slow leader when the fast members are not a majority', async () => {
+it('a cluster keeps a slow leader when the fast members are not a majority', async () => {
   const { leader, follower, put, run } = await startCluster();
   const { term } = serverOf(leader).raft;
   for (const { disk } of [leader, follower]) disk.faults.latencyMinMs = 2000;
@@ -64,7 +64,7 @@ it('keeps a slow leader when the fast members are not a majority', async () => {
   expect(serverOf(leader).raft.term).toBe(term);
 });
 
-it('stops probing once a moderately slow leader is idle', async () => {
+it('a moderately slow leader stops appending probe entries once it is idle', async () => {
   const { leader, put, run } = await startCluster();
   leader.disk.faults.latencyMinMs = 800;
   put();
@@ -74,17 +74,20 @@ it('stops probing once a moderately slow leader is idle', async () => {
   expect(serverOf(leader).raft.lastIndex).toBe(lastIndex);
 });
 
-it.each(['follower', 'other'] as const)('does not hand over to a hung disk at shutdown (%s)', async (hung) => {
-  const { cluster, leader, put, run, ...followers } = await startCluster();
-  followers[hung].disk.faults.latencyMinMs = 1e9;
-  put();
-  await run(200);
-  cluster.world.at(0, leader.process, () => serverOf(leader).member.handOver(() => {}));
-  await run(200);
-  expect(cluster.leader()?.name).toBe(followers[hung === 'other' ? 'follower' : 'other'].name);
-});
+it.each(['follower', 'other'] as const)(
+  'a stopping leader does not transfer leadership to a member with a hung disk (%s)',
+  async (hung) => {
+    const { cluster, leader, put, run, ...followers } = await startCluster();
+    followers[hung].disk.faults.latencyMinMs = 1e9;
+    put();
+    await run(200);
+    cluster.world.at(0, leader.process, () => serverOf(leader).member.handOver(() => {}));
+    await run(200);
+    expect(cluster.leader()?.name).toBe(followers[hung === 'other' ? 'follower' : 'other'].name);
+  },
+);
 
-it('sends a large entry once to a follower that catches up at 2 Mbit/s', async () => {
+it('a follower catches up on two 1 MB entries within 10 s at 2 Mbit/s', async () => {
   const { cluster, leader, follower, put, run } = await startCluster();
   follower.die('process');
   for (let i = 0; i < 2; i++) put(1_000_000);

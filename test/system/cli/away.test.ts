@@ -31,8 +31,8 @@ function watching(
   };
 }
 
-describe('a watch', { timeout: 120_000 }, () => {
-  it('with a user goes on after a restart, and new ones begin when the token has expired', async () => {
+describe('`tsetcd watch`', { timeout: 120_000 }, () => {
+  it('resumes as a logged-in user after a restart, and adds watches after the token expires', async () => {
     const member = await oneMember({ args: ['--auth-token-ttl', '1', '--bcrypt-cost', '4'] });
     const admin = connect(member.endpoint);
     await admin.call(rpc.Auth.userAdd, { name: 'root', password: 'pw' });
@@ -72,7 +72,7 @@ describe('a watch', { timeout: 120_000 }, () => {
     await member.remove();
   });
 
-  it('ends when its member has lost the leader', async () => {
+  it('exits with status 5 when its member loses the leader', async () => {
     const cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
     try {
       await cluster.client(cluster.member(0)).put('a', '1');
@@ -87,8 +87,8 @@ describe('a watch', { timeout: 120_000 }, () => {
   });
 });
 
-describe('who cannot be reached', { timeout: 60_000 }, () => {
-  it('is told off a terminal too, with the reason', async () => {
+describe('CLI connection errors', { timeout: 60_000 }, () => {
+  it('include a hint with the cause, even without a terminal', async () => {
     const etcdctl = join(place.dir, 'etcdctl');
     symlinkSync(program, etcdctl);
     const [port = 0] = await freePorts(1);
@@ -110,10 +110,10 @@ describe('who cannot be reached', { timeout: 60_000 }, () => {
   });
 
   it.each([
-    ['TLS, where none is spoken', 'https', (socket: Socket) => socket.end(), 'does not speak TLS'],
-    ['another protocol', 'http', (socket: Socket) => socket.write('SSH-2.0-x\r\n'), 'does not speak HTTP/2'],
-    ['silence', 'http', () => undefined, 'no answer from'],
-  ])('%s', async (_name, scheme, answer, hint) => {
+    ['does not support TLS', 'https', (socket: Socket) => socket.end(), 'does not speak TLS'],
+    ['uses another protocol', 'http', (socket: Socket) => socket.write('SSH-2.0-x\r\n'), 'does not speak HTTP/2'],
+    ['does not respond', 'http', () => undefined, 'no answer from'],
+  ])('include a hint when the server %s', async (_name, scheme, answer, hint) => {
     const server = createServer((socket) => {
       socket.on('error', () => undefined).once('data', () => answer(socket));
     });
@@ -126,7 +126,7 @@ describe('who cannot be reached', { timeout: 60_000 }, () => {
     server.close();
   });
 
-  it('the authorities of the machine are believed, as SSL_CERT_FILE names them', async () => {
+  it('report an unknown CA unless SSL_CERT_FILE names it', async () => {
     const authority = new Authority(join(place.dir, 'pki'));
     const { cert, key } = authority.issue('member', { san: 'IP:127.0.0.1,DNS:localhost' });
     const [clientPort = 0, peerPort = 0] = await freePorts(2);

@@ -63,7 +63,7 @@ const place = scratch();
 afterAll(() => place.remove());
 
 it(
-  'says that changes do not arrive and why, shows it in the place, and goes on when the way is free',
+  'continuous backup reports a watch that cannot reconnect, and resumes once it can',
   { timeout: 120_000 },
   async () => {
     const member = await oneMember();
@@ -131,21 +131,25 @@ it(
   },
 );
 
-it('says that it needs a user now, although the watch goes on', { timeout: 60_000 }, async () => {
-  const member = await oneMember();
-  const client = connect({ endpoints: [member.endpoint] });
-  const env = { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: place.dir };
-  const run = spawn(process.execPath, [program, 'backup', 'run', '--to=users', '--continuous'], {
-    cwd: place.dir,
-    env,
-  });
-  let told = '';
-  for (const stream of [run.stdout, run.stderr]) stream.on('data', (d: Buffer) => (told += d.toString()));
-  await until('the backup to begin', () => told.includes('following every change'));
-  await client.call(Auth.userAdd, { name: 'root', password: 'secret' });
-  await client.call(Auth.userGrantRole, { user: 'root', role: 'root' });
-  await client.call(Auth.authEnable, {});
-  await until('the backup to say it', () => told.includes('user name is empty'));
-  run.kill('SIGKILL');
-  client.close();
-});
+it(
+  'continuous backup reports missing credentials when auth is enabled while it runs',
+  { timeout: 60_000 },
+  async () => {
+    const member = await oneMember();
+    const client = connect({ endpoints: [member.endpoint] });
+    const env = { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1', TMPDIR: place.dir };
+    const run = spawn(process.execPath, [program, 'backup', 'run', '--to=users', '--continuous'], {
+      cwd: place.dir,
+      env,
+    });
+    let told = '';
+    for (const stream of [run.stdout, run.stderr]) stream.on('data', (d: Buffer) => (told += d.toString()));
+    await until('the backup to begin', () => told.includes('following every change'));
+    await client.call(Auth.userAdd, { name: 'root', password: 'secret' });
+    await client.call(Auth.userGrantRole, { user: 'root', role: 'root' });
+    await client.call(Auth.authEnable, {});
+    await until('the backup to say it', () => told.includes('user name is empty'));
+    run.kill('SIGKILL');
+    client.close();
+  },
+);

@@ -27,7 +27,7 @@ const services = { versitygw: () => s3Server(place.dir), moto: motoServer };
 const programs = { versitygw: 'versitygw', moto: 'moto_server' };
 
 it.each(['versitygw', 'moto'] as const)(
-  '%s lists what was made below any prefix',
+  'backup lists and verifies backups on %s under a prefix with special characters',
   { timeout: 120_000 },
   async (kind) => {
     if (reference(programs[kind]) === undefined) return;
@@ -50,7 +50,7 @@ it.each(['versitygw', 'moto'] as const)(
   },
 );
 
-it('needs no right to remove', { timeout: 60_000 }, async () => {
+it('backup run works on an S3 bucket without delete permission', { timeout: 60_000 }, async () => {
   const service = new S3Service();
   await service.listen();
   service.instead = ({ method }) => (method === 'DELETE' ? { status: 403, body: errorOf('AccessDenied') } : undefined);

@@ -60,7 +60,7 @@ class Following {
   }
 }
 
-describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 2000 }, (kind) => {
+describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100 + moments * 2000 }, (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   const place = scratch();
@@ -106,7 +106,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
 
   const revisionNow = async (): Promise<number> => (await client.get('x')).header.revision;
 
-  it('restores any moment with the hash that it had', async () => {
+  it('restores random revisions with the same hash as the cluster', async () => {
     const next = random(seed);
     const below = (n: number): number => Math.floor(next() * n);
     const leases: bigint[] = [];
@@ -173,7 +173,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     }
   });
 
-  it.each(['TLS', 'TCP'])('has every change of a rush and of a trickle, over %s', async (way) => {
+  it.each(['TLS', 'TCP'])('captures every change of write bursts and single writes over %s', async (way) => {
     const following = await new Following(place.dir, way === 'TLS' ? secure : member.endpoint).ready();
     const value = 'x'.repeat(256);
     for (const count of [1, 50, 2000, 1]) {
@@ -195,7 +195,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     return stdout;
   };
 
-  it('restores the last change, whatever other backups were made meanwhile', async () => {
+  it('keeps the latest change when a one-off backup is taken while it runs', async () => {
     const following = await follow();
     await client.put('newest', 'early');
     await commandLine(['backup', 'run', '--to=place'], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
@@ -205,7 +205,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(await backup('show', 'newest', '--at=0s')).toBe('newest\nlate\n');
   });
 
-  it('takes a backup that was made while no run followed, not the state before that outage', async () => {
+  it('uses a one-off backup for an --at time when the continuous backup was down', async () => {
     const options = { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
     await client.put('outage', 'before');
     await (await follow('--to=outage')).end('SIGTERM');
@@ -222,7 +222,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect((await show('--at=0s')).stdout).toBe('outage\nafter\n');
   });
 
-  it('keeps the whole cluster, also for a user who sees one namespace', async () => {
+  it('backs up all keys even with --namespace', async () => {
     const following = await follow('--to=namespaced', '--namespace=app/');
     await client.put('elsewhere', '1');
     expect(await following.end('SIGTERM'), following.told).toBe(0);
@@ -230,7 +230,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(shown.stdout, shown.stderr).toBe('elsewhere\n1\n');
   });
 
-  it('takes the last changes also when it is stopped as it starts', async () => {
+  it('saves pending changes even when it is stopped during start-up', async () => {
     await (await follow()).end('SIGTERM');
     await client.put('newest', 'latest');
     const signal = vi.spyOn(signals, 'createStopSignal').mockReturnValue(AbortSignal.abort());
@@ -241,7 +241,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(await backup('show', 'newest')).toBe('newest\nlatest\n');
   });
 
-  it('shows the changes behind a backup that has the revision of another one', async () => {
+  it('shows later changes in `history` when two backups have the same revision', async () => {
     await client.put('quiet', '1');
     const following = await follow('--to=quiet');
     await commandLine(['backup', 'run', '--to=quiet'], { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } });
@@ -251,7 +251,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect([past.stdout.match(/\d$/gm), past.stderr]).toEqual([['1', '2'], '']);
   });
 
-  it('reads a backup within the namespace in which `apply` writes', async () => {
+  it('applies the namespace in `backup show` so that `apply` restores the same keys', async () => {
     const following = await follow('--to=teams');
     await client.put('team/settings/a', 'own');
     const { revision } = (await client.put('settings/b', 'foreign')).header;
@@ -268,7 +268,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(await client.listText('team/')).toEqual(new Map([['team/settings/a', 'own']]));
   });
 
-  it('passes no earlier state off as that of a time whose changes are gone, though a later backup follows', async () => {
+  it('reports missing changes for an --at time instead of silently showing older data', async () => {
     const revisions: number[] = [];
     let at = '';
     for (const value of ['1', '2', '3']) {
@@ -294,7 +294,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect([pruned.code, pruned.stderr]).toEqual([0, expect.stringContaining('later changes are not in it')]);
   });
 
-  it('takes the changes of the run that went on, of two that made the first backups at once', async () => {
+  it('reads from the longer chain when two runs started independently at the same time', async () => {
     // Neither sees the backup of the other.
     await client.put('pair', '1');
     const longer = await follow('--to=pair');
@@ -312,14 +312,14 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect((await read('history')).match(/\d$/gm)).toEqual(['1', '2', '3']);
   });
 
-  it.each(['--backup', '--cluster-id'])('does not answer from the cluster when `history` is given %s', async (flag) => {
+  it.each(['--backup', '--cluster-id'])('rejects `history %s` without --from', async (flag) => {
     const past = await commandLine(['history', 'newest', `${flag}=abc`], {
       env: { ETCDCTL_ENDPOINTS: member.endpoint },
     });
     expect([past.stdout, past.stderr]).toEqual(['', expect.stringContaining(`${flag} needs --from`)]);
   });
 
-  it('says which changes are missing in a place that was copied incompletely', async () => {
+  it('reports the missing revisions of an incompletely copied backup location', async () => {
     const revisions: number[] = [];
     for (const value of ['1', '2', '3']) {
       const following = await follow();
@@ -348,7 +348,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(past.stderr).toContain(`changes from revision ${second} to ${second} are missing in half`);
   });
 
-  it('says that the changes are missing in a copy of the backups alone', async () => {
+  it('warns when the backup location lacks all its change segments', async () => {
     await (await follow('--to=bare')).end('SIGTERM');
     for (const name of readdirSync(join(place.dir, 'bare')))
       if (/\.(changes|line)$/.test(name)) rmSync(join(place.dir, 'bare', name));
@@ -362,7 +362,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     }
   });
 
-  it('names a later backup that has the revision, when the way to it is damaged or needs another key', async () => {
+  it('suggests a later backup when change segments are corrupt or need another key', async () => {
     const options = { cwd: place.dir, env: { ETCDCTL_ENDPOINTS: member.endpoint } };
     const show = (...flags: string[]): ReturnType<typeof commandLine> =>
       commandLine(['backup', 'show', 'spare', '--from=spare', ...flags], options);
@@ -383,7 +383,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect((await show(key, ...(await advised()))).stdout).toBe('spare\n2\n');
   });
 
-  it('misses no changes that --keep removed and a later backup contains', async () => {
+  it('reports no gap for pruned change segments that a later backup covers', async () => {
     const revisions: number[] = [];
     for (const value of ['1', '2', '3']) {
       const following = await follow('--to=pruned', ...(value === '3' ? ['--every=1s'] : []));
@@ -407,7 +407,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect((await commandLine(['backup', 'verify', '--from=pruned'], { cwd: place.dir })).code).toBe(0);
   });
 
-  it('gives with each secret key what was written while it was used', async () => {
+  it('decrypts with each encryption key the changes written while it was in use', async () => {
     const from = (key: string): string[] => ['--from=rekeyed', `--encryption-key-file=${key}`];
     let between = 0;
     for (const key of ['first.key', 'second.key']) {
@@ -432,7 +432,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     }
   });
 
-  it('shows a lost folder, which `apply` brings back', async () => {
+  it('restores a deleted prefix by piping `backup show` into `apply`', async () => {
     const following = await follow();
     // Changes get no time until the run has caught up, and a later test wants the times of these.
     await client.put('followed', 'yes');
@@ -453,7 +453,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     );
   });
 
-  it('ends with exit code 1 when the cluster does not tell whether changes are missing', async () => {
+  it('exits with status 1 and warns of missing changes if stopped while the cluster is down', async () => {
     const following = await follow('--to=another-place', '--command-timeout=1s');
     await member.stop('SIGKILL');
     expect(await following.end('SIGTERM'), following.told).toBe(1);
@@ -461,7 +461,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     await member.start();
   });
 
-  it('makes no folder anew whose disk is not mounted any more', async () => {
+  it('does not recreate a backup directory that disappears while it runs', async () => {
     mkdirSync(join(place.dir, 'disk/place'), { recursive: true });
     const following = await follow('--to=disk/place', '--every=1s');
     renameSync(join(place.dir, 'disk/place'), join(place.dir, 'disk/elsewhere'));
@@ -470,7 +470,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(readdirSync(join(place.dir, 'disk'))).toEqual(['elsewhere']);
   });
 
-  it('finds the changes of a backup that lost its entry and is listed again', async () => {
+  it('finds the change segments again after `backup relist` rebuilds lost manifests', async () => {
     const before = await backup('list', '-w', 'json');
     for (const name of readdirSync(join(place.dir, 'place')))
       if (name.endsWith('.json')) rmSync(join(place.dir, 'place', name));
@@ -481,13 +481,13 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     );
   });
 
-  it('says in words what cannot be restored, as it is built', async () => {
+  it('fails with revisionNotBackedUp for a revision that no backup contains', async () => {
     const show = ['backup', 'show', '--from=place', '--revision=999999', jsonErrors];
     const ran = await run(process.execPath, [program, ...show], { cwd: place.dir });
     expect(failureOf(ran)).toEqual(exitsWith(1, 'revisionNotBackedUp', 999999));
   });
 
-  it('begins anew when a compaction came first, and keeps what was before', async () => {
+  it('starts a new chain after unsaved changes are compacted, and keeps the old chain', async () => {
     const before = await revisionNow();
     const { hash } = await client.call(Maintenance.hashKV, { revision: before - 2 });
     for (let i = 0; i < 5; i++) await client.put('later', String(i));
@@ -519,7 +519,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(await backup('verify')).toMatch(/^changes from revision \d+ to \d+: sound$/m);
   });
 
-  it('says that a key was deleted, when the deletion was compacted before a backup had it', async () => {
+  it('reports a key as deleted when the deletion was compacted before it was backed up', async () => {
     const first = await follow('--to=unseen');
     const { revision } = (await client.put('unseen', '1')).header;
     expect(await first.end('SIGTERM'), first.told).toBe(0);
@@ -541,7 +541,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     await (await new Following(place.dir, member.endpoint).ready(/^following/m)).end('SIGTERM');
   });
 
-  it('takes no backup of a cluster whose disk was set back for one behind which the lost changes lead on', async () => {
+  it("starts a new chain when the member's data directory is rolled back to an older copy", async () => {
     const { dataDir } = member.options;
     const to = ['--to=set-back', '--every=1h'];
     await (await follow(...to)).end('SIGTERM');
@@ -578,7 +578,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 + steps * 100 + moments * 200
     expect(shown.stderr).toContain(`--backup=${ofLost[0]?.name} ${revision} selects that one`);
   });
 
-  it('keeps a cluster apart that was restored to an earlier revision', async () => {
+  it('keeps separate histories when the cluster is restored to an earlier revision', async () => {
     const first = await follow();
     for (let i = 0; i < 4; i++) await client.put('lost', String(i));
     await first.end('SIGTERM');

@@ -12,7 +12,7 @@ afterAll(async () => {
   place.remove();
 });
 
-it('begins, goes on and ends with all changes while a member is cut off', { timeout: 120_000 }, async () => {
+it('continuous backup starts, runs and stops cleanly while a member is partitioned', { timeout: 120_000 }, async () => {
   cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], network: true });
   await cluster.moveLeader(cluster.member(1));
   const client = cluster.client(cluster.member(1));

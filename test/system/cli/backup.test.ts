@@ -25,7 +25,7 @@ const kills = Number(process.env['TSETCD_BACKUP_KILLS'] ?? 8);
 /** A row of `backup run` and `backup list`. */
 const row = /^(etcd-\d{8}T\d{6}Z-[0-9a-f]{8}\.db), \S+Z, (\d+), [\d.]+ k?M?B, 3\.\S+, [0-9a-f]+, (true|false)\n$/;
 
-describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
+describe.each(kinds)('`tsetcd backup` against %s', { timeout: 120_000 }, (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   const place = scratch();
@@ -87,7 +87,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
       expect(await run(etcdutl, ['snapshot', 'status', join(place.dir, 'plain', name)])).toMatchObject({ code: 0 });
   });
 
-  it('copies only what is new, where the member can tell', async () => {
+  it('takes a differential backup if the server supports it, otherwise a full one', async () => {
     await client.put('new', 'first');
     await client.put('gone', 'soon');
     const made = async (): Promise<{ name: string; since?: string }> => {
@@ -129,7 +129,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     );
   });
 
-  it('finds a backup that was damaged', async () => {
+  it('detects a corrupt backup in verify and refuses to restore it', async () => {
     for (let i = 0; i < 3; i++) await backup('run', '--to=damaged');
     const names = filesIn('damaged').filter((n) => n.endsWith('.db'));
     const [a = '', b = '', c = ''] = names;
@@ -154,7 +154,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(readdirSync(place.dir)).not.toContain('no');
   });
 
-  it('makes one every so often, keeps what it is told to, and stops when it is asked to', async () => {
+  it('repeats with --every, prunes with --keep and exits with status 0 on SIGTERM', async () => {
     const child = spawn(process.execPath, [program, 'backup', 'run', '--to=often', '--every=1s', '--keep=1w'], {
       cwd: place.dir,
       env: { ...process.env, ...env() },
@@ -171,7 +171,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(filesIn('often').length).toBeLessThanOrEqual(4);
   });
 
-  it('tries again after a failure', async () => {
+  it('retries with --every until the member is reachable', async () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const later = new MemberProcess({ kind, clientPort, peerPort, dataDir: join(place.dir, 'later') });
     const words = ['run', '--to=retried', '--every=1s', '--command-timeout=2s', `--endpoints=${later.endpoint}`];
@@ -196,7 +196,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(await code).toBe(0);
   });
 
-  it('tells a script what is wrong', async () => {
+  it('reports invalid usage and missing backups with a specific exit status and message', async () => {
     const wrong: readonly (readonly [readonly string[], number, string])[] = [
       [['run'], 1, 'required flag(s) "to" not set'],
       [['run', '--to=no/such'], 6, 'no such file or directory'],
@@ -220,7 +220,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
   });
 });
 
-it('needs one healthy member of many', { timeout: 60_000 }, async () => {
+it('backup run succeeds if at least one endpoint is reachable', { timeout: 60_000 }, async () => {
   const place = scratch();
   const member = await oneMember();
   const [nobody = 0] = await freePorts(1);
@@ -236,7 +236,7 @@ it('needs one healthy member of many', { timeout: 60_000 }, async () => {
   }
 });
 
-describe('in a bucket', { timeout: 120_000 }, () => {
+describe('`tsetcd backup` with S3', { timeout: 120_000 }, () => {
   const place = scratch();
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
@@ -258,26 +258,32 @@ describe('in a bucket', { timeout: 120_000 }, () => {
     await s3?.remove();
   });
 
-  it.skipIf(reference('versitygw') === undefined)('makes small and large ones, lists and restores them', async () => {
-    await client.put('k', 'v');
-    const small = await backup(['run', '--to=s3://bucket/a b/c/']);
-    expect(small, small.stderr).toMatchObject({ code: 0, stderr: '' });
-    // Sent in several parts.
-    for (let i = 0; i < 40; i++) await client.put(`fill/${i}`, Buffer.alloc(1_000_000, i));
-    const large = await backup(['run', '--to=s3://bucket/a b/c', '--keep=1h,2d', '-w', 'json']);
-    expect(large, large.stderr).toMatchObject({ code: 0, stderr: 'removed 1 old backup\n' });
-    const { name, bytes } = JSON.parse(large.stdout) as { name: string; bytes: number };
-    expect(bytes).toBeGreaterThan(40_000_000);
-    expect(readdirSync(join(s3?.bucketDir ?? '', 'a b/c')).sort()).toEqual([name, name.replace('.db', '.json')]);
-    expect((await backup(['list', '--from=s3://bucket/a b/c'])).stdout).toMatch(new RegExp(`^${name}, .*\\n$`));
-    expect(await backup(['verify', '--from=s3://bucket/a b/c'])).toMatchObject({ code: 0, stdout: `${name}: sound\n` });
-    const made = await backup(['restore', '--from=s3://bucket/a b/c', '--data-dir=restored']);
-    expect(made, made.stderr).toMatchObject({ code: 0 });
-    expect(made.stdout).toMatch(`${name} restored to restored, revision 42\n`);
-    expect(readdirSync(place.dir).filter((n) => n.startsWith('tsetcd-backup-'))).toEqual([]);
-  });
+  it.skipIf(reference('versitygw') === undefined)(
+    'uploads, lists and restores small and multipart backups',
+    async () => {
+      await client.put('k', 'v');
+      const small = await backup(['run', '--to=s3://bucket/a b/c/']);
+      expect(small, small.stderr).toMatchObject({ code: 0, stderr: '' });
+      // Sent in several parts.
+      for (let i = 0; i < 40; i++) await client.put(`fill/${i}`, Buffer.alloc(1_000_000, i));
+      const large = await backup(['run', '--to=s3://bucket/a b/c', '--keep=1h,2d', '-w', 'json']);
+      expect(large, large.stderr).toMatchObject({ code: 0, stderr: 'removed 1 old backup\n' });
+      const { name, bytes } = JSON.parse(large.stdout) as { name: string; bytes: number };
+      expect(bytes).toBeGreaterThan(40_000_000);
+      expect(readdirSync(join(s3?.bucketDir ?? '', 'a b/c')).sort()).toEqual([name, name.replace('.db', '.json')]);
+      expect((await backup(['list', '--from=s3://bucket/a b/c'])).stdout).toMatch(new RegExp(`^${name}, .*\\n$`));
+      expect(await backup(['verify', '--from=s3://bucket/a b/c'])).toMatchObject({
+        code: 0,
+        stdout: `${name}: sound\n`,
+      });
+      const made = await backup(['restore', '--from=s3://bucket/a b/c', '--data-dir=restored']);
+      expect(made, made.stderr).toMatchObject({ code: 0 });
+      expect(made.stdout).toMatch(`${name} restored to restored, revision 42\n`);
+      expect(readdirSync(place.dir).filter((n) => n.startsWith('tsetcd-backup-'))).toEqual([]);
+    },
+  );
 
-  it('ends soon when it is asked to, also while the service does not answer', async () => {
+  it('exits with status 5 on SIGTERM while the service is not responding', async () => {
     const asked: Socket[] = [];
     const silent = createServer((socket) => asked.push(socket.on('error', () => undefined)));
     await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
@@ -301,34 +307,37 @@ describe('in a bucket', { timeout: 120_000 }, () => {
     silent.close();
   });
 
-  it.skipIf(reference('versitygw') === undefined)('says what the service refuses', async () => {
-    const list = ['list', '--from=s3://bucket/x'];
-    expect(await backup(list)).toMatchObject({ code: 0, stdout: '' });
-    const [nobody = 0] = await freePorts(1);
-    const wrong: readonly (readonly [readonly string[], Readonly<Record<string, string>>, string])[] = [
-      [list, { AWS_SECRET_ACCESS_KEY: 'wrong' }, 's3://bucket/x: SignatureDoesNotMatch'],
-      [[...list, jsonErrors], { AWS_ACCESS_KEY_ID: '' }, 's3CredentialsNotFound'],
-      [['list', '--from=s3://no-such-bucket'], {}, 's3://no-such-bucket: NoSuchBucket'],
-      [['run', '--to=s3://no-such-bucket'], {}, 'NoSuchBucket'],
-      [['list', '--from=s3://', jsonErrors], {}, 'bucketNotSpecified'],
-      [
-        [...list, `--s3-endpoint=http://127.0.0.1:${nobody}`],
-        {},
-        `http://127.0.0.1:${nobody} does not answer: connect ECONNREFUSED`,
-      ],
-    ];
-    for (const [words, env, text] of wrong) {
-      const r = await backup(words, env);
-      expect([r.code, r.stdout], r.stderr).toEqual([1, '']);
-      expect(r.stderr).toContain(text);
-    }
-  });
+  it.skipIf(reference('versitygw') === undefined)(
+    'exits with status 1 and the cause when the service rejects a request or is down',
+    async () => {
+      const list = ['list', '--from=s3://bucket/x'];
+      expect(await backup(list)).toMatchObject({ code: 0, stdout: '' });
+      const [nobody = 0] = await freePorts(1);
+      const wrong: readonly (readonly [readonly string[], Readonly<Record<string, string>>, string])[] = [
+        [list, { AWS_SECRET_ACCESS_KEY: 'wrong' }, 's3://bucket/x: SignatureDoesNotMatch'],
+        [[...list, jsonErrors], { AWS_ACCESS_KEY_ID: '' }, 's3CredentialsNotFound'],
+        [['list', '--from=s3://no-such-bucket'], {}, 's3://no-such-bucket: NoSuchBucket'],
+        [['run', '--to=s3://no-such-bucket'], {}, 'NoSuchBucket'],
+        [['list', '--from=s3://', jsonErrors], {}, 'bucketNotSpecified'],
+        [
+          [...list, `--s3-endpoint=http://127.0.0.1:${nobody}`],
+          {},
+          `http://127.0.0.1:${nobody} does not answer: connect ECONNREFUSED`,
+        ],
+      ];
+      for (const [words, env, text] of wrong) {
+        const r = await backup(words, env);
+        expect([r.code, r.stdout], r.stderr).toEqual([1, '']);
+        expect(r.stderr).toContain(text);
+      }
+    },
+  );
 });
 
 const places = ['a folder', 'a bucket'].filter((kind) => kind === 'a folder' || reference('versitygw') !== undefined);
 
 it.each(places)(
-  `lists nothing in %s that is not whole after ${kills} kills`,
+  `backup lists only complete backups in %s after ${kills} runs were killed`,
   { timeout: 90_000 + kills * 10_000 },
   async (kind) => {
     const place = scratch();

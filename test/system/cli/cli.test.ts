@@ -6,7 +6,7 @@ import { ourPrograms, Replayer } from './replay.ts';
 /** About a minute each: with TSETCD_SLOW=1. */
 const slowToo = process.env['TSETCD_SLOW'] === '1';
 
-describe('command line, as recorded', { timeout: 300_000 }, () => {
+describe("the CLI matches the recorded output of etcd's tools", { timeout: 300_000 }, () => {
   const replayer = new Replayer(ourPrograms);
   afterAll(() => replayer.close());
   for (const { area, scenarios } of areas())

@@ -11,8 +11,8 @@ const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' |
 const place = scratch();
 const env = { HOME: place.dir, XDG_CONFIG_HOME: join(place.dir, 'config') };
 
-describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
-  it('puts a new member, started by the printed line, in the place of the leader', async () => {
+describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 }, (kind) => {
+  it('replaces the leader with a new member started by the printed command', async () => {
     const c = await ProcessCluster.start({ kinds: [kind, kind, kind] satisfies Kind[] });
     let server: ChildProcess | undefined;
     try {
@@ -115,7 +115,7 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
   });
 });
 
-it('the new member has the client port of the one that is gone, also when the command is repeated', async () => {
+it("`cluster replace` suggests the dead member's client URL, even when run again", async () => {
   const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   try {
     const [asked, , gone] = [c.member(0), c.member(1), c.member(2)];

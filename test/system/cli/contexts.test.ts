@@ -7,7 +7,7 @@ import { oneMember, program, type Ran, run, scratch } from '../../support/member
 import { Terminal } from '../../support/terminal.ts';
 import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts';
 
-describe('contexts', { timeout: 120_000 }, () => {
+describe('CLI contexts', { timeout: 120_000 }, () => {
   let one: Awaited<ReturnType<typeof oneMember>>;
   let other: Awaited<ReturnType<typeof oneMember>>;
   let root: Client;
@@ -33,7 +33,7 @@ describe('contexts', { timeout: 120_000 }, () => {
   });
   afterAll(() => root.close());
 
-  it('are used where nothing else names a cluster', async () => {
+  it('select the cluster when no flag or variable names one', async () => {
     expect(await tsetcd(['context', 'add', 'other', `--endpoints=${other.endpoint}`])).toMatchObject({
       code: 0,
       stdout: '',
@@ -61,7 +61,7 @@ describe('contexts', { timeout: 120_000 }, () => {
     });
   });
 
-  it('give no password to another cluster, and say what replaces them', async () => {
+  it('warn when their endpoints are overridden, and send no password to another cluster', async () => {
     await tsetcd(['context', 'use', 'one']);
     const elsewhere = await tsetcd(['get', 'where', '--raw'], { ETCDCTL_ENDPOINTS: other.endpoint });
     expect(elsewhere).toMatchObject({ code: 0, stdout: 'other', stderr: expect.stringContaining('ETCDCTL_ENDPOINTS') });
@@ -74,7 +74,7 @@ describe('contexts', { timeout: 120_000 }, () => {
     await tsetcd(['context', 'use', 'other']);
   });
 
-  it('ask first on a protected cluster, by whatever way it is reached', async () => {
+  it('require confirmation for a protected cluster, even when reached by --endpoints', async () => {
     await tsetcd(['context', 'add', 'prod', `--endpoints=${other.endpoint}`, '--protected']);
     for (const way of [['--context=prod'], [`--endpoints=http://${other.endpoint}/`]]) {
       const refused = await tsetcd(['del', 'app/', '--prefix', ...way]);
@@ -92,7 +92,7 @@ describe('contexts', { timeout: 120_000 }, () => {
     expect((await tsetcd(['del', 'app/', '--prefix', '--context=prod', '--yes'])).stdout).toBe('1\n');
   });
 
-  it('may show a part of the keys as if it were all', async () => {
+  it('confine commands to their saved --namespace', async () => {
     await root.put('team/x', 'inside');
     await tsetcd(['context', 'add', 'team', `--endpoints=${other.endpoint}`, '--namespace=team/']);
     expect((await tsetcd(['get', '', '--prefix', '--context=team'])).stdout).toBe('x\ninside\n');
@@ -101,7 +101,7 @@ describe('contexts', { timeout: 120_000 }, () => {
     expect((await tsetcd(['du', '--context=team', '-w', 'json'])).stdout).not.toContain('where');
   });
 
-  it('hold no password, and are refused when they are not the own', async () => {
+  it('reject inline passwords, unknown names and a world-writable or invalid file', async () => {
     const refused = await tsetcd(['context', 'add', 'x', '--endpoints=a:1', '--user=root:geheim']);
     expect([refused.code, refused.stderr]).toEqual([128, expect.stringContaining('--password-file')]);
     expect(await tsetcd(['get', 'a', '--context=nowhere'])).toMatchObject({

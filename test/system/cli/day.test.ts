@@ -10,7 +10,7 @@ import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts'
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 
-describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
+describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   const place = scratch();
@@ -29,7 +29,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
   const tsetcd = (words: readonly string[], more?: Readonly<Record<string, string>>): Promise<Ran> =>
     run(process.execPath, [program, ...words], { cwd: place.dir, env: env(more) });
 
-  it('writes only when nobody did before', async () => {
+  it('--if-absent and --if-rev write only when their condition holds', async () => {
     expect(await tsetcd(['put', 'k', '1', '--if-absent'])).toMatchObject({ code: 0, stdout: 'OK\n' });
     expect(failureOf(await tsetcd([jsonErrors, 'put', 'k', '2', '--if-absent']))).toEqual(exitsWith(1, 'keyExists'));
     const revision = (await client.getOne('k'))?.modRevision ?? 0;
@@ -44,7 +44,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     );
   });
 
-  it('gives a key its time, and leaves no lease of a write that did not happen', async () => {
+  it('put --ttl attaches a lease, and leaks none when the condition fails', async () => {
     expect(await tsetcd(['put', 'short', 'x', '--ttl=5m', '--if-absent'])).toMatchObject({ code: 0 });
     const lease = (await client.getOne('short'))?.lease ?? 0n;
     expect((await client.leaseTimeToLive(lease)).grantedTTL).toBe(300);
@@ -54,7 +54,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(await client.getOne('short')).toBeUndefined();
   });
 
-  it('prints the bytes of a value and nothing else', async () => {
+  it("get --raw prints exactly the value's bytes, and fails for a missing key", async () => {
     const bytes = Buffer.from([0xff, 0, 10]);
     await client.put('bytes', bytes);
     const line = `"${process.execPath}" "${program}" get bytes --raw > out`;
@@ -64,7 +64,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect([failureOf(missing), missing.stdout]).toEqual([exitsWith(1, 'noSuchKey'), '']);
   });
 
-  it('edits a value, unless somebody else did meanwhile', async () => {
+  it('edit saves the new value unless the key was changed concurrently', async () => {
     const editor = (name: string, lines: string): string => {
       const file = join(place.dir, name);
       writeFileSync(file, `#!/bin/sh\n${lines}\n`);
@@ -94,7 +94,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(readFileSync(/Your text is in (.*)/.exec(late.stderr)?.[1] ?? '', 'utf8')).toBe('mine\n');
   });
 
-  it('waits for a key', async () => {
+  it('wait returns when the key has the value or is deleted, or times out with --for', async () => {
     expect(await tsetcd(['wait', 'later', '--deleted'])).toMatchObject({ code: 0 });
     expect(failureOf(await tsetcd([jsonErrors, 'wait', 'later', '--for=200ms']))).toEqual(
       exitsWith(1, 'waitTimedOut', '"later"', '0.2 s'),
@@ -105,7 +105,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(await waiting).toMatchObject({ code: 0 });
   });
 
-  it('ends a watch by itself', async () => {
+  it('watch exits after --count events or the --for duration', async () => {
     const child = spawn(process.execPath, [program, 'watch', 'w/', '--prefix', '--count=2', '--rev=1'], {
       env: { ...process.env, ...env() },
     });
@@ -121,7 +121,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect((await tsetcd(['watch', 'quiet', '--for=200ms', '--count=1'])).code).toBe(1);
   });
 
-  it('copies and renames what lies below a prefix', async () => {
+  it('copy and rename transfer all keys under a prefix', async () => {
     const names = Array.from({ length: 150 }, (_, i) => String(i).padStart(3, '0'));
     for (const name of names) await client.put(`from/${name}`, `value ${name}`);
     const below = async (prefix: string): Promise<string[]> =>
@@ -148,7 +148,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect((await tsetcd(['rename', 'moved/', 'moved/deeper/'])).code).toBe(128);
   });
 
-  it('brings back what was there', async () => {
+  it('rollback restores a prefix to a revision, and undelete restores a deleted key', async () => {
     for (const [key, value] of [
       ['back/a', '1'],
       ['back/b', '1'],
@@ -177,7 +177,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect((await tsetcd(['undelete', 'never'])).code).toBe(1);
   });
 
-  it('finds keys, and what is large', async () => {
+  it('find lists matching keys, and du reports storage use by prefix', async () => {
     for (const [key, value] of [
       ['find/a/port', '80'],
       ['find/b/port', '8080'],
@@ -215,7 +215,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect([total.keys, folders[0]?.name]).toEqual([4, 'find/c/deep/port']);
   });
 
-  it('goes back by time, where a member remembers it', async () => {
+  it('get --at and rollback --to accept a time if the server records timestamps', async () => {
     await client.put('past', 'then');
     // Members remember the second.
     await sleep(2000);
@@ -233,7 +233,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect((await tsetcd(['rollback', 'past', '--to=yesterday'])).code).toBe(128);
   });
 
-  it('puts a file as it is', async () => {
+  it("put --file stores the file's exact bytes", async () => {
     const bytes = Buffer.from([0, 0xff, 10, 13, 10]);
     writeFileSync(join(place.dir, 'value'), bytes);
     expect((await tsetcd(['put', 'of-file', '--file=value'])).code).toBe(0);
@@ -245,7 +245,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect((await tsetcd(['put', 'of-file', 'x', '--file=value'])).code).toBe(128);
   });
 
-  it('applies files, again and again', async () => {
+  it('apply writes keys from files idempotently and rejects conflicting input', async () => {
     const folder = join(place.dir, 'wanted');
     mkdirSync(join(folder, 'more'), { recursive: true });
     writeFileSync(join(folder, 'a.yaml'), 'apply/port: 0012\napply/name: "x: y"\n');
@@ -283,7 +283,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
   });
 });
 
-it('under the name etcdctl there is none of it', async () => {
+it('the CLI rejects tsetcd-only commands and flags when invoked as etcdctl', async () => {
   const place = scratch();
   const link = join(place.dir, 'etcdctl');
   symlinkSync(program, link);

@@ -11,7 +11,7 @@ if (process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && programs === undefined)
 /** About 200 command lines. */
 const sampled = ['leases', 'get', 'write', 'txn'];
 
-describe.runIf(programs !== undefined)('beside the tools of etcd', { timeout: 300_000 }, () => {
+describe.runIf(programs !== undefined)('the CLI behaves like the real etcd tools', { timeout: 300_000 }, () => {
   const theirs = new Replayer(programs ?? ourPrograms);
   const ours = new Replayer(ourPrograms);
   afterAll(() => {

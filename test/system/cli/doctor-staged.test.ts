@@ -70,7 +70,7 @@ async function withUsers(c: ProcessCluster): Promise<void> {
   writeFileSync(join(place.dir, 'password'), 'secret\n');
 }
 
-describe('has nothing against', { timeout: 120_000 }, () => {
+describe('doctor on a healthy cluster', { timeout: 120_000 }, () => {
   const healthy: readonly [
     name: string,
     options: ClusterOptions,
@@ -78,16 +78,21 @@ describe('has nothing against', { timeout: 120_000 }, () => {
     stage?: (c: ProcessCluster) => Promise<void>,
   ][] = [
     ['three members', many('tsetcd', 3)],
-    ['one with users, by a password file', many('tsetcd', 1), '--user=root --password-file=password', withUsers],
+    [
+      'one member with auth, using --password-file',
+      many('tsetcd', 1),
+      '--user=root --password-file=password',
+      withUsers,
+    ],
     ['one member', many('tsetcd', 1)],
     ['five members', many('tsetcd', 5)],
-    ['one etcd', many('etcd', 1)],
-    ['three of etcd', many('etcd', 3)],
-    ['three of etcd with users', many('etcd', 3), '--user=root --password-command="echo secret"', withUsers],
-    ['three with users', many('tsetcd', 3), '--user=root:secret', withUsers],
+    ['one etcd member', many('etcd', 1)],
+    ['three etcd members', many('etcd', 3)],
+    ['three etcd members with auth', many('etcd', 3), '--user=root --password-command="echo secret"', withUsers],
+    ['three members with auth', many('tsetcd', 3), '--user=root:secret', withUsers],
   ];
   const taken = healthy.filter(([, { kinds }], i) => (all || i < 2) && (etcdIsHere || !kinds.includes('etcd')));
-  it.each(taken)('%s', async (_, options, flags = '', stage) => {
+  it.each(taken)('reports no findings for %s', async (_, options, flags = '', stage) => {
     const c = (cluster = await ProcessCluster.start(options));
     await stage?.(c);
     await until(
@@ -125,7 +130,7 @@ const alarm = (c: ProcessCluster, kind: number, memberID: bigint): Promise<unkno
 
 const troubles: readonly Trouble[] = [
   {
-    name: 'a member that has lost the others',
+    name: 'an isolated member',
     size: 3,
     options: { network: true },
     stage: (c) => {
@@ -140,7 +145,7 @@ const troubles: readonly Trouble[] = [
     found: 'cut-off quorum-at-risk',
   },
   {
-    name: 'two members that have lost each other',
+    name: 'a partition between two members',
     size: 3,
     options: { network: true },
     stage: async (c) => {
@@ -173,12 +178,12 @@ const troubles: readonly Trouble[] = [
     found: 'quorum-at-risk refused',
   },
   {
-    name: 'two of three down',
+    name: 'two of three members down',
     size: 3,
     stage: (c) => Promise.all([c.member(1).stop('SIGKILL'), c.member(2).stop('SIGKILL')]),
     found: 'no-leader refused refused',
   },
-  { name: 'one of five down', size: 5, stage: (c) => c.member(4).stop('SIGKILL'), found: 'refused' },
+  { name: 'one of five members down', size: 5, stage: (c) => c.member(4).stop('SIGKILL'), found: 'refused' },
   {
     name: 'a member that hangs',
     size: 3,
@@ -186,7 +191,7 @@ const troubles: readonly Trouble[] = [
     found: 'quorum-at-risk silent',
   },
   {
-    name: 'one of four down',
+    name: 'one of four members down',
     size: 4,
     stage: (c) => c.member(3).stop('SIGKILL'),
     found: 'even-voters quorum-at-risk refused',
@@ -194,7 +199,7 @@ const troubles: readonly Trouble[] = [
     pasted: ['even-voters', 'refused'],
   },
   {
-    name: 'data that differ, nobody knows whose',
+    name: 'a CORRUPT alarm that names no member',
     size: 3,
     stage: (c) => alarm(c, 2, 0n),
     found: 'corrupt',
@@ -208,7 +213,7 @@ const troubles: readonly Trouble[] = [
     pasted: ['downgrade', ''],
   },
   {
-    name: 'users that are not asked for',
+    name: 'users that exist while auth is disabled',
     size: 3,
     stage: async (c) => {
       const client = c.client(c.member(0));
@@ -221,25 +226,28 @@ const troubles: readonly Trouble[] = [
 ];
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || (all && etcdIsHere));
-describe.each(kinds)('with %s finds', { timeout: 180_000 }, (kind) => {
-  it.each(all ? troubles : troubles.slice(0, 4))('$name', async ({ size, stage, pasted, options, spare, found }) => {
-    const c = (cluster = await ProcessCluster.start({ ...many(kind, size), ...options }));
-    await until('members to know each other', async () => (await look(c)).spare === Math.floor((size - 1) / 2));
-    await stage(c);
-    let seen = await look(c);
-    await until(found, async () => (seen = await look(c)).ids === found).catch(() => undefined);
-    expect(seen.ids).toBe(found);
-    if (spare !== undefined) expect(seen.spare).toBe(spare);
-    if (pasted === undefined) return;
-    const [id, left] = pasted;
-    const remedy = seen.findings.find((f) => f.id === id)?.remedy ?? '';
-    expect(await shell(c, remedy), remedy).toMatchObject({ code: 0 });
-    await until('the remedy to help', async () => (seen = await look(c)).ids === left).catch(() => undefined);
-    expect(seen.ids).toBe(left);
-  });
+describe.each(kinds)('doctor on a faulty cluster of %s', { timeout: 180_000 }, (kind) => {
+  it.each(all ? troubles : troubles.slice(0, 4))(
+    'detects $name',
+    async ({ size, stage, pasted, options, spare, found }) => {
+      const c = (cluster = await ProcessCluster.start({ ...many(kind, size), ...options }));
+      await until('members to know each other', async () => (await look(c)).spare === Math.floor((size - 1) / 2));
+      await stage(c);
+      let seen = await look(c);
+      await until(found, async () => (seen = await look(c)).ids === found).catch(() => undefined);
+      expect(seen.ids).toBe(found);
+      if (spare !== undefined) expect(seen.spare).toBe(spare);
+      if (pasted === undefined) return;
+      const [id, left] = pasted;
+      const remedy = seen.findings.find((f) => f.id === id)?.remedy ?? '';
+      expect(await shell(c, remedy), remedy).toMatchObject({ code: 0 });
+      await until('the remedy to help', async () => (seen = await look(c)).ids === left).catch(() => undefined);
+      expect(seen.ids).toBe(left);
+    },
+  );
 });
 
-it('the console finds two members that have lost each other while all serve', { timeout: 120_000 }, async () => {
+it('the console detects a partition between two followers while all members serve', { timeout: 120_000 }, async () => {
   const c = (cluster = await ProcessCluster.start({ ...many('tsetcd', 3), network: true }));
   const access = new NetworkClusterAccess({ endpoints: c.members.map((m) => m.endpoint), connect: connectHttp2 });
   const question = {

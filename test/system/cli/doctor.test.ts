@@ -40,7 +40,7 @@ const idsOf = ({ findings }: Report): string[] => findings.map((f) => f.id).sort
 const stagedIn = (found: Report): string[] =>
   idsOf(found).filter((id) => !/^(slow-|late-heartbeats|leader-changes)/.test(id));
 
-describe.each(kinds)('a cluster of %s', { timeout: 120_000 }, (kind) => {
+describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) => {
   const cluster = async (size: number, work: (c: ProcessCluster) => Promise<void>): Promise<void> => {
     const c = await ProcessCluster.start({ kinds: Array.from({ length: size }, (): Kind => kind) });
     try {
@@ -50,7 +50,7 @@ describe.each(kinds)('a cluster of %s', { timeout: 120_000 }, (kind) => {
     }
   };
 
-  it('that is well has nothing; members that are away, added or not promoted are told', () =>
+  it('reports healthy, then an unstarted learner, a member that is down and a lost leader', () =>
     cluster(3, async (c) => {
       const { endpoint } = c.member(0);
       expect(await tsetcd([endpoint])).toEqual({ code: 0, stdout: 'healthy: 3 members, 1 may fail\n', stderr: '' });
@@ -81,7 +81,7 @@ describe.each(kinds)('a cluster of %s', { timeout: 120_000 }, (kind) => {
       expect((await report([endpoint])).unseen).toContain('alarms: members without a leader do not receive new alarms');
     }));
 
-  it('of one member has nothing, until an alarm is raised, users are forgotten and a downgrade begins', () =>
+  it('reports alarms, users without auth enabled, a downgrade and a wrong port or scheme', () =>
     cluster(1, async (c) => {
       const { endpoint, options } = c.member(0);
       expect(await tsetcd([endpoint])).toEqual({ code: 0, stdout: 'healthy: 1 member, 0 may fail\n', stderr: '' });
@@ -113,7 +113,7 @@ describe.each(kinds)('a cluster of %s', { timeout: 120_000 }, (kind) => {
     }));
 });
 
-describe('a cluster with users', { timeout: 120_000 }, () => {
+describe('doctor with auth enabled', { timeout: 120_000 }, () => {
   let member: Awaited<ReturnType<typeof oneMember>>;
   beforeAll(async () => {
     member = await oneMember({ args: ['--bcrypt-cost=4'] });
@@ -124,7 +124,7 @@ describe('a cluster with users', { timeout: 120_000 }, () => {
     client.close();
   });
 
-  it('is looked at by who logs in, and otherwise says what is unseen', async () => {
+  it('checks everything as root, and lists the skipped checks without a login', async () => {
     expect(await report([member.endpoint], '--user=root:secret')).toMatchObject({ code: 0, findings: [], unseen: [] });
     const stranger = await report([member.endpoint]);
     expect([stranger.code, stranger.verdict, stranger.findings]).toEqual([3, 'unknown', []]);
@@ -134,7 +134,7 @@ describe('a cluster with users', { timeout: 120_000 }, () => {
   });
 });
 
-describe('an endpoint', { timeout: 120_000 }, () => {
+describe("doctor's endpoint checks", { timeout: 120_000 }, () => {
   const open: (Server | FakeCluster)[] = [];
   afterAll(async () => {
     for (const o of open) await o.close();
@@ -150,7 +150,7 @@ describe('an endpoint', { timeout: 120_000 }, () => {
     return cluster.endpoints;
   };
 
-  it('that refuses, is silent or is something else is told apart, within seconds', async () => {
+  it('distinguish refused, silent and non-etcd endpoints within seconds', async () => {
     const [port] = await freePorts(1);
     const silent = await listen(createServer((socket) => void socket.on('error', () => undefined)));
     const other = await listen(createHttpServer((_request, response) => response.end('<html>')));
@@ -161,7 +161,7 @@ describe('an endpoint', { timeout: 120_000 }, () => {
     expect(performance.now() - began).toBeLessThan(15_000);
   });
 
-  it('with TLS needs the right certificates on both sides', async () => {
+  it('diagnose wrong server and client TLS certificates', async () => {
     const authority = new Authority(`${place.dir}/ca`);
     const own = authority.issue('own', { san: 'IP:127.0.0.1' });
     const member = async (pair: Pair, clientCertAuth: boolean): Promise<string> => {
@@ -254,12 +254,12 @@ describe('an endpoint', { timeout: 120_000 }, () => {
       ],
     ],
   ];
-  it.each(staged)('tells %s, and nothing else', async (id, members, code = 1) => {
+  it.each(staged)('report only the finding %s when that fault is simulated', async (id, members, code = 1) => {
     const found = await report(await fake(...members));
     expect([idsOf(found), found.code]).toEqual([[id], code]);
   });
 
-  it('that a member advertises must work', async () => {
+  it('report an advertised client URL that refuses connections', async () => {
     const [free] = await freePorts(1);
     const found = await report(await fake({ member: { clientURLs: [`http://127.0.0.1:${free}`] } }));
     expect([found.code, idsOf(found), found.findings[0]?.what]).toEqual([
@@ -269,7 +269,7 @@ describe('an endpoint', { timeout: 120_000 }, () => {
     ]);
   });
 
-  it('without metrics is no trouble, but said', async () => {
+  it('report missing metrics without failing', async () => {
     const [endpoint = ''] = await fake({ grpcOnly: true });
     const { code, stdout } = await tsetcd([endpoint]);
     expect([code, stdout.split('\n').slice(0, 2)]).toEqual([

@@ -50,7 +50,7 @@ describe('import', { timeout: 120_000 }, () => {
     );
   };
 
-  it('takes scalars as they are written', async () => {
+  it('keeps the literal text of YAML and JSON scalars such as 1.10', async () => {
     const written = ['1.10', '0012', '0x1F', '12e3', 'True', '1_000', '12345678901234567890', '.5', 'yes'];
     expect(
       await take(
@@ -66,7 +66,7 @@ describe('import', { timeout: 120_000 }, () => {
     expect(await values('j/')).toEqual({ a: '12345678901234567890', b: '1.10', c: 'true' });
   });
 
-  it('takes plain maps, environments, other encodings and line ends', async () => {
+  it('accepts plain maps, .env files, and other encodings and line endings', async () => {
     const map = '{"m/a":"ü","m/b":"2"}';
     const wanted = { a: 'ü', b: '2' };
     const clean = '{"key":"m/a","value":"ü"}\n{"key":"m/b","value":"2"}\n';
@@ -94,7 +94,7 @@ describe('import', { timeout: 120_000 }, () => {
     expect(await values('E_')).toEqual({ A: '1.10', B: 'two\nlines', C: '$x #', D: '' });
   });
 
-  it('refuses what would lose something, with the line, and writes nothing', async () => {
+  it('rejects input that would lose data, names the line and writes nothing', async () => {
     await client.put('r/a', 'kept');
     const good = '{"key":"r/b","value":"1"}\n';
     const wrong: readonly (readonly [string | Uint8Array, Failure])[] = [
@@ -121,7 +121,7 @@ describe('import', { timeout: 120_000 }, () => {
     expect(await values('r/')).toEqual({ a: 'kept' });
   });
 
-  it('lines of standard input are text of a file too', () => {
+  it('txn and shell skip a UTF-8 BOM on standard input, while put keeps it in the value', () => {
     const given = (words: readonly string[], input: string | Uint8Array): ReturnType<typeof spawnSync> =>
       spawnSync(process.execPath, [program, ...words], { env: { ...process.env, ...env() }, input });
     expect(given(['txn'], '\ufeffversion("t/a") = "0"\n\nput t/a 1\n\n\n').status).toBe(0);
@@ -140,13 +140,13 @@ describe('import', { timeout: 120_000 }, () => {
     expect(String(given(['get', 't/', '--prefix', '--print-value-only'], '').stdout)).toBe('1\n2\n\ufeff\n');
   });
 
-  it('reads pipes by name', () => {
+  it('reads a pipe given as /dev/stdin', () => {
     const line = `printf '{"key":"pipe/a","value":"1"}\\n' | "${process.execPath}" "${program}" import /dev/stdin`;
     const { status, stderr } = spawnSync('sh', ['-c', line], { env: { ...process.env, ...env() }, encoding: 'utf8' });
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
   });
 
-  it('changes more keys than a transaction has comparisons', async () => {
+  it('updates more keys than fit into one transaction', async () => {
     const file = (value: string): string =>
       Array.from({ length: 300 }, (_, i) => `{"key":"many/${i}","value":"${value}"}\n`).join('');
     expect(await take(file('one'))).toMatchObject({ code: 0 });
@@ -170,7 +170,7 @@ describe('import', { timeout: 120_000 }, () => {
     expect(performance.now() - began).toBeGreaterThan(4000);
   });
 
-  it('goes on when the revision of its plan is compacted', async () => {
+  it('completes when the revision that it planned against is compacted', async () => {
     const far = await farAway(member.endpoint, 20);
     const keys = 2000;
     writeFileSync(

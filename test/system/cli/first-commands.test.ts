@@ -18,7 +18,7 @@ function type(words: readonly string[], env: Record<string, string> = {}, start 
   return terminal;
 }
 
-describe('a cluster of `dev`', () => {
+describe('a `tsetcd dev` cluster', () => {
   let dev: Terminal;
   let client: Client;
   let endpoints = '';
@@ -32,7 +32,7 @@ describe('a cluster of `dev`', () => {
     client = connect({ endpoints: endpoints.split(',') });
   }, 60_000);
 
-  it('has its members, the imported keys and a console', async () => {
+  it('starts with three members, the imported keys and a console', async () => {
     expect(endpoints.split(',')).toHaveLength(3);
     expect(await client.getText('app/greeting')).toBe('hello');
     expect((await httpGet(/(http:\S+)#token/.exec(dev.text)?.[1] ?? '')).status).toBe(200);
@@ -84,7 +84,7 @@ describe('a cluster of `dev`', () => {
     expect(await client.getText('inner')).toBe('1');
   });
 
-  it('is gone with its processes and its data after Ctrl-C', async () => {
+  it('stops its processes and deletes its data on Ctrl-C', async () => {
     await client.close();
     const data = /are in (\S+)/.exec(dev.text)?.[1] ?? '';
     expect(existsSync(data)).toBe(true);
@@ -95,13 +95,13 @@ describe('a cluster of `dev`', () => {
   });
 });
 
-it('dev leaves nothing behind when its file is refused', async () => {
+it('`tsetcd dev` leaves no temporary directory when its --import file is invalid', async () => {
   writeFileSync(join(dir, 'broken.json'), '{"a" 1}');
   expect(await type(['dev', '--port=0', '--import=broken.json']).exit).toBe(3);
   expect(readdirSync(dir).filter((name) => name.startsWith('tsetcd-dev-'))).toEqual([]);
 });
 
-describe('server', () => {
+describe('`tsetcd server` on a terminal', () => {
   async function serve(
     name: string,
     ready: string,

@@ -65,28 +65,32 @@ async function throughKills(words: readonly string[], look: () => Promise<void>)
   expect(await killedAt(words, Infinity), words.join(' ')).toBe(true);
 }
 
-it('rename, copy, apply and rollback end where they should', { timeout: 600_000 }, async () => {
-  await fill('a/', (i) => `v${i}`);
-  const wanted = await pairs('a/');
-  await throughKills(['rename', 'a/', 'b/'], async () => {
-    const [from, to] = await Promise.all([pairs('a/'), pairs('b/')]);
-    // Two reads at two moments, but nobody writes any more: each key is there once.
-    expect(from.size + to.size).toBe(keys);
-  });
-  expect(await pairs('b/')).toEqual(wanted);
-  await throughKills(['copy', 'b/', 'c/'], async () => expect(await pairs('b/')).toEqual(wanted));
-  expect(await pairs('c/')).toEqual(wanted);
+it(
+  'rename, copy, apply and rollback lose nothing when killed, and complete when rerun',
+  { timeout: 600_000 },
+  async () => {
+    await fill('a/', (i) => `v${i}`);
+    const wanted = await pairs('a/');
+    await throughKills(['rename', 'a/', 'b/'], async () => {
+      const [from, to] = await Promise.all([pairs('a/'), pairs('b/')]);
+      // Two reads at two moments, but nobody writes any more: each key is there once.
+      expect(from.size + to.size).toBe(keys);
+    });
+    expect(await pairs('b/')).toEqual(wanted);
+    await throughKills(['copy', 'b/', 'c/'], async () => expect(await pairs('b/')).toEqual(wanted));
+    expect(await pairs('c/')).toEqual(wanted);
 
-  const { header } = await client.get('c/');
-  const file = join(place.dir, 'wanted.jsonl');
-  const lines = Array.from({ length: keys }, (_, i) => JSON.stringify({ key: `c/${name(i + 500)}`, value: `w${i}` }));
-  writeFileSync(file, lines.join('\n'));
-  await throughKills(['apply', '-f', file, '--prune=c/'], async () =>
-    expect((await pairs('c/')).size).toBeGreaterThanOrEqual(keys - 500),
-  );
-  expect(await pairs('c/')).toEqual(new Map(lines.map((_, i) => [name(i + 500), `w${i}`])));
-  await throughKills(['rollback', 'c/', `--to=${header?.revision}`], async () => {
-    for (const [key, value] of await pairs('c/')) expect([wanted.get(key), `w${Number(key) - 500}`]).toContain(value);
-  });
-  expect(await pairs('c/')).toEqual(wanted);
-});
+    const { header } = await client.get('c/');
+    const file = join(place.dir, 'wanted.jsonl');
+    const lines = Array.from({ length: keys }, (_, i) => JSON.stringify({ key: `c/${name(i + 500)}`, value: `w${i}` }));
+    writeFileSync(file, lines.join('\n'));
+    await throughKills(['apply', '-f', file, '--prune=c/'], async () =>
+      expect((await pairs('c/')).size).toBeGreaterThanOrEqual(keys - 500),
+    );
+    expect(await pairs('c/')).toEqual(new Map(lines.map((_, i) => [name(i + 500), `w${i}`])));
+    await throughKills(['rollback', 'c/', `--to=${header?.revision}`], async () => {
+      for (const [key, value] of await pairs('c/')) expect([wanted.get(key), `w${Number(key) - 500}`]).toContain(value);
+    });
+    expect(await pairs('c/')).toEqual(wanted);
+  },
+);

@@ -9,7 +9,7 @@ import { exitsWith, failureOf, jsonErrors } from '../../support/error-reason.ts'
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 const pod = readFileSync(join(import.meta.dirname, '../../data/kubernetes/deployment.bin'));
 
-describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
+describe.each(kinds)('CLI output options against %s', { timeout: 120_000 }, (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   const place = scratch();
@@ -36,7 +36,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     return file;
   };
 
-  it('shows what values say', async () => {
+  it('get --decode renders JSON and Kubernetes protobuf values', async () => {
     await client.put('said/json', '{"n":12345678901234567890,"2":1,"1":2}');
     await client.put('said/pod', pod);
     await client.put('said/text', 'plain');
@@ -60,7 +60,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     );
   });
 
-  it('shows as it is what cannot be decoded, and says so once', async () => {
+  it('get --decode prints undecodable values unchanged and warns once', async () => {
     for (const name of ['a', 'b']) await client.put(`odd/${name}`, 'no json');
     const ran = await tsetcd(['get', 'odd/', '--prefix', '--decode=json']);
     expect([ran.code, ran.stdout]).toEqual([0, 'odd/a\nno json\nodd/b\nno json\n']);
@@ -71,7 +71,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect((await tsetcd(['get', 'odd/a', '--decode=json', '-w', 'protobuf'])).code).toBe(4);
   });
 
-  it('reads values by a .proto file', async () => {
+  it('get --proto-file decodes values with the given schema', async () => {
     writeFileSync(join(place.dir, 'shop.proto'), 'package shop; message Order { string name = 1; } message Other {}');
     await client.put('order', Buffer.from('0a03637570', 'hex'));
     expect(await out('get', 'order', '--proto-file=shop.proto', '--proto-type=Order')).toBe('order\nname: cup\n');
@@ -84,7 +84,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect((await tsetcd(['get', 'order', '--decode=proto'])).code).toBe(128);
   });
 
-  it('follows what values say', async () => {
+  it('watch --decode decodes current and previous values', async () => {
     await client.put('followed', '{"a":1}');
     await client.put('followed', '{"a":2}');
     await client.delete('followed');
@@ -110,7 +110,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     ]);
   });
 
-  it('compares what values say', async () => {
+  it('diff --decode compares decoded values', async () => {
     for (const [key, value] of [
       ['old/same', '{"a": 1}'],
       ['new/same', '{"a":1}'],
@@ -145,7 +145,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     );
   });
 
-  it('edits what a value says', async () => {
+  it('edit --decode edits decoded JSON and leaves a protobuf value unchanged', async () => {
     const change = editor('change', 'cp "$1" seen; sed -i s/1/7/ "$1"');
     await client.put('edited', '{"a":1,"b":[]}');
     expect(await tsetcd(['edit', 'edited', '--decode=auto'], { EDITOR: change })).toMatchObject({
@@ -166,7 +166,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect(await tsetcd(['edit', 'edited-pod', '--decode=auto'], { EDITOR: 'true' })).toMatchObject({ code: 0 });
   });
 
-  it('gives rows and columns', async () => {
+  it('tabular formats print the chosen --columns and reject unknown ones', async () => {
     await client.put('row/a', '=1+1');
     await client.put('row/b', 'x,\ty\n');
     await client.put('row/c', Buffer.from([0xff]));
@@ -195,7 +195,7 @@ describe.each(kinds)('with %s', { timeout: 120_000 }, (kind) => {
     expect((await tsetcd(['get', 'row/a', '--columns=key', '-w', 'json'])).code).toBe(4);
   });
 
-  it('picks parts of an answer', async () => {
+  it('--jsonpath and --template select fields of the response', async () => {
     await client.put('part/a', '{"port":80}');
     await client.put('part/b', '{"port":8080}');
     const get = ['get', 'part/', '--prefix'];

@@ -6,7 +6,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { oneMember, program, run, scratch, type Ran } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
-describe('commands of our own', { timeout: 60_000 }, () => {
+describe('tsetcd CLI', { timeout: 60_000 }, () => {
   let member: Awaited<ReturnType<typeof oneMember>>;
   const place = scratch();
   const file = (name: string): string => join(place.dir, name);
@@ -22,7 +22,7 @@ describe('commands of our own', { timeout: 60_000 }, () => {
       env: { ETCDCTL_ENDPOINTS: member.endpoint, NO_COLOR: '1' },
     });
 
-  it('export and snapshot save write into pipes and behind links, and replace neither', async () => {
+  it('export and snapshot save write through pipes and symlinks without replacing them', async () => {
     writeFileSync(file('real'), 'before');
     symlinkSync('real', file('link'));
     expect((await tsetcd(['export', '-o', 'link'])).code).toBe(0);
@@ -49,7 +49,7 @@ describe('commands of our own', { timeout: 60_000 }, () => {
     expect(readdirSync(place.dir).filter((name) => name.endsWith('.part'))).toEqual([]);
   });
 
-  it.runIf(existsSync('/dev/full'))('a full disk is told in one line', async () => {
+  it.runIf(existsSync('/dev/full'))('reports a full disk in a one-line error', async () => {
     const save = await tsetcd(['snapshot', 'save', '/dev/full']);
     expect({ code: save.code, lines: save.stderr.split('\n').length }).toEqual({ code: 5, lines: 2 });
     expect(save.stderr).toContain('no space left');
@@ -59,7 +59,7 @@ describe('commands of our own', { timeout: 60_000 }, () => {
     expect({ code, lines: stderr.split('\n').length }).toEqual({ code: 1, lines: 2 });
   });
 
-  it('what does not fit on the disk leaves nothing behind', async () => {
+  it('leaves no partial file when a write fails midway', async () => {
     await tsetcd(['put', 'large', 'x'.repeat(100_000)]);
     // A limit on the size of files ends a write as a full disk does, in the middle.
     for (const [words, exit] of [
@@ -79,7 +79,7 @@ describe('commands of our own', { timeout: 60_000 }, () => {
     expect(readdirSync(file('pki'))).toEqual([]);
   });
 
-  it('a lease that ends is told in JSON where JSON was asked for', async () => {
+  it('lease keep-alive -w json prints only JSON when the lease is revoked', async () => {
     const lease = (await tsetcd(['lease', 'grant', '1'])).stdout.split(' ')[1] ?? '';
     const revoked = (async (): Promise<void> => {
       await sleep(300);
@@ -94,7 +94,7 @@ describe('commands of our own', { timeout: 60_000 }, () => {
       expect(() => JSON.parse(line) as unknown, line).not.toThrow();
   });
 
-  it('a mirror from a revision on has the names of one from the beginning; as etcdctl it has those of etcdctl', async () => {
+  it('make-mirror --rev keeps the key prefix, but strips it when invoked as etcdctl', async () => {
     const other = await oneMember();
     const etcdctl = file('etcdctl');
     symlinkSync(program, etcdctl);
@@ -131,16 +131,16 @@ describe('commands of our own', { timeout: 60_000 }, () => {
     }
   });
 
-  it('a history up to a revision that is yet to come ends', async () => {
+  it('history does not hang when --to-rev is a future revision', async () => {
     expect((await tsetcd(['history', 'a', '--to-rev=999999'])).stdout).toContain('version 1');
   });
 
-  it('a failed diff is told from a difference', async () => {
+  it('diff exits with status 1 for a difference and 2 for an error', async () => {
     expect((await tsetcd(['diff', 'a', 'b'])).code).toBe(1);
     expect((await tsetcd(['diff', 'a', '--rev=999999'])).code).toBe(2);
   });
 
-  it('help, completion and slips lead to what there is', async () => {
+  it('offers its commands in help, completion and "did you mean" suggestions', async () => {
     const { stdout } = await tsetcd(['--help']);
     expect(stdout).toMatch(/^ {2}server .*member/m);
     expect(stdout).toMatch(/^ {2}util /m);
@@ -174,7 +174,7 @@ describe('commands of our own', { timeout: 60_000 }, () => {
     expect((await tsetcd([...held, process.execPath, program])).stdout).toContain('granted with TTL(120s)');
   });
 
-  it('bash completes behind = and :, where it splits words', async () => {
+  it('completes words that contain = or : in bash', async () => {
     await tsetcd(['put', 'ns:blue', '1']);
     await tsetcd(['put', 'ns:bi', '1']);
     const script = (await tsetcd(['completion', 'bash'])).stdout;
@@ -193,12 +193,12 @@ describe('commands of our own', { timeout: 60_000 }, () => {
     expect(await complete('get --consistency=', ['get', '--consistency', '='])).toEqual(['l', 's']);
   });
 
-  it('a mirror onto its own source is refused', async () => {
+  it('make-mirror refuses to mirror a cluster onto itself', async () => {
     const { code, stderr } = await tsetcd(['make-mirror', member.endpoint]);
     expect({ code, says: stderr.includes('same cluster') }).toEqual({ code: 128, says: true });
   });
 
-  it('names of keys that are no UTF-8 are printed as they are', () => {
+  it('prints keys that are not valid UTF-8 byte for byte', () => {
     const env = { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint };
     const line = `k=$(printf 'b\\377'); "$0" "$1" role add r >/dev/null && "$0" "$1" role grant-permission r read "$k" >/dev/null && "$0" "$1" role get r`;
     const { stdout } = spawnSync('bash', ['-c', line, process.execPath, program], { env });

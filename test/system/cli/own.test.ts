@@ -8,7 +8,7 @@ import { oneMember, program, run, scratch, type Ran } from '../../support/member
 
 type Member = Awaited<ReturnType<typeof oneMember>>;
 
-describe('commands of our own', { timeout: 120_000 }, () => {
+describe('tsetcd-only commands', { timeout: 120_000 }, () => {
   let member: Member;
   const place = scratch();
   const file = (name: string): string => join(place.dir, name);
@@ -65,7 +65,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     }
   });
 
-  it('an import that nobody interrupts twice: what is there counts as unchanged', async () => {
+  it('a repeated import counts keys that already match as unchanged', async () => {
     await ok(['put', 'again/a', '1']);
     await ok(['put', 'again/b', '2']);
     const text = await ok(['export', 'again/']);
@@ -81,7 +81,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     );
   });
 
-  it('an import changes nothing that is in the way, unless told to', async () => {
+  it('import changes conflicting keys only with --overwrite', async () => {
     await ok(['put', 'way/a', 'mine']);
     const text = '{"key":"way/a","value":"theirs"}\n{"key":"way/b","value":"new"}\n';
     const refused = await tsetcd(['import'], text);
@@ -96,7 +96,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     expect(await ok(['get', 'way/a'])).toBe('way/a\ntheirs\n');
   });
 
-  it('files that are cut off, of another kind or wrong are refused before anything is written', async () => {
+  it('import rejects truncated or invalid files before writing anything', async () => {
     await ok(['put', 'bad/a', '1']);
     const whole = await ok(['export', 'bad/']);
     const wrong: readonly (readonly [string, string])[] = [
@@ -122,7 +122,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     );
   });
 
-  it('diff tells prefixes and revisions apart', async () => {
+  it('diff shows the differences between two prefixes or revisions', async () => {
     for (const [k, v] of [
       ['l/same', '1'],
       ['r/same', '1'],
@@ -182,7 +182,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     expect(lines.map((l) => JSON.parse(l) as unknown)).toEqual(['PUT', 'DELETE', 'PUT'].map(change));
   });
 
-  it('destructive commands only say what they would do when asked to', async () => {
+  it('destructive commands only print their effect with --dry-run', async () => {
     await ok(['put', 'dry/a', '1']);
     const lease = (await ok(['lease', 'grant', '600'])).split(' ')[1] ?? '';
     await ok(['put', 'dry/b', '1', `--lease=${lease}`]);
@@ -204,7 +204,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     expect(await ok(['get', 'dry/b', '--keys-only'])).toBe('dry/b\n\n');
   });
 
-  it('a large range is the same in parts as at once, in every format', async () => {
+  it('get prints a large range identically with and without paging, in every format', async () => {
     for (let i = 0; i < 10; i++)
       await ok(
         ['txn'],
@@ -224,7 +224,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     expect((await ok(['tree', 'big/'])).split('\n')[0]).toBe('big/ (1000)');
   });
 
-  it('lease grant takes times, and seconds as etcdctl does', async () => {
+  it('lease grant accepts durations such as 5m as well as plain seconds', async () => {
     const ttl = async (text: string): Promise<string | undefined> =>
       /TTL\((\d+)s\)/.exec(await ok(['lease', 'grant', text]))?.[1];
     expect([await ttl('5m'), await ttl('1h30m'), await ttl('90')]).toEqual(['300', '5400', '90']);
@@ -234,7 +234,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     }
   });
 
-  it('a reader that goes away is no error', async () => {
+  it('get exits silently when its output pipe is closed early', async () => {
     const child = spawn('sh', ['-c', `"${process.execPath}" "${program}" get big/ --prefix | head -1`], {
       env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -247,7 +247,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     expect({ code, out, err }).toEqual({ code: 0, out: 'big/0000\n', err: '' });
   });
 
-  it('a shell runs a thousand lines of put over one connection, and commands find their input behind them', async () => {
+  it('shell runs a script of 1,000 puts and an inline txn, and stops at the first error', async () => {
     const puts = Array.from({ length: 1000 }, (_, i) => `put "shell/${i} ü" 'value ${i}'\n`).join('');
     const out = await ok(
       ['shell'],
@@ -260,7 +260,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     expect(await ok(['get', 'shell/never'])).toBe('');
   });
 
-  it('an export appears under its name only when it is whole', async () => {
+  it('a failed export leaves the existing output file unchanged', async () => {
     writeFileSync(file('kept.jsonl'), 'before');
     const { code } = await tsetcd(['export', 'x/', '-o', 'kept.jsonl', '--rev=999999']);
     expect(code).toBe(1);
@@ -268,7 +268,7 @@ describe('commands of our own', { timeout: 120_000 }, () => {
     expect((await tsetcd(['export', 'x/', '-o', 'no/such/dir.jsonl'])).code).toBe(6);
   });
 
-  it('the names etcdctl and etcdutl know nothing of all this', async () => {
+  it('extra commands and formats are rejected when the program is invoked as etcdctl', async () => {
     const { symlinkSync } = await import('node:fs');
     const link = file('etcdctl');
     symlinkSync(program, link);

@@ -28,8 +28,8 @@ function digest(dir: string): string {
 
 const rescue = (...words: readonly string[]) => run(process.execPath, [program, 'cluster', 'rescue', ...words]);
 
-describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
-  it('goes on with all that the newest log holds, and only when nobody else is there', async () => {
+describe.each(kinds)('`cluster rescue` on a cluster of %s', { timeout: 180_000 }, (kind) => {
+  it('refuses while a member runs, then recovers every entry of the newest log', async () => {
     const c = await ProcessCluster.start({ kinds: [kind, kind, kind] });
     try {
       const leader = await c.leader();
@@ -83,8 +83,8 @@ describe.each(kinds)('a cluster of %s', { timeout: 180_000 }, (kind) => {
   });
 });
 
-describe('a cluster that serves without the member whose directory is given', { timeout: 120_000 }, () => {
-  it('is left alone when it wants a login, and when its client URLs lead nowhere', async () => {
+describe('`cluster rescue` while the other members still serve', { timeout: 120_000 }, () => {
+  it('refuses even if they require a login or advertise unreachable client URLs', async () => {
     for (const args of [[], ['--advertise-client-urls', `http://${nobody}`]]) {
       const c = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args });
       try {
@@ -107,7 +107,7 @@ describe('a cluster that serves without the member whose directory is given', { 
 });
 
 it.each(kinds)(
-  'a cluster of %s that moved while the member was away is left alone',
+  '`cluster rescue` refuses when a running cluster of %s moved while the member was down',
   { timeout: 120_000 },
   async (kind) => {
     const c = await ProcessCluster.start({ kinds: [kind, kind, kind] });
@@ -139,7 +139,7 @@ it.each(kinds)(
   },
 );
 
-describe('of several logs', () => {
+describe('`cluster rescue` log selection', () => {
   const log = (...terms: readonly number[]): SurvivingMember => ({
     ...{
       dataDir: '',
@@ -155,7 +155,7 @@ describe('of several logs', () => {
     lastIndex: terms.length,
     termAt: (index) => terms[index - 1],
   });
-  it('the highest term counts, then the length; what only others have is counted', () => {
+  it('ranks logs by last term, then by length, and counts divergent entries', () => {
     const [old, short, long] = [log(1, 1, 2, 2, 2, 2), log(1, 1, 3), log(1, 1, 3, 3)];
     expect([old, short, long].sort(compareByNewestLog)).toEqual([long, short, old]);
     expect(countDivergentEntries(long, old)).toBe(4);

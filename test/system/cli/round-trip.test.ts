@@ -101,7 +101,7 @@ const batchPairs = 2000;
 
 type Member = Awaited<ReturnType<typeof oneMember>>;
 
-describe(`${pairs} random pairs`, { timeout: 3_600_000 }, () => {
+describe(`${pairs} random binary key-value pairs`, { timeout: 3_600_000 }, () => {
   let member: Member;
   let client: Client;
   const place = scratch();
@@ -170,7 +170,7 @@ describe(`${pairs} random pairs`, { timeout: 3_600_000 }, () => {
     });
   };
 
-  it('through export and import, as JSON lines by pipe and as YAML by file', async () => {
+  it('round-trip through export and import, as piped JSON lines and as a YAML file', async () => {
     ok(['import', '--to=jsonl/'], ok(['export', 'from/']));
     await same('jsonl/');
     expect(
@@ -190,7 +190,7 @@ describe(`${pairs} random pairs`, { timeout: 3_600_000 }, () => {
   /** The bytes themselves, where a line can hold them: quoted they must not be escaped, unquoted they must hold no blank and no quote. */
   const raw = Buffer.from([0x61, 0xff, 0xfe, 0xc2, 0xa0, 0x62]);
 
-  it('through the lines of txn', async () => {
+  it('round-trip through `txn` input lines', async () => {
     const lines = putLines('txn/');
     for (let i = 0; i < lines.length; i += batchPairs) ok(['txn'], `\n${lines.slice(i, i + batchPairs).join('')}\n\n`);
     await same('txn/');
@@ -198,14 +198,14 @@ describe(`${pairs} random pairs`, { timeout: 3_600_000 }, () => {
     expect(Buffer.from((await client.getOne('raw/txn'))?.value ?? [])).toEqual(raw);
   });
 
-  it('through the lines of a shell', async () => {
+  it('round-trip through `shell` input lines', async () => {
     ok(['shell'], putLines('shell/').join(''));
     await same('shell/');
     ok(['shell'], Buffer.concat([Buffer.from('put raw/shell '), raw, Buffer.from('\n')]));
     expect(Buffer.from((await client.getOne('raw/shell'))?.value ?? [])).toEqual(raw);
   });
 
-  it('through every format of get', () => {
+  it('round-trip through every output format of `get`', () => {
     const get = (...flags: string[]): Buffer => ok(['get', 'from/', '--prefix', ...flags]);
     const sorted = [...made]
       .map(([key, value]) => [Buffer.from(key, 'latin1'), value] as const)
@@ -245,7 +245,7 @@ describe(`${pairs} random pairs`, { timeout: 3_600_000 }, () => {
     );
   });
 
-  it('through arguments and script variables', async () => {
+  it('round-trip through command arguments and shell variables', async () => {
     // A shell's arguments and variables hold no zero bytes.
     const able = [...made].filter(([key, value]) => !key.includes('\0') && !value.includes(0));
     const chosen = able.slice(0, Math.max(6, Math.min(300, able.length >> 6)));
@@ -268,14 +268,14 @@ ${chosen.map(([key, value]) => `pair ${bash(Buffer.from(key.slice(5), 'latin1'))
     }
   });
 
-  it('through standard input and output', async () => {
+  it('round-trip through standard input and output', async () => {
     const long = Buffer.concat([...made.values()].slice(0, 200));
     ok(['put', 'from-stdin'], long);
     expect(ok(['get', 'from-stdin', '--print-value-only']).subarray(0, -1).equals(long)).toBe(true);
     expect(Buffer.from((await client.getOne('from-stdin'))?.value ?? []).equals(long)).toBe(true);
   });
 
-  it('through the library, as text and as bytes', async () => {
+  it('round-trip through the client library, as text and as bytes', async () => {
     for (const [key, value] of [...made].slice(0, 100)) {
       await client.put('stm', value);
       await stm(client, async (view) => {

@@ -5,7 +5,7 @@ import { Terminal } from '../../support/terminal.ts';
 
 type Member = Awaited<ReturnType<typeof oneMember>>;
 
-describe('the shell', { timeout: 120_000 }, () => {
+describe('`tsetcd shell`', { timeout: 120_000 }, () => {
   let told: Member;
   let other: Member;
   const place = scratch();
@@ -22,7 +22,7 @@ describe('the shell', { timeout: 120_000 }, () => {
     });
 
   it.each(['endpoint status', 'endpoint health', 'endpoint hashkv', 'defrag'])(
-    '%s goes to its endpoints',
+    "runs `%s` against the shell's --endpoints",
     async (line) => {
       const { code, stdout, stderr } = await shell(['--endpoints', told.endpoint], [line]);
       expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
@@ -49,7 +49,7 @@ describe('the shell', { timeout: 120_000 }, () => {
     expect((await shell(['--endpoints', told.endpoint], ['get typed --raw'])).stdout).toBe('two\n');
   });
 
-  it('its lines take its other flags too, and may give their own', async () => {
+  it('passes its global flags to each command, which can override them', async () => {
     const lines = [
       'put who told',
       `put who other --endpoints=${other.endpoint} -w simple`,

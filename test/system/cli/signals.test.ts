@@ -8,7 +8,7 @@ import { connect, type Client } from '../../../src/client/index.ts';
 import { oneMember, program, run, scratch } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
-describe('signals and children', { timeout: 60_000 }, () => {
+describe('CLI signal and child process handling', { timeout: 60_000 }, () => {
   let member: Awaited<ReturnType<typeof oneMember>>;
   let client: Client;
   const place = scratch();
@@ -42,7 +42,7 @@ describe('signals and children', { timeout: 60_000 }, () => {
     ['lock', 'a'],
     ['elect', 'a', 'me'],
     ['elect', '-l', 'a'],
-  ])('%s ends at once while no member answers', async (...words) => {
+  ])('%s exits on SIGTERM while the member is not responding', async (...words) => {
     let asked = false;
     const silent = createServer((socket) => {
       asked = true;
@@ -56,7 +56,7 @@ describe('signals and children', { timeout: 60_000 }, () => {
     silent.close();
   });
 
-  it('a lock is held until its command is done, however often one asks', async () => {
+  it('lock holds the lock until its command finishes, despite repeated signals', async () => {
     const command = start([
       'lock',
       'held',
@@ -78,7 +78,7 @@ describe('signals and children', { timeout: 60_000 }, () => {
     expect((await client.get('held/', { prefix: true })).count).toBe(0);
   });
 
-  it('who waits for its turn is told in one line that it was interrupted', async () => {
+  it('a waiting lock or elect prints "context canceled" and exits with status 1 on SIGINT', async () => {
     const [first, second] = [start(['lock', 'turn']), start(['elect', 'turn', 'x'])];
     await until('both', async () => (await client.get('turn/', { prefix: true })).count === 2);
     await until('the holder', () => first.out !== '' || second.out !== '');
@@ -90,7 +90,7 @@ describe('signals and children', { timeout: 60_000 }, () => {
     expect(await holder.end).toEqual({ code: 0, signal: null });
   });
 
-  it('who lost his lease while waiting is told so in one line', async () => {
+  it('a waiting lock or elect reports an expired session when its lease is revoked', async () => {
     const holder = start(['lock', 'revoked']);
     await until('the holder', () => holder.out !== '');
     const waiters = [start(['lock', 'revoked']), start(['elect', 'revoked', 'x'])];
@@ -102,7 +102,7 @@ describe('signals and children', { timeout: 60_000 }, () => {
     for (const { out } of waiters) expect(out).toMatch(/^Error: (mutex: |election: )?session (is|lease) expired\n$/);
   });
 
-  it('commands behind lock and watch leave standard input to the script', async () => {
+  it("commands run by lock and watch do not consume the caller's standard input", async () => {
     const line = `printf 'a\\nb\\nc\\n' | while read x; do echo $x; "${process.execPath}" "${program}" lock l -- cat; done`;
     expect(await run('sh', ['-c', line], { env: { ETCDCTL_ENDPOINTS: member.endpoint } })).toMatchObject({
       code: 0,
@@ -115,7 +115,7 @@ describe('signals and children', { timeout: 60_000 }, () => {
     await watch.end;
   });
 
-  it('commands get their arguments and variables with the bytes that these have', async () => {
+  it('lock passes non-UTF-8 arguments and variables to its command unchanged', async () => {
     const show = 'printf "%s" "$0" "$1" "$ETCD_LOCK_KEY" "$GIVEN" | od -An -tx1 | tr -d " \\n"';
     const line = `export GIVEN=$(printf 'v\\376'); "${process.execPath}" "${program}" lock "$(printf 'n\\377')" -- sh -c '${show}' "$(printf "a'\\377 b")" ''`;
     const { code, stdout, stderr } = await run('sh', ['-c', line], { env: { ETCDCTL_ENDPOINTS: member.endpoint } });
@@ -124,13 +124,13 @@ describe('signals and children', { timeout: 60_000 }, () => {
     expect(stdout).toMatch(/^6127ff20626eff2f[0-9a-f]+76fe$/);
   });
 
-  it('a command that a signal ended is told as etcdctl tells it', async () => {
+  it('lock reports a command killed by a signal as etcdctl does', async () => {
     const killed = start(['lock', 'l', '--', 'sh', '-c', 'kill -TERM $$']);
     expect(await killed.end).toEqual({ code: 255, signal: null });
     expect(killed.out).toBe('Error: signal: terminated\n');
   });
 
-  it('who waits for a lock goes on after a compaction and a restart', async () => {
+  it('a waiting lock still acquires the lock after a compaction and a member restart', async () => {
     const holder = start(['lock', 'kept', '--ttl', '60']);
     await until('the holder', () => holder.out !== '');
     const waiter = start(['lock', 'kept', '--ttl', '60']);

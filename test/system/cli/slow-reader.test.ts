@@ -27,17 +27,21 @@ it.each([
   ['get', 'slow/', '--prefix', '-w', 'fields'],
   ['export', 'slow/'],
   ['diff', 'slow/', 'none/'],
-])('%s %s', { timeout: 60_000 }, async (...words) => {
-  const child = spawn(process.execPath, [program, ...words, '--command-timeout=30s'], {
-    env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  const ended = new Promise((resolve) => child.once('close', resolve));
-  await once(child.stdout, 'readable');
-  const { header } = await client.put('elsewhere', '');
-  await client.compact(header?.revision ?? 0, { physical: true });
-  let text = '';
-  child.stdout.on('data', (d: Buffer) => (text += d.toString('latin1')));
-  expect(await ended).toBe(words[0] === 'diff' ? 1 : 0);
-  expect(text.match(words[0] === 'diff' ? /^- \d+$/gm : /slow\/\d+\b/g)?.length).toBe(keys);
-});
+])(
+  '`%s %s` prints every key to a slow reader despite a concurrent compaction',
+  { timeout: 60_000 },
+  async (...words) => {
+    const child = spawn(process.execPath, [program, ...words, '--command-timeout=30s'], {
+      env: { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint },
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
+    const ended = new Promise((resolve) => child.once('close', resolve));
+    await once(child.stdout, 'readable');
+    const { header } = await client.put('elsewhere', '');
+    await client.compact(header?.revision ?? 0, { physical: true });
+    let text = '';
+    child.stdout.on('data', (d: Buffer) => (text += d.toString('latin1')));
+    expect(await ended).toBe(words[0] === 'diff' ? 1 : 0);
+    expect(text.match(words[0] === 'diff' ? /^- \d+$/gm : /slow\/\d+\b/g)?.length).toBe(keys);
+  },
+);

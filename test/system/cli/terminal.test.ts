@@ -12,7 +12,7 @@ import { sleep, until } from '../../support/wait.mjs';
 const ctrlC = '\x03';
 const escape = '\x1b';
 
-describe('at a terminal', { timeout: 120_000 }, () => {
+describe('the CLI on a terminal', { timeout: 120_000 }, () => {
   let member: Awaited<ReturnType<typeof oneMember>>;
   const open: Terminal[] = [];
   let dir = '';
@@ -50,7 +50,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
       },
     });
 
-  it('rollback says first what it would change, and asks', async () => {
+  it('rollback previews its changes and asks for confirmation', async () => {
     const client = connectClient({ endpoints: [member.endpoint] });
     const { header } = await client.put('rolled', 'then');
     await client.put('rolled', 'now');
@@ -81,7 +81,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect(await t.exit).toBe(0);
   });
 
-  it('watch --interactive shows events and ends with 130 on Ctrl-C', async () => {
+  it('watch --interactive shows events and exits with status 130 on Ctrl-C', async () => {
     const t = tsetcd(['watch', '--interactive']);
     t.type('watch w --rev=1\n');
     await t.see('watch w --rev=1');
@@ -103,7 +103,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect(t.text).not.toContain('hunter2');
   });
 
-  it('backspace mends a password; two that differ are refused; Ctrl-C at the prompt is 130', async () => {
+  it('the password prompt handles backspace, rejects a mismatch and exits with 130 on Ctrl-C', async () => {
     const t = tsetcd(['user', 'add', 'bob']);
     await t.see('Password of bob:');
     t.type('abX\x7f\n');
@@ -124,7 +124,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect(await v.exit).toBe(130);
   });
 
-  it('del --confirm tells the number and asks', async () => {
+  it('del --confirm shows the number of keys and asks before deleting', async () => {
     for (const key of ['d/1', 'd/2']) await piped(['put', key, 'x']);
     const no = tsetcd(['del', 'd/', '--prefix', '--confirm']);
     await no.see('delete 2 keys');
@@ -141,7 +141,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect((await piped(['get', 'd/', '--prefix', '--keys-only'])).stdout).toBe('');
   });
 
-  it('del --confirm deletes what it named, and nothing that came since', async () => {
+  it('del --confirm deletes nothing if the keys change while the prompt is open', async () => {
     await piped(['put', 'e/1', 'x']);
     const t = tsetcd(['del', 'e/', '--prefix', '--confirm']);
     await t.see('[y/N]');
@@ -152,7 +152,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect((await piped(['get', 'e/', '--prefix', '--keys-only'])).stdout).toBe('e/1\n\ne/2\n\n');
   });
 
-  it('an answer counts although the member was restarted while somebody thought', async () => {
+  it('del --confirm succeeds if the member restarts while the prompt is open', async () => {
     await piped(['put', 'f/1', 'x']);
     const t = tsetcd(['del', 'f/', '--prefix', '--confirm']);
     await t.see('[y/N]');
@@ -163,7 +163,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect((await piped(['get', 'f/', '--prefix', '--keys-only'])).stdout).toBe('');
   });
 
-  it('make-mirror shows a spinner with a rate, on a terminal alone', async () => {
+  it('make-mirror shows a spinner with a rate, except when invoked as etcdctl', async () => {
     for (let i = 0; i < 3; i++) await piped(['put', `m/${i}`, 'x']);
     const words = ['make-mirror', member.endpoint, '--prefix=m/', '--dest-prefix=n/'];
     const t = tsetcd(words);
@@ -187,7 +187,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect(link.text).not.toContain('make-mirror');
   });
 
-  it('check perf shows how far it is', async () => {
+  it('check perf shows its progress and write rate', async () => {
     const t = tsetcd(['check', 'perf']);
     await until('how far check perf is', () =>
       /check perf: \d+ writes of 9000 writes \(\d+ %\), \d+ writes\/s/.test(t.text),
@@ -196,7 +196,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect(await t.exit).toBe(130);
   });
 
-  it('a snapshot that takes its time shows sizes and a rate', async () => {
+  it('a slow snapshot save shows its progress and transfer rate', async () => {
     for (let i = 0; i < 4; i++) await piped(['put', `big/${i}`, 'x'.repeat(120_000)]);
     // Every piece of what the member sends comes 100 ms after the one before.
     const slow = createServer((near) => {
@@ -226,7 +226,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     }
   });
 
-  it('a restore that takes its time shows sizes and a rate, on a terminal alone', async () => {
+  it('a slow snapshot restore shows its progress and rate, except when piped', async () => {
     const { endpoint, remove } = await oneMember();
     const [file, copy] = [join(dir, 'large.db'), join(dir, 'copy of large.db')];
     try {
@@ -263,7 +263,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect(quiet.stdout + quiet.stderr).not.toContain('B/s');
   });
 
-  it('a defragmentation says its sizes on a terminal alone, and a saved snapshot is drawn nowhere else', async () => {
+  it('defrag shows sizes before and after, while piped defrag and snapshot save stay plain', async () => {
     const t = tsetcd(['defrag']);
     await t.see('before');
     await t.see('now');
@@ -307,7 +307,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect((await inPipe({ FORCE_COLOR: '0' })).stderr).toMatch(/^Error: context deadline exceeded\nhint: /);
   });
 
-  it('a member says when it is ready, and the next one that its port is taken', async () => {
+  it('server prints a ready message, and a second server reports that the port is in use', async () => {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const url = `http://127.0.0.1:${clientPort}`;
     const peer = `http://127.0.0.1:${peerPort}`;
@@ -333,14 +333,14 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     await first.exit;
   });
 
-  it('endpoint status fits', async () => {
+  it('the endpoint status table fits into 100 columns', async () => {
     const t = tsetcd(['endpoint', 'status', '-w', 'table'], { env: { PAGER: 'cat' } });
     expect(await t.exit).toBe(0);
     expect(t.text).toContain('RAFT INDEX');
     expect(Math.max(...t.text.split(/\r?\n/).map((l) => l.length))).toBeLessThanOrEqual(100);
   });
 
-  it('a slip of the finger gets a hint', async () => {
+  it('a mistyped flag or command gets a suggestion', async () => {
     const dashes = tsetcd(['lock', 'l', 'sh', '-c', 'true']);
     await dashes.see('lock l -- sh');
     expect(await dashes.exit).toBe(1);
@@ -379,7 +379,7 @@ describe('at a terminal', { timeout: 120_000 }, () => {
     expect(link.text).not.toContain('paged:');
   });
 
-  it('the shell prompts, completes with Tab, remembers, and leaves on exit', async () => {
+  it('shell prompts, completes keys with Tab, survives an unknown command and quits on exit', async () => {
     const t = tsetcd(['shell']);
     await t.see('tsetcd> ');
     t.type('put shell/one 1\n');

@@ -6,7 +6,7 @@ import { Terminal } from '../../support/terminal.ts';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter((kind) => kind === 'tsetcd' || reference('etcd') !== undefined);
 
-describe.each(kinds)('top before %s', { timeout: 120_000 }, (kind) => {
+describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   let busy = true;
@@ -32,7 +32,7 @@ describe.each(kinds)('top before %s', { timeout: 120_000 }, (kind) => {
   const top = (...words: readonly string[]): Promise<Ran> =>
     run(process.execPath, [program, 'top', `--endpoints=${member.endpoint}`, '--interval=1s', ...words]);
 
-  it('tells requests, times and hot keys to programs', async () => {
+  it('reports request rates, latencies and hot keys as JSON', async () => {
     const { code, stdout } = await top('-w=json');
     expect(code).toBe(0);
     const load = JSON.parse(stdout) as {
@@ -56,7 +56,7 @@ describe.each(kinds)('top before %s', { timeout: 120_000 }, (kind) => {
     expect(load.changes.prefixes.map((p) => p.name)).toEqual(['jobs/']);
   });
 
-  it('prints one interval into a pipe, names harmlessly, and those below a prefix alone', async () => {
+  it('prints one interval when piped, escapes key names and filters by --prefix', async () => {
     const { stdout } = await top();
     expect(stdout).toMatch(/^members: 1 {2}revision: \d+ {2}leases: 1\n\nmember +role +get\/s/);
     expect(stdout).toContain('"hot/\\x1b[31mkey"');
@@ -66,7 +66,7 @@ describe.each(kinds)('top before %s', { timeout: 120_000 }, (kind) => {
     expect(jobs.stdout).not.toContain('hot/');
   });
 
-  it('goes on at a terminal until q, halts at p, and leaves the terminal as it was', async () => {
+  it('pauses on p, quits on q and restores the terminal', async () => {
     const t = new Terminal([process.execPath, program, 'top', `--endpoints=${member.endpoint}`, '--interval=500ms']);
     try {
       await t.see('\x1b[?1049h');
@@ -89,7 +89,7 @@ describe.each(kinds)('top before %s', { timeout: 120_000 }, (kind) => {
   });
 });
 
-it('says so when a user may not see all changes', { timeout: 120_000 }, async () => {
+it('`tsetcd top` reports when the user lacks permission to watch all keys', { timeout: 120_000 }, async () => {
   const member = await oneMember({ args: ['--bcrypt-cost=4'] });
   const client = connect(member.endpoint);
   try {

@@ -214,27 +214,31 @@ const message = (base64: string | undefined): unknown =>
 const count = Number(process.env['TXN_LINES'] ?? 0);
 const etcdctl = count > 0 ? reference('etcdctl') : undefined;
 
-it(`${count || 'recorded'} lines`, { timeout: 900_000 }, async () => {
-  let all: Recorded[];
-  if (etcdctl === undefined)
-    all = readFileSync(file, 'utf8')
-      .trimEnd()
-      .split('\n')
-      .map((line) => JSON.parse(line) as Recorded);
-  else all = await record(etcdctl, makeInputs(Number(process.env['TXN_SEED'] ?? 1), count));
-  if (process.env['TXN_RECORD'] === '1') writeFileSync(file, all.map((r) => `${JSON.stringify(r)}\n`).join(''));
-  const wrong = all.flatMap(({ input, exit, request }) => {
-    const got = ours(input);
-    // etcdctl crashes at an operator that it does not know and at every comparison of a lease, and waits for ever for what is no request.
-    if (exit === crashed || exit === ended || (exit !== 0 && exit === got.exit)) return [];
-    const [a, b] = [message(request), message(got.request)];
-    return exit === got.exit && JSON.stringify(a, bigint) === JSON.stringify(b, bigint)
-      ? []
-      : [{ input, exit, sent: a, ours: got.exit, would: b }];
-  });
-  expect(wrong).toEqual([]);
-  expect(all.length).toBeGreaterThanOrEqual(count || 1000);
-});
+it(
+  `txn parses ${count || 'recorded'} random lines into the same requests or errors as etcdctl`,
+  { timeout: 900_000 },
+  async () => {
+    let all: Recorded[];
+    if (etcdctl === undefined)
+      all = readFileSync(file, 'utf8')
+        .trimEnd()
+        .split('\n')
+        .map((line) => JSON.parse(line) as Recorded);
+    else all = await record(etcdctl, makeInputs(Number(process.env['TXN_SEED'] ?? 1), count));
+    if (process.env['TXN_RECORD'] === '1') writeFileSync(file, all.map((r) => `${JSON.stringify(r)}\n`).join(''));
+    const wrong = all.flatMap(({ input, exit, request }) => {
+      const got = ours(input);
+      // etcdctl crashes at an operator that it does not know and at every comparison of a lease, and waits for ever for what is no request.
+      if (exit === crashed || exit === ended || (exit !== 0 && exit === got.exit)) return [];
+      const [a, b] = [message(request), message(got.request)];
+      return exit === got.exit && JSON.stringify(a, bigint) === JSON.stringify(b, bigint)
+        ? []
+        : [{ input, exit, sent: a, ours: got.exit, would: b }];
+    });
+    expect(wrong).toEqual([]);
+    expect(all.length).toBeGreaterThanOrEqual(count || 1000);
+  },
+);
 
 function bigint(_: string, value: unknown): unknown {
   return typeof value === 'bigint' ? String(value) : value;

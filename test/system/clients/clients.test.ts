@@ -90,7 +90,7 @@ describe.each([
   ],
   ...(rustcheck === undefined ? [] : ([['tonic (crate etcd-client)', true, rustcheck, [], 10]] as const)),
 ] as const)('%s', (_name, here, program, args, checks) => {
-  it.skipIf(!here)('passes every check, with an orderly restart under load', async () => {
+  it.skipIf(!here)('passes every check, with a graceful restart under load', async () => {
     const r = await run(program, [...args, rustcheck === program ? member.url : member.endpoint], {
       onLine: (line, child) => restarts(line, child, 'SIGTERM'),
       timeoutMs: 300_000,
@@ -110,7 +110,7 @@ describe.each([
     return r.stdout;
   };
 
-  it.skipIf(path === undefined)('reads and writes', async () => {
+  it.skipIf(path === undefined)('puts, gets and deletes keys', async () => {
     expect(await ctl('put', 'ctl/rw/a', '1')).toBe('OK\n');
     expect(await ctl('put', 'ctl/rw/b', '2', '--prev-kv')).toContain('OK\n');
     expect(await ctl('get', 'ctl/rw/', '--prefix')).toBe('ctl/rw/a\n1\nctl/rw/b\n2\n');
@@ -118,7 +118,7 @@ describe.each([
     expect(await ctl('del', 'ctl/rw/', '--prefix')).toBe('2\n');
   });
 
-  it.skipIf(path === undefined)('makes transactions', async () => {
+  it.skipIf(path === undefined)('runs a transaction with a value comparison', async () => {
     await ctl('put', 'ctl/t', 'x');
     const r = await run(path ?? '', ['txn'], {
       env: { ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: member.endpoint },
@@ -128,7 +128,7 @@ describe.each([
     expect(await ctl('get', 'ctl/t', '--print-value-only')).toBe('y\n');
   });
 
-  it.skipIf(path === undefined)('grants leases and sees them end', async () => {
+  it.skipIf(path === undefined)('grants, inspects and revokes a lease', async () => {
     const id = /lease (\w+) granted/.exec(await ctl('lease', 'grant', '60'))?.[1] ?? '';
     await ctl('put', 'ctl/l', 'x', `--lease=${id}`);
     expect(await ctl('lease', 'timetolive', id, '--keys')).toContain('ctl/l');
@@ -136,7 +136,7 @@ describe.each([
     expect(await ctl('get', 'ctl/l')).toBe('');
   });
 
-  it.skipIf(path === undefined)('locks and elects', async () => {
+  it.skipIf(path === undefined)('acquires a lock and wins an election', async () => {
     expect(await ctl('lock', 'ctl/lock', '--', 'echo', 'held')).toBe('held\n');
     const watch = run(path ?? '', ['elect', 'ctl/elect', 'me'], {
       env: { ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: member.endpoint },
@@ -147,7 +147,7 @@ describe.each([
     expect((await watch).stdout).toContain('ctl/elect/');
   });
 
-  it.skipIf(path === undefined)('looks at the member', async () => {
+  it.skipIf(path === undefined)('runs endpoint health, endpoint status, member list and defrag', async () => {
     expect(await ctl('endpoint', 'health')).toContain('is healthy');
     expect(await ctl('endpoint', 'status')).toContain(member.endpoint);
     expect(await ctl('member', 'list')).toContain('started, default');

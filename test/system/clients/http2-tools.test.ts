@@ -27,7 +27,7 @@ const [nghttp, h2load, curl] = await Promise.all(['nghttp', 'h2load', 'curl'].ma
 const h2spec = reference('h2spec');
 const benchmark = reference('benchmark');
 
-describe.each(['plain', 'TLS'] as const)('%s', (kind) => {
+describe.each(['plain', 'TLS'] as const)('HTTP/2 server (%s)', (kind) => {
   const secure = kind === 'TLS';
   let server: TestServer;
   let dir: string;
@@ -60,7 +60,7 @@ describe.each(['plain', 'TLS'] as const)('%s', (kind) => {
   });
   const url = (path: string): string => `${secure ? 'https' : 'http'}://127.0.0.1:${server.port}${path}`;
 
-  it.skipIf(h2spec === undefined && !required)('h2spec: every case passes', { timeout: 180_000 }, async () => {
+  it.skipIf(h2spec === undefined && !required)('passes all 145 h2spec cases', { timeout: 180_000 }, async () => {
     const args = ['-h', '127.0.0.1', '-p', String(server.port), '-o', '5', ...(secure ? ['-t', '-k'] : [])];
     const { out } = await run(h2spec ?? 'h2spec', args);
     const failed = out.split('\n').filter((line) => line.includes('×'));
@@ -68,19 +68,19 @@ describe.each(['plain', 'TLS'] as const)('%s', (kind) => {
     expect(out).toMatch(/145 tests, 145 passed, 0 skipped, 0 failed/);
   });
 
-  it.skipIf(!nghttp && !required)('nghttp reads answers', async () => {
+  it.skipIf(!nghttp && !required)('serves responses to nghttp', async () => {
     const { code, out } = await run('nghttp', ['-v', url('/hello'), url('/big')]);
     expect(code).toBe(0);
     expect(out).toContain(':status: 200');
     expect(out).toContain('GET /hello - 127.0.0.1');
   });
 
-  it.skipIf(!h2load && !required)('h2load loses nothing', async () => {
+  it.skipIf(!h2load && !required)('answers 20,000 h2load requests without a failure', async () => {
     const { out } = await run('h2load', ['-n', '20000', '-c', '20', '-m', '50', url('/hello')]);
     expect(out).toContain('20000 succeeded, 0 failed, 0 errored, 0 timeout');
   });
 
-  it.skipIf(!curl && !required)('curl speaks both protocols', async () => {
+  it.skipIf(!curl && !required)('serves curl over HTTP/2 and HTTP/1.1', async () => {
     const second = await run('curl', [
       '-sk',
       '-o',
@@ -108,7 +108,7 @@ describe.each(['plain', 'TLS'] as const)('%s', (kind) => {
   });
 
   it.skipIf(benchmark === undefined && !required)(
-    'grpc-go makes 20,000 puts over 10 connections',
+    'receives 20,000 puts from grpc-go over 10 connections',
     { timeout: 120_000 },
     async () => {
       const before = server.seen.received;

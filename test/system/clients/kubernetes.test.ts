@@ -5,7 +5,7 @@ import { oneMember, reference, run } from '../../support/member.ts';
 const kubeload = reference('kubeload');
 
 it.skipIf(kubeload === undefined)(
-  'pods, leases, lists by RangeStream, watches with bookmarks and compaction: every watcher ends with the state of the store',
+  "every watcher converges on the store's state under a Kubernetes control plane workload",
   async () => {
     const member = await oneMember({ args: ['--watch-progress-notify-interval', '1s'] });
     try {

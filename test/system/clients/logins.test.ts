@@ -21,7 +21,7 @@ beforeAll(async () => {
 afterAll(() => proxy?.remove());
 
 it.skipIf(!hasProxy)(
-  'the right password gets in while forty others guess',
+  'a correct login succeeds while 40 clients guess passwords through the same proxy',
   async () => {
     const login = async (password: string): Promise<string> => {
       const client = connect({ endpoints: [proxy.endpoint], username: 'root', password });

@@ -80,7 +80,7 @@ describe.each(['grpc-proxy', 'gateway'] as const)('through the %s', (kind) => {
     expect(lines(r, 'ok').length).toBe(8);
   });
 
-  it.skipIf(etcdctl === undefined)('etcdctl does its work, with users and passwords', async () => {
+  it.skipIf(etcdctl === undefined)('etcdctl commands work, including password authentication', async () => {
     const ctl = async (...args: string[]): Promise<Ran> =>
       run(etcdctl ?? '', [`--endpoints=${proxies[kind].endpoint}`, ...args]);
     const ok = async (...args: string[]): Promise<string> => {

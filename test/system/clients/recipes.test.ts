@@ -30,7 +30,7 @@ async function serve(kind: 'tsetcd' | 'etcd'): Promise<{ readonly endpoint: stri
 }
 
 describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
-  'with a Go program (skipped where scripts/reference.mjs has not built it), on %s',
+  'recipes shared with a Go client (built by scripts/reference.mjs), on %s',
   (kind) => {
     let member: Awaited<ReturnType<typeof serve>>;
     let client: Client;
@@ -51,7 +51,7 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
     const count = async (prefix: string): Promise<number> =>
       (await client.get(prefix, { prefix: true, countOnly: true })).count;
 
-    it('a queue: each takes what the other put, in order, and waits for it', async () => {
+    it('Queue exchanges items with Go in order and blocks while empty', async () => {
       const queue = new Queue(client, 'q');
       const waiting = go.run('dequeue', 'q');
       await queue.enqueue('from-ours');
@@ -71,7 +71,7 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
       await item.done();
     });
 
-    it('a queue by priority: one order for both', async () => {
+    it('PriorityQueue dequeues items from both clients in priority order', async () => {
       const queue = new PriorityQueue(client, 'p');
       await Promise.all([
         ...[5, 1, 5].map((p) => queue.enqueue(`ours-${p}`, p)),
@@ -86,7 +86,7 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
       expect(order).toEqual([0, 1, 1, 5, 5, 5]);
     });
 
-    it('barriers: each holds the other up', async () => {
+    it('a Barrier held by either client blocks the other until released', async () => {
       const barrier = new Barrier(client, 'b');
       await barrier.hold();
       await expect(go.run('hold', 'b')).rejects.toThrow('key already exists');
@@ -100,9 +100,9 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
     });
 
     it.each([
-      ['ours last', true],
-      ['theirs last', false],
-    ])('a double barrier: in and out together, %s', async (_name, oursLast) => {
+      ['TypeScript enters last', true],
+      ['Go enters last', false],
+    ])('DoubleBarrier lets both clients enter and leave together (%s)', async (_name, oursLast) => {
       const name = `d-${String(oursLast)}`;
       const double = new DoubleBarrier(session, name, 2);
       const [enter, leave] = [
@@ -116,7 +116,7 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
       expect(await count(name)).toBe(0);
     });
 
-    it('a read-write lock: readers together, writers alone', async () => {
+    it('RWMutex shares read locks with Go and keeps write locks exclusive', async () => {
       const ours = new RWMutex(session, 'l');
       await Promise.all([ours.readLock(), go.run('read-lock', 'l')]);
       await ours.unlock();
@@ -137,7 +137,7 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
       await ours.unlock();
     });
 
-    it('a Go program that is killed while it holds a lock lets ours in', async () => {
+    it('RWMutex acquires the lock after its Go holder is killed', async () => {
       const killed = new GoSide(program!, member.endpoint, 2);
       await killed.run('lock', 'k');
       const ours = new RWMutex(session, 'k');
@@ -147,7 +147,7 @@ describe.skipIf(program === undefined).each(['tsetcd', 'etcd'] as const)(
       await ours.unlock();
     });
 
-    it('services: each finds and calls the other by name', async () => {
+    it('each client resolves and calls a service that the other registered', async () => {
       // The member itself answers health checks.
       const address = member.endpoint;
       const registration = await registerService(client, 'ours', address, { metadata: { zone: 'a' } });

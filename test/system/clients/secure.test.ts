@@ -73,7 +73,7 @@ afterAll(async () => {
 });
 
 describe('tsetcd cert', () => {
-  it('finds nothing wrong with what it made, and says what is wrong with a swapped key', async () => {
+  it('check accepts generated certificates and reports a mismatched key', async () => {
     const good = await tsetcd(
       'cert',
       'check',
@@ -113,7 +113,7 @@ describe.each(kinds)('a member of %s', (kind) => {
   const at = (): { readonly strict: string; readonly open: string } =>
     urls.get(kind) as { strict: string; open: string };
 
-  it('takes the certificates, and users log in by them and by password', async () => {
+  it('works with `tsetcd cert` certificates and authenticates by certificate or password', async () => {
     const { strict, open } = at();
     const tools: [string, string[]][] = [[process.execPath, [program]]];
     const etcdctl = reference('etcdctl');

@@ -16,7 +16,7 @@ const stopAtFirstProgress = `{
   seen.observe(dialog, { subtree: true, childList: true, characterData: true });
 }`;
 
-describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the console of %s', (kind) => {
+describe.skipIf(browserPath === undefined).each(kinds)('console key actions against %s', (kind) => {
   const at = stage(kind);
   afterEach(() => at.client.delete('', { prefix: true }));
 
@@ -32,7 +32,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await page.getByRole('menuitem', { name: action }).click();
   };
 
-  it('are deleted by name, and brought back', async () => {
+  it('Delete removes the keys under a prefix, and Undo restores them', async () => {
     const pairs = { 'shop/a': '1', 'shop/b': '2', other: '3' };
     await put(pairs);
     const opened = await at.open();
@@ -53,7 +53,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('that are many are deleted only when their folder was named', async () => {
+  it('Delete requires typing the prefix when it affects many keys', async () => {
     await put(Object.fromEntries(Array.from({ length: 30 }, (_, i) => [`many/${i}`, ''])));
     const opened = await at.open();
     const { page } = opened;
@@ -68,7 +68,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('are not deleted with a value that nobody has seen', async () => {
+  it('Delete refuses a key that changed since it was displayed', async () => {
     await put({ one: 'seen' });
     const opened = await at.open('one');
     const { page } = opened;
@@ -81,7 +81,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('are not deleted with such a value from the tree, or by a search in values', async () => {
+  it('Delete from the tree or from search results keeps keys that changed since display', async () => {
     await put({ one: 'seen', 'job/1': 'obsolete', 'job/2': 'obsolete' });
     const opened = await at.open('one');
     const { page } = opened;
@@ -107,7 +107,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('are left alone when their history was compacted since they were listed', async () => {
+  it('Delete removes nothing if the previewed revision has been compacted', async () => {
     await put({ 'old/a': '1', 'old/b': '2' });
     const opened = await at.open();
     const { page } = opened;
@@ -121,7 +121,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('are written over only as they were when that was asked', async () => {
+  it('Rename does not overwrite a target that changed after the overwrite prompt', async () => {
     await put({ from: '1', to: 'old' });
     const opened = await at.open('from');
     const { page } = opened;
@@ -137,7 +137,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('are copied and renamed, one by one and by folder', async () => {
+  it('Copy and Rename work on single keys and on prefixes', async () => {
     await put({ 'live/a': '1', 'live/b/c': '2', 'test/a': 'other' });
     const opened = await at.open('live/a');
     const { page } = opened;
@@ -170,7 +170,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('get only new names that their user has seen', async () => {
+  it('Rename does not let a held Enter key or a double click skip its preview', async () => {
     const pairs = { 'live/a': '1', 'live/b': '2' };
     await put(pairs);
     const opened = await at.open();
@@ -193,7 +193,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('are renamed to the end, or not at all, when that is interrupted', async () => {
+  it('an interrupted Rename can be resumed or fully undone', async () => {
     const names = Array.from({ length: 10_000 }, (_, i) => `from/${String(i).padStart(5, '0')}`);
     for (let i = 0; i < names.length; i += 100) {
       const puts = names.slice(i, i + 100).map((key) => op.put(key, ''));
@@ -226,7 +226,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('are kept as long as the user of a new key says, though somebody else has made it meanwhile', async () => {
+  it('New key does not inherit the lease of a concurrently created key that it overwrites', async () => {
     const { ID } = await at.client.grantLease(600);
     const opened = await at.open();
     const { page } = opened;
@@ -242,7 +242,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('are made where one is', async () => {
+  it('"New key here" prefills the selected prefix and creates the key', async () => {
     await put({ 'config/app/a': '1', z: '' });
     const opened = await at.open();
     const { page } = opened;
@@ -256,7 +256,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('are shown in their folders, from wherever one came to them', async () => {
+  it('the tree reveals a key reached by URL, search or "Go to"', async () => {
     const many = Array.from({ length: 3_000 }, (_, i) => `long/${String(i).padStart(5, '0')}`);
     for (let i = 0; i < many.length; i += 100)
       await at.client
@@ -288,7 +288,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('keys and folders in the 
     await at.done(opened);
   });
 
-  it('that were found are ticked and deleted together', async () => {
+  it('Delete removes only the selected search results', async () => {
     await put({ 'a/old-1': '', 'b/old-2': '', 'b/new': '', 'c/old-3': '' });
     const opened = await at.open();
     const { page } = opened;

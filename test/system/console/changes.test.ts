@@ -5,7 +5,7 @@ import { utf8Text } from '../../../src/base/bytes.ts';
 import { accessibilityViolations, browserPath, row, type Watched } from './browser.ts';
 import { kinds, stage } from './stage.ts';
 
-describe.skipIf(browserPath === undefined).each(kinds)('changes in the console of %s', (kind) => {
+describe.skipIf(browserPath === undefined).each(kinds)('the console against %s', (kind) => {
   const at = stage(kind);
   let opened: Watched;
   let page: Page;
@@ -81,7 +81,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('changes in the console o
     await press('Close');
   });
 
-  it('imports a file as its preview shows it', async () => {
+  it('previews a file import and writes only after confirmation', async () => {
     await put({ 'app/port': '80' });
     await choose('app/', 'Import a file…');
     // The file's name is part of the error, which must not be taken for that of a compacted revision.
@@ -106,7 +106,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('changes in the console o
     expect(await read('app/')).toEqual({ 'app/port': '8080', 'app/version': '1.10' });
   });
 
-  it('restores a prefix to a revision, and to a time if the server knows times', async () => {
+  it('restores a prefix to a revision, or to a time if the server records timestamps', async () => {
     const revision = await put({ 'shop/a': '1', 'shop/b': '2' });
     await at.client.delete('shop/a');
     await put({ 'shop/b': 'x', 'shop/c': 'x' });
@@ -127,7 +127,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('changes in the console o
     expect(await read('shop/')).toEqual({ 'shop/a': '1', 'shop/b': '2' });
   });
 
-  it('merges an edit with that of somebody else, and keeps the form of the value', async () => {
+  it('merges an edit with a concurrent change and keeps the JSON formatting', async () => {
     await put({ limits: '{"burst":50,"rate":10}' });
     await edit('limits', '{\n  "burst": 60,\n  "rate": 10\n}', '{"burst":50,"rate":20}');
     await expectAccessible();
@@ -153,7 +153,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('changes in the console o
     await expect.poll(() => at.client.getText('motd')).toBe('old');
   });
 
-  it('warns about broken JSON in a new key, and about a blank in its name', async () => {
+  it('warns about invalid JSON and trailing whitespace in the name when creating a key', async () => {
     await page.getByRole('button', { name: 'New key', exact: true }).click();
     await page.getByRole('dialog').getByRole('textbox', { name: 'Key', exact: true }).fill('broken.json ');
     await page.getByRole('dialog').getByRole('textbox', { name: 'Value' }).fill('burst,');
@@ -167,7 +167,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('changes in the console o
     await expect.poll(() => at.client.getText('broken.json ')).toBe('burst,');
   });
 
-  it('lists a deletion after later ones, with its diff and its undo', async () => {
+  it('shows the diff of an earlier deletion and undoes it after later deletions', async () => {
     await put({ 'old/a': 'precious', 'x1/a': '', 'x2/a': '', 'x3/a': '' });
     for (const prefix of ['old/', 'x1/', 'x2/', 'x3/']) {
       await choose(prefix, 'Delete');

@@ -42,7 +42,7 @@ afterAll(() => browser?.close());
 
 const value = (page: Page): ReturnType<Page['getByTestId']> => page.getByTestId('value');
 
-describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kind) => {
+describe.skipIf(browserPath === undefined).each(kinds)('the console against %s', (kind) => {
   let member: MemberProcess & { remove(): Promise<void> };
   let client: Client;
   let ui: Ui;
@@ -75,7 +75,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await page.context().close();
   };
 
-  it('shows keys as folders with their numbers, and a value in the form that suits it', async () => {
+  it('shows a key tree with counts, and a value in a matching format', async () => {
     const opened = await open();
     const { page } = opened;
     await expect.poll(() => row(page, 'config/').locator('.count').textContent()).toBe('3');
@@ -110,7 +110,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await done(opened);
   });
 
-  it('finds keys and values while it looks', async () => {
+  it('searches in keys and values', async () => {
     const opened = await open();
     const { page } = opened;
     await page.getByLabel('Search', { exact: true }).fill('POST');
@@ -128,7 +128,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await done(opened);
   });
 
-  it('writes a key only when nobody else did meanwhile', async () => {
+  it('detects a concurrent change on save and preserves CRLF line endings', async () => {
     await client.put('edited', 'one\r\ntwo\r\n');
     const opened = await open('#keys/edited');
     const { page } = opened;
@@ -149,7 +149,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await done(opened);
   });
 
-  it('refuses a text that is not what it was', async () => {
+  it('does not offer Save when an edit makes a JSON value invalid', async () => {
     const opened = await open(`#keys/${encodeURIComponent('config/app/limits.json')}`);
     const { page } = opened;
     await page.getByRole('button', { name: 'Edit', exact: true }).click();
@@ -160,7 +160,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await done(opened);
   });
 
-  it('shows what a key was, and brings it back', async () => {
+  it("lists a key's history and restores an earlier version", async () => {
     for (const text of ['first', 'second', 'third']) await client.put('old', text);
     const opened = await open('#keys/old');
     const { page } = opened;
@@ -198,7 +198,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await done(opened);
   });
 
-  it('misses no change while it begins to look for something else', async () => {
+  it('misses no event in the Live view while its prefix filter changes', async () => {
     const opened = await open('#live');
     const { page } = opened;
     await client.put('feed/first', 'x');
@@ -234,7 +234,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await done(opened);
   });
 
-  it('keeps text text, in the page and in exports', async () => {
+  it('escapes HTML, formulas and control characters in the page and in exports', async () => {
     const odd = [
       ['odd/<img src=x onerror=alert(1)>', '<script>alert(2)</script>'],
       ['odd/"><svg onload=alert(3)>', "=cmd|' /C calc'!A0"],
@@ -270,7 +270,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await done(opened);
   });
 
-  it('shows bytes that are no text, and takes them from a file', async () => {
+  it('displays binary keys and values, and uploads a value from a file', async () => {
     const opened = await open();
     const { page } = opened;
     const bytes = Buffer.from([0xff, 0, 1, 0x80, 10, 13]);
@@ -288,7 +288,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await done(opened);
   });
 
-  it('says of one key only that it has changed, and why a file did not take its place', async () => {
+  it('flags only the concurrently changed key, and shows a conflict on a file upload to it', async () => {
     await client.put('noticed', 'one');
     const opened = await open('#keys/noticed');
     const { page } = opened;
@@ -311,7 +311,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await done(opened);
   });
 
-  it('reads what programs have stored as protobuf', async () => {
+  it('decodes Kubernetes and custom protobuf values', async () => {
     await client.put('registry/pods/web', readFileSync(join(top, 'test/data/kubernetes/pod.bin')));
     await client.put('orders/1', Buffer.from([0x0a, 3, 0x5a, 0x6f, 0x65, 0x10, 0x96, 1]));
     const opened = await open(`#keys/${encodeURIComponent('registry/pods/web')}`);
@@ -330,7 +330,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await done(opened);
   });
 
-  it('says which alarm is raised and what helps', async () => {
+  it('shows a raised alarm with its remedy and clears it', async () => {
     const { header } = await client.status();
     const memberID = header?.memberId ?? 0n;
     const opened = await open('#cluster');
@@ -393,8 +393,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
   });
 });
 
-describe.skipIf(browserPath === undefined)('a cluster that loses a member', () => {
-  it.each(kinds)('of %s goes on being shown, and the page says what is wrong', async (kind) => {
+describe.skipIf(browserPath === undefined)('the console when members fail', () => {
+  it.each(kinds)('keeps showing a cluster of %s and reports the failed member and the lost leader', async (kind) => {
     const cluster = await ProcessCluster.start({ kinds: [kind, kind, kind] });
     const ui = await startUi(cluster.members.map((m) => m.endpoint).join(','));
     try {
@@ -419,47 +419,44 @@ describe.skipIf(browserPath === undefined)('a cluster that loses a member', () =
   });
 });
 
-describe.skipIf(browserPath === undefined)(
-  'a member that also advertises the address of another, as behind a load balancer,',
-  () => {
-    it.each(kinds)('is not mistaken for it: %s', async (kind) => {
-      const cluster = await ProcessCluster.start({ kinds: [kind, kind] });
-      const [first] = cluster.members as [MemberProcess];
-      const add = async (url: string): Promise<void> => {
-        const added = { peerURLs: [url] };
-        // For its first seconds, etcd holds a cluster for unhealthy.
-        await until('a new member', () =>
-          cluster
-            .client(first)
-            .call(rpc.Cluster.memberAdd, added)
-            .catch(() => undefined),
-        );
-      };
-      let ui: Ui | undefined;
-      try {
-        const joined = await cluster.joiner('m2', kind, add, ['--advertise-client-urls', first.url]);
-        await joined.start();
-        ui = await startUi(cluster.members.map((m) => m.endpoint).join(','));
-        const { page } = await openPage(browser, ui.url);
-        await page.getByRole('link', { name: 'Cluster' }).click();
-        await page.getByText('The cluster is healthy.').waitFor();
-        await joined.stop('SIGKILL');
-        await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is down' }).waitFor();
-        await page.getByLabel('Actions: m2').click();
-        await expect.poll(() => page.getByRole('menuitem').allTextContents()).toEqual(['Remove']);
-        await page.getByRole('menuitem', { name: 'Remove' }).click();
-        await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
-      } finally {
-        await ui?.stop();
-        await cluster.remove();
-      }
-    });
-  },
-);
+describe.skipIf(browserPath === undefined)("the console when a member advertises another member's client URL", () => {
+  it.each(kinds)('still detects that the member is down (%s)', async (kind) => {
+    const cluster = await ProcessCluster.start({ kinds: [kind, kind] });
+    const [first] = cluster.members as [MemberProcess];
+    const add = async (url: string): Promise<void> => {
+      const added = { peerURLs: [url] };
+      // For its first seconds, etcd holds a cluster for unhealthy.
+      await until('a new member', () =>
+        cluster
+          .client(first)
+          .call(rpc.Cluster.memberAdd, added)
+          .catch(() => undefined),
+      );
+    };
+    let ui: Ui | undefined;
+    try {
+      const joined = await cluster.joiner('m2', kind, add, ['--advertise-client-urls', first.url]);
+      await joined.start();
+      ui = await startUi(cluster.members.map((m) => m.endpoint).join(','));
+      const { page } = await openPage(browser, ui.url);
+      await page.getByRole('link', { name: 'Cluster' }).click();
+      await page.getByText('The cluster is healthy.').waitFor();
+      await joined.stop('SIGKILL');
+      await page.locator('[data-kind="unreachable"]', { hasText: 'm2: This member is down' }).waitFor();
+      await page.getByLabel('Actions: m2').click();
+      await expect.poll(() => page.getByRole('menuitem').allTextContents()).toEqual(['Remove']);
+      await page.getByRole('menuitem', { name: 'Remove' }).click();
+      await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
+    } finally {
+      await ui?.stop();
+      await cluster.remove();
+    }
+  });
+});
 
-describe.skipIf(browserPath === undefined)('a proxy of etcd’s protocol', () => {
+describe.skipIf(browserPath === undefined)('the console connected through a gRPC proxy', () => {
   // It lists itself in place of the members.
-  it('is no member that is down', async () => {
+  it('reports the cluster as healthy', async () => {
     const member = await oneMember();
     const [port = 0] = await freePorts(1);
     const address = `127.0.0.1:${port}`;
@@ -479,8 +476,8 @@ describe.skipIf(browserPath === undefined)('a proxy of etcd’s protocol', () =>
   });
 });
 
-describe.skipIf(browserPath === undefined)('the console of a member itself', () => {
-  it('is open on its own machine until there are users, and then to them', async () => {
+describe.skipIf(browserPath === undefined)('the console on --console-listen-urls', () => {
+  it('allows local access without a login until auth is enabled', async () => {
     const [port = 0] = await freePorts(1);
     const url = `http://127.0.0.1:${port}`;
     const member = await oneMember({ args: ['--console-listen-urls', url] });
@@ -515,8 +512,8 @@ describe.skipIf(browserPath === undefined)('the console of a member itself', () 
   });
 });
 
-describe.skipIf(browserPath === undefined)('whatever people are called', () => {
-  it('is text in the page: members, users, roles', async () => {
+describe.skipIf(browserPath === undefined)('console HTML escaping', () => {
+  it('renders markup in member, user and role names as text', async () => {
     const name = '<b>m</b>"><svg>';
     const member = await oneMember({ name });
     const client = connect({ endpoints: [member.endpoint] });
@@ -540,8 +537,8 @@ describe.skipIf(browserPath === undefined)('whatever people are called', () => {
   });
 });
 
-describe.skipIf(browserPath === undefined)('for others', () => {
-  it('is served by TLS, and to users of the cluster', async () => {
+describe.skipIf(browserPath === undefined)('the console for remote users', () => {
+  it("is served over TLS and requires a cluster user's login", async () => {
     const place = scratch();
     const member = await oneMember();
     const client = connect({ endpoints: [member.endpoint] });
@@ -590,9 +587,9 @@ describe.skipIf(browserPath === undefined)('for others', () => {
   });
 });
 
-describe.skipIf(browserPath === undefined)('for everybody', () => {
+describe.skipIf(browserPath === undefined)('console accessibility', () => {
   it.each(['light', 'dark'] as const)(
-    'each view is fit for screen readers, and can be read: %s',
+    'every view passes the screen reader and contrast checks in the %s theme',
     async (colorScheme) => {
       const member = await oneMember();
       const client = connect({ endpoints: [member.endpoint] });

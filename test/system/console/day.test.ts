@@ -10,7 +10,7 @@ import { kinds, stage } from './stage.ts';
 /** Machines that run all tests at once take their time. */
 const patient = { timeout: 30_000 };
 
-describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
+describe.skipIf(browserPath === undefined).each(kinds)('the console against %s', (kind) => {
   const at = stage(kind);
   afterEach(() => at.client.delete('', { prefix: true }));
   const press = (page: Page, name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click();
@@ -29,7 +29,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await press(page, 'Review');
   };
 
-  it('a key whose lease ends under the editor is not written for ever by mistake', async () => {
+  it('does not recreate a key whose lease was revoked during editing', async () => {
     const { ID } = await at.client.grantLease(600);
     await at.client.put('service', 'old', { lease: ID });
     const opened = await at.open('service');
@@ -46,7 +46,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('a value that was written though its answer got lost counts as saved', async () => {
+  it('does not write twice when Save is retried after a lost response', async () => {
     await at.client.put('far', 'old');
     const opened = await at.open('far');
     const { page } = opened;
@@ -67,7 +67,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('an editor has the value that is there, not the one before it, though that comes late', async () => {
+  it('waits for the newly saved value before reopening the editor', async () => {
     await at.client.put('slow', 'one');
     const opened = await at.open('slow');
     const { page } = opened;
@@ -81,7 +81,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('a user who has saved a value is not told that it was changed meanwhile, though it comes back late', async () => {
+  it("does not flag the user's own save as a concurrent change when its reload is delayed", async () => {
     await at.client.put('slow', 'one');
     const opened = await at.open('slow');
     const { page } = opened;
@@ -97,7 +97,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('an open history takes in what others write', async () => {
+  it('updates an open History tab when another client writes the key', async () => {
     await at.client.put('moving', 'one');
     const opened = await at.open('moving');
     const { page } = opened;
@@ -119,7 +119,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('a deletion ends with its dialog, and can be taken back from another view', async () => {
+  it('stops a running deletion when its dialog closes, and can undo it from another view', async () => {
     // So many that a fast machine has not deleted them before it is told to stop.
     const folders = 300;
     for (let i = 0; i < folders; i++)
@@ -146,7 +146,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('a deletion whose answer got lost can be taken back', async () => {
+  it('can undo a deletion whose response was lost', async () => {
     await at.client.put('lost/key', 'here');
     const opened = await at.open();
     const { page } = opened;
@@ -165,7 +165,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('a deletion can be taken back after one that never reached the console', async () => {
+  it('can undo a deletion after an earlier attempt never reached the server', async () => {
     await at.client.put('lost/key', 'here');
     const opened = await at.open();
     const { page } = opened;
@@ -188,7 +188,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('keys come back though their user goes on, and deletes others', async () => {
+  it('completes a pending undo while the user deletes other keys', async () => {
     for (const key of ['first/key', 'second/key']) await at.client.put(key, 'here');
     const opened = await at.open();
     const { page } = opened;
@@ -211,7 +211,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('a deletion can be taken back after another one', async () => {
+  it('can undo each of two consecutive deletions', async () => {
     for (const key of ['first/key', 'second/key']) await at.client.put(key, 'here');
     const opened = await at.open();
     const { page } = opened;
@@ -229,7 +229,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('finds that were deleted are no finds any more', async () => {
+  it('removes deleted keys from the search results', async () => {
     await at.client.put('a/old', '');
     await at.client.put('b/old', '');
     const opened = await at.open();
@@ -243,7 +243,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('an editor opens only for what can be edited, and when it is asked for', async () => {
+  it('opens no editor for a binary value, even after it is replaced by text', async () => {
     await at.client.put('bytes', Buffer.from([0xff, 0]));
     const opened = await at.open('bytes');
     const { page } = opened;
@@ -258,7 +258,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('YAML is checked while the page goes on', async () => {
+  it('rejects YAML with duplicate keys and saves it once corrected', async () => {
     await at.client.put('app.yaml', 'a: 1\nb: 2\n');
     const opened = await at.open('app.yaml');
     const { page } = opened;
@@ -271,7 +271,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('a long YAML text is checked once, and only as long as its editor wants to know', async () => {
+  it('validates large YAML in one worker, and stops it when the format changes', async () => {
     const long = Array.from({ length: 20_000 }, (_, i) => `key${i}: [1, 2]\n`).join('');
     await at.client.put('long.yaml', long);
     const opened = await at.open('long.yaml');
@@ -291,7 +291,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('changes are there after a pause, and after a look at one of their keys', async () => {
+  it("keeps the Live view's events after a pause and after visiting a key", async () => {
     const opened = await at.open();
     const { page } = opened;
     const lines = page.locator('.live li');
@@ -320,7 +320,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('every change of a watched prefix is shown while a thousand a second come', async () => {
+  it('shows every event under the watched prefix at 1,000 changes per second', async () => {
     const opened = await at.open();
     const { page } = opened;
     await page.getByRole('link', { name: 'Live' }).click();
@@ -341,7 +341,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
     await at.done(opened);
   });
 
-  it('more tabs of one browser are served at once than it opens connections', async () => {
+  it("updates seven tabs at once, beyond the browser's per-host connection limit", async () => {
     await at.client.put('a', 'here');
     const opened = await at.open();
     const context = opened.page.context();
@@ -358,8 +358,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('before %s', (kind) => {
   });
 });
 
-describe.skipIf(browserPath === undefined)('when the member dies that the console was started with', () => {
-  it.each(kinds)('of %s, it goes on with the others', async (kind) => {
+describe.skipIf(browserPath === undefined)('the console when its only configured endpoint dies', () => {
+  it.each(kinds)('fails over to the other members of the %s cluster', async (kind) => {
     const cluster = await ProcessCluster.start({ kinds: [kind, kind, kind] });
     const browser = await openBrowser();
     const ui = await startUi(cluster.member(0).endpoint);

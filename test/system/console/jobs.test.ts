@@ -8,7 +8,7 @@ import { kinds, stage } from './stage.ts';
 
 const clicksMax = 5;
 
-describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s one can, in a few clicks,', (kind) => {
+describe.skipIf(browserPath === undefined).each(kinds)('the console against %s, in at most five clicks', (kind) => {
   const at = stage(kind);
   let opened: Watched;
   let page: Page;
@@ -52,7 +52,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     await at.done(opened);
   });
 
-  it('find a key by a part of its name, in capitals too', async () => {
+  it('finds a key by a case-insensitive substring', async () => {
     await begin();
     await page.keyboard.press('/');
     await page.keyboard.type('MAIL/S');
@@ -62,7 +62,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     await expect.poll(() => page.getByTestId('value').textContent()).toBe('smtp.example.org:587');
   });
 
-  it('change a value of JSON', async () => {
+  it('edits a JSON value', async () => {
     await begin();
     await find('limits', 'config/shop/limits.json');
     await press('Edit');
@@ -77,7 +77,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     await expect.poll(() => at.client.getText('config/shop/limits.json')).toBe(limits(75));
   });
 
-  it('see when a value changed, and go back to an earlier one', async () => {
+  it("shows a key's history and restores an earlier value", async () => {
     await begin();
     await find('limits', 'config/shop/limits.json');
     await at.client.put('config/shop/limits.json', limits(99));
@@ -91,7 +91,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     await expect.poll(() => at.client.getText('config/shop/limits.json')).toBe(limits(20));
   });
 
-  it('delete a folder, knowing what is in it', async () => {
+  it('previews and deletes the keys under a prefix', async () => {
     await begin();
     await row(page, 'old/').getByRole('button').click();
     await page.getByRole('menuitem', { name: 'Delete' }).click();
@@ -102,7 +102,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     await expect.poll(async () => (await at.client.get('old/', { prefix: true })).count).toBe(0);
   });
 
-  it('copy a key', async () => {
+  it('copies a key', async () => {
     await begin();
     await find('from', 'config/mail/from');
     await press('More');
@@ -112,7 +112,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     await expect.poll(() => at.client.getText('config/mail/reply-to')).toBe('shop@example.org');
   });
 
-  it('watch a service', async () => {
+  it('shows live changes under a prefix', async () => {
     await begin();
     await page.getByRole('link', { name: 'Live' }).click();
     await page.getByLabel('Under prefix').fill('services/web/');
@@ -120,13 +120,13 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     await page.locator('.live li', { hasText: '10.0.0.2:80' }).waitFor();
   });
 
-  it('see why the cluster is slow', async () => {
+  it('shows the disk sync latency chart', async () => {
     await begin();
     await page.getByRole('link', { name: 'Cluster' }).click();
     await page.locator('figure', { hasText: 'Disk sync' }).locator('canvas').waitFor();
   });
 
-  it('add a user who may write below one prefix', async () => {
+  it('adds a user with write permission on one prefix', async () => {
     await begin();
     await page.getByRole('link', { name: 'Users' }).click();
     await press('New user');
@@ -141,7 +141,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     expect(perm.map(({ permType, key }) => [permType, Buffer.from(key).toString()])).toEqual([[1, 'config/']]);
   });
 
-  it('see who holds a lock', async () => {
+  it('shows who holds a lock', async () => {
     const { ID } = await at.client.grantLease(600);
     await at.client.put(`locks/import/${ID.toString(16)}`, 'worker-7', { lease: ID });
     await begin();
@@ -150,7 +150,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('with the console of %s o
     await at.client.revokeLease(ID);
   });
 
-  it('download a backup', async () => {
+  it('downloads a snapshot', async () => {
     await begin();
     await page.getByRole('link', { name: 'Cluster' }).click();
     await page.getByLabel('Actions:').click();

@@ -112,7 +112,7 @@ afterEach(() => {
   file.close();
 });
 
-it('jobs are told in order, when they are done; the process waits for them', () => {
+it('SharedDiskThread completes jobs in order and keeps the process alive until then', () => {
   expect(worker.held).toBe(false);
   submit('a', [write('abc'), write('X', 1)]);
   submit('b', []);
@@ -121,7 +121,7 @@ it('jobs are told in order, when they are done; the process waits for them', () 
   expect([told, handle.pending, worker.held, text()]).toEqual([['a', 'b'], 0, false, 'aXc']);
 });
 
-it('every kind of operation is run', () => {
+it('SharedDiskThread runs write, truncate, allocate, sync, unlink, rename and syncDir', () => {
   const other = disk.open(`${path}.gone`, { write: true, create: true });
   submit('all', [
     write('abcdef'),
@@ -138,7 +138,7 @@ it('every kind of operation is run', () => {
   other.close();
 });
 
-it('what a job’s syncs took is told, and none without one', () => {
+it("SharedDiskThread reports a job's total sync time, or 0 if it has no sync", () => {
   const took: number[] = [];
   handle.submit([{ kind: 'sync', file }, write('a'), { kind: 'syncDir', path: place.dir }], (_, ms) => took.push(ms));
   handle.submit([write('a')], (_, ms) => took.push(ms));
@@ -148,7 +148,7 @@ it('what a job’s syncs took is told, and none without one', () => {
   expect(took).toEqual([6, 0]);
 });
 
-it('syncs may be left out', () => {
+it('SharedDiskThread omits sync and syncDir with skipSyncs', () => {
   worker.close();
   make({ skipSyncs: true });
   submit('a', [
@@ -159,8 +159,8 @@ it('syncs may be left out', () => {
   expect(told).toEqual(['a']);
 });
 
-describe('a long job', () => {
-  it('of many operations goes through the ring in parts, and others wait behind it', () => {
+describe('SharedDiskThread with a large job', () => {
+  it('passes 600 operations through the ring buffer in batches before the next job', () => {
     submit(
       'long',
       Array.from({ length: 600 }, (_, i) => write(String(i % 10), i)),
@@ -172,7 +172,7 @@ describe('a long job', () => {
     expect([told, runs, text()]).toEqual([['long', 'next'], 3, `x${'0123456789'.repeat(60).slice(1)}`]);
   });
 
-  it('of many bytes is copied into 16 pieces of 256 KiB, which are used again', () => {
+  it('copies a large write through at most 16 reused buffers of 256 KiB', () => {
     const bytes = Buffer.alloc(9 * 2 ** 20, 'abcdefg');
     for (let round = 0; round < 2; round++) {
       submit('long', [{ kind: 'write', file, bytes, position: 0 }]);
@@ -186,7 +186,7 @@ describe('a long job', () => {
     ]);
   });
 
-  it('leaves no piece unused, however often one is longer than a piece', () => {
+  it('leaks no buffer when writes repeatedly exceed the buffer size', () => {
     const bytes = Buffer.alloc(2 ** 18 + 1, 'x');
     for (let round = 0; round < 20; round++) {
       submit(String(round), [{ kind: 'write', file, bytes, position: 0 }]);
@@ -195,7 +195,7 @@ describe('a long job', () => {
     expect(told).toHaveLength(20);
   });
 
-  it('that failed is not gone on with, and the next one is whole', () => {
+  it('abandons the job after a failed write and still runs the next job', () => {
     const full = disk.open('/dev/full', { write: true });
     const bytes = Buffer.alloc(3 * 2 ** 20);
     submit('long', [{ kind: 'write', file: full, bytes, position: 0 }, write('behind')]);
@@ -206,7 +206,7 @@ describe('a long job', () => {
   });
 });
 
-it('bytes in shared memory are written from where they are', () => {
+it('SharedDiskThread writes from a SharedArrayBuffer without copying it', () => {
   const bytes = new Uint8Array(new SharedArrayBuffer(10), 2, 3);
   bytes.set(Buffer.from('xyz'));
   submit('a', [{ kind: 'write', file, bytes, position: 1 }]);
@@ -215,7 +215,7 @@ it('bytes in shared memory are written from where they are', () => {
   expect([text(), [...worker.buffers]]).toEqual(['\0xyzxyz', [bytes.buffer]]);
 });
 
-it('a hundred buffers of others are told apart', () => {
+it('SharedDiskThread writes the right bytes from 100 different shared buffers', () => {
   const ops = Array.from({ length: 100 }, (_, i): DiskOp => {
     const bytes = new Uint8Array(new SharedArrayBuffer(1));
     bytes[0] = i + 1;
@@ -228,14 +228,14 @@ it('a hundred buffers of others are told apart', () => {
   expect([told, [...readFileSync(path)]]).toEqual([['a', 'b'], Array.from({ length: 100 }, (_, i) => i + 1)]);
 });
 
-it('a file that is closed meanwhile stays open for its jobs', () => {
+it('SharedDiskThread completes a queued write after its file is closed', () => {
   submit('a', [write('abc')]);
   file.close();
   worker.runAll();
   expect([told, text()]).toEqual([['a'], 'abc']);
 });
 
-describe('brief jobs', () => {
+describe('SharedDiskThread with brief jobs', () => {
   const brief = (): DiskOp[] => [write('b'), { kind: 'sync', file }];
   /** What each sync takes, ms. */
   let syncMs: number;
@@ -266,11 +266,11 @@ describe('brief jobs', () => {
     vi.spyOn(performance, 'now').mockImplementation(() => (now += ++calls % 2 === 0 ? syncMs : 1));
   });
 
-  it('are run in place while syncs are quick', async () => {
+  it('runs them on the main thread while syncs are fast', async () => {
     for (let i = 0; i < 40; i++) expect(await inPlace()).toBe(true);
   });
 
-  it('go to the thread when their syncs take long on average', async () => {
+  it('moves them to the worker when the average sync is slow', async () => {
     syncMs = 1;
     const were: boolean[] = [];
     for (let i = 0; i < 40; i++) were.push(await inPlace());
@@ -278,7 +278,7 @@ describe('brief jobs', () => {
     expect(were).toEqual(were.map((_, i) => i < 22));
   });
 
-  it('go to the thread again after one that held up the loop, for eight times as long', async () => {
+  it('uses the worker 8 times longer each time a sync blocks the event loop', async () => {
     syncMs = 5.25;
     expect(await inPlace()).toBe(true);
     expect(await after(256, 0.25)).toBe(true);
@@ -287,7 +287,7 @@ describe('brief jobs', () => {
     expect(await after(2048, 0.25)).toBe(true);
   });
 
-  it('wait for what is under way, and fail as others do', async () => {
+  it('queues them behind pending jobs and reports their errors', async () => {
     submit('long', [write('a')]);
     submit('behind', brief(), true);
     await nextTurn();
@@ -302,8 +302,8 @@ describe('brief jobs', () => {
   });
 });
 
-describe('the end', () => {
-  it('comes with the last handle', () => {
+describe('SharedDiskThread termination', () => {
+  it('stops the worker when the last handle is closed', () => {
     const second = shared.handle();
     handle.close();
     handle.close();
@@ -314,7 +314,7 @@ describe('the end', () => {
     expect([ends, worker.ended]).toEqual([1, true]);
   });
 
-  it('waits for jobs under way', () => {
+  it('finishes pending jobs before it stops the worker', () => {
     submit('a', [write('a')]);
     handle.close();
     worker.run();
@@ -324,14 +324,14 @@ describe('the end', () => {
     expect(() => submit('b', [])).toThrow('open thread');
   });
 
-  it('of a worker that cannot start for lack of descriptors names that error', () => {
+  it('fails jobs with EMFILE when the worker cannot start for lack of descriptors', () => {
     submit('a', [write('a')]);
     worker.emit('error', new Error('Worker initialization failure: EMFILE'));
     expect(told).toEqual(['a: thread t: EMFILE']);
     handle.close();
   });
 
-  it('of a worker that breaks fails what is under way and what comes later', async () => {
+  it('fails pending and later jobs when the worker crashes', async () => {
     submit('done', [write('a')]);
     submit(
       'long',

@@ -72,7 +72,7 @@ const messages = (): number => {
   return n;
 };
 
-it('writes bytes from where they are to where they belong', () => {
+it('DiskWorker writes a slice of a shared buffer at the given file position', () => {
   share('0123456789', 3, 1);
   share('xyz', 4, 7);
   submit({ code: write, buffer: [3, 1, 2, 3], position: 1 }, { code: write, buffer: [4, 7, 0, 1], position: 5 });
@@ -81,7 +81,7 @@ it('writes bytes from where they are to where they belong', () => {
   expect(text()).toBe('a234ex\0\x009');
 });
 
-it('takes the newest buffer of a place', () => {
+it('DiskWorker uses the new buffer after a buffer slot is replaced', () => {
   share('old', 0, 1);
   share('new', 0, 2);
   submit({ code: write, buffer: [0, 1, 0, 3] }, { code: write, buffer: [0, 2, 0, 3], position: 3, last: ofJob });
@@ -89,7 +89,7 @@ it('takes the newest buffer of a place', () => {
   expect(text()).toBe('oldnew');
 });
 
-it('syncs files and directories, and says how long it took', () => {
+it('DiskWorker syncs files and directories and records each duration', () => {
   tell({ paths: [place.dir] });
   submit({ code: sync }, { code: syncDir }, { code: nothing, last: ofJob });
   expect(run()).toEqual([0, 0, 0]);
@@ -97,7 +97,7 @@ it('syncs files and directories, and says how long it took', () => {
   expect([file > 0, file < 60_000, dir > 0, dir < 60_000, none]).toEqual([true, true, true, true, -1]);
 });
 
-it('cuts files, and fills them with zeros up to a length', () => {
+it('DiskWorker truncates a file and extends it with zeros on allocate', () => {
   submit({ code: truncate, position: 2 }, { code: allocate, position: 2.5 * 2 ** 20, last: ofJob });
   expect(run()).toEqual([0, 0]);
   const bytes = readFileSync(path);
@@ -108,13 +108,13 @@ it('cuts files, and fills them with zeros up to a length', () => {
   ]);
 });
 
-it('leaves a file that is long enough as it is', () => {
+it('DiskWorker leaves a file unchanged on allocate if it is already long enough', () => {
   submit({ code: allocate, position: 6 }, { code: allocate, position: 3, last: ofJob });
   expect(run()).toEqual([0, 0]);
   expect(text()).toBe('abcdef');
 });
 
-it('renames and removes, in the order of what it is told', () => {
+it('DiskWorker renames and unlinks the paths in the order they were sent', () => {
   const [from, to, gone] = ['from', 'to', 'gone'].map((name) => join(place.dir, name)) as [string, string, string];
   for (const name of [from, gone]) writeFileSync(name, name);
   tell({ paths: [from, to] });
@@ -124,7 +124,7 @@ it('renames and removes, in the order of what it is told', () => {
   expect([existsSync(from), readFileSync(to, 'utf8'), existsSync(gone)]).toEqual([false, from, false]);
 });
 
-it('leaves out what comes behind a failure in the same job, with its messages, and no more', () => {
+it('DiskWorker skips the rest of a job after a failure and runs the next job', () => {
   const [a, b] = [join(place.dir, 'a'), join(place.dir, 'b')];
   mkdirSync(a);
   const none = join(place.dir, 'none');
@@ -144,18 +144,18 @@ it('leaves out what comes behind a failure in the same job, with its messages, a
   expect([existsSync(b), text()]).toEqual([true, 'sbcdef']);
 });
 
-it('tells errors of the system by number, and others as failures of the disk', () => {
+it('DiskWorker reports system errors by errno and other errors as EIO', () => {
   submit({ code: truncate, fd: -1, last: ofJob }, { code: truncate, fd: 1_000_000, last: ofJob });
   expect(run()).toEqual([-constants.errno.EIO, -constants.errno.EBADF]);
 });
 
-it('wakes the loop once until that has looked, with what is done by then', () => {
+it('DiskWorker sends one wake-up message for several completed operations', () => {
   submit({ code: nothing, last: ofJob }, { code: nothing, last: ofPart }, { code: nothing, last: ofJob });
   run();
   expect([r.control[ring.completedCounterIndex], r.control[ring.wakePendingFlagIndex], messages()]).toEqual([3, 1, 1]);
 });
 
-it('goes round the ring', () => {
+it('DiskWorker completes a full ring buffer of operations', () => {
   const ops = ring.ringOpSlotCount - 1;
   for (let i = 0; i < ops; i++) submit({ code: nothing, last: ofJob });
   expect(run().every((status) => status === 0)).toBe(true);

@@ -16,10 +16,10 @@ afterEach(() => rmSync(top, { recursive: true }));
 const at = (name: string): string => join(top, name);
 const ownerOf = (name: string): number => statSync(at(name)).uid;
 
-describe.runIf(process.getuid?.() === 0)('what root creates', () => {
+describe.runIf(process.getuid?.() === 0)('FileOwner when running as root', () => {
   beforeEach(() => chownSync(at('data'), user, user));
 
-  it('belongs to the owner of the data directory, wherever it lies', () => {
+  it("gives new files to the data directory's owner, even outside that directory", () => {
     const disk = new RealDisk({ owner: new FileOwner(at('data')) });
     disk.mkdir(at('copy/member/wal'), 0o700);
     disk.open(at('copy/member/wal/0.wal'), { write: true, create: true }).close();
@@ -29,7 +29,7 @@ describe.runIf(process.getuid?.() === 0)('what root creates', () => {
     expect(ownerOf('.')).toBe(0);
   });
 
-  it('belongs to the owner of its directory when there is no data directory yet', () => {
+  it("gives new files to the parent directory's owner if no data directory exists", () => {
     const disk = new RealDisk({ owner: new FileOwner(at('none')) });
     disk.mkdir(at('data/a/b'), 0o700);
     disk.open(at('data/a/b/f'), { write: true, create: true, exclusive: true }).close();
@@ -37,7 +37,7 @@ describe.runIf(process.getuid?.() === 0)('what root creates', () => {
     expect(['data/a', 'data/a/b', 'data/a/b/f', 'mine'].map(ownerOf)).toEqual([user, user, user, 0]);
   });
 
-  it('is never a file that existed, which may be a link to another one', () => {
+  it('never changes the owner of an existing file reached through a link', () => {
     writeFileSync(at('secret'), '');
     linkSync(at('secret'), at('data/hard'));
     symlinkSync(at('secret'), at('data/soft'));
@@ -47,7 +47,7 @@ describe.runIf(process.getuid?.() === 0)('what root creates', () => {
   });
 });
 
-it('a disk without such an owner leaves files to the user of this process', () => {
+it("RealDisk without a FileOwner creates files owned by the process's user", () => {
   new RealDisk().open(at('data/f'), { write: true, create: true }).close();
   expect(ownerOf('data/f')).toBe(process.getuid?.());
 });

@@ -8,12 +8,12 @@ import { scratch } from '../../../support/scratch.ts';
 
 const dir = scratch().dir;
 
-it('those above it are made as well, and one that is there is no fault', () => {
+it('makeDirectory creates missing parents and accepts an existing directory', () => {
   for (let i = 0; i < 2; i++) makeDirectory(join(dir, 'a/b/c'), 0o700);
   expect(statSync(join(dir, 'a/b/c')).mode & 0o777).toBe(0o700);
 });
 
-it('a read-only file system is named as such, whatever Node makes of it', () => {
+it("makeDirectory reports EROFS even when Node's recursive mkdir masks it", () => {
   const failure = (code: string): Error => Object.assign(new Error(code), { code });
   const mkdir = vi.spyOn(fs, 'mkdirSync').mockImplementation((path, options) => {
     if ((options as { recursive?: boolean }).recursive === true) throw failure('ENOENT');

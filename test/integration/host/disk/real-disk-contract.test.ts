@@ -21,7 +21,7 @@ diskContract({
 
 const place = scratch();
 
-it('files are for their owner alone unless it is said otherwise, and rights are told without the kind', () => {
+it('RealDisk creates files with mode 0600 by default, and stat omits file type bits', () => {
   const disk = new RealDisk();
   const path = join(place.dir, 'file');
   disk.open(path, { write: true, create: true }).close();
@@ -33,7 +33,7 @@ it('files are for their owner alone unless it is said otherwise, and rights are 
   expect(disk.stat(join(place.dir, 'dir'))).toMatchObject({ isDirectory: true, mode: 0o700 });
 });
 
-it('free space is told in bytes, and errors by the operation', () => {
+it('RealDisk reports free space in bytes and names the operation in its errors', () => {
   const disk = new RealDisk();
   expect(disk.freeBytes(place.dir)).toBeGreaterThan(2 ** 20);
   const none = join(place.dir, 'none', 'x');
@@ -43,7 +43,7 @@ it('free space is told in bytes, and errors by the operation', () => {
   new RealDisk({ unsafeNoFsync: true }).syncDir(none);
 });
 
-it('a lock that is released twice is another’s after the first time', () => {
+it("releasing a RealDisk lock twice does not release the next holder's lock", () => {
   const disk = new RealDisk();
   const path = join(place.dir, 'lock');
   const first = disk.lock(path);

@@ -76,8 +76,8 @@ function exited(process: ChildProcess): Promise<number | null> {
   );
 }
 
-describe('locks', () => {
-  test('a second process is refused; kill -9 frees the lock', async () => {
+describe('RealDisk.lock', () => {
+  test('refuses a second process until the holder is killed with SIGKILL', async () => {
     const path = join(top, 'lock');
     const first = child('lock', path);
     expect(await firstLine(first)).toBe('held');
@@ -95,8 +95,8 @@ describe('locks', () => {
   });
 });
 
-describe('errors', () => {
-  test('ENOSPC and EINVAL of the kernel come as such, from both ways of writing', async () => {
+describe('RealDisk error handling', () => {
+  test('passes on kernel errors such as ENOSPC from direct and threaded operations', async () => {
     const disk = new RealDisk();
     const full = disk.open('/dev/full', { write: true });
     expect(() => full.write(Buffer.from('x'), 0)).toThrow('write /dev/full: ENOSPC');
@@ -112,7 +112,7 @@ describe('errors', () => {
     full.close();
   });
 
-  test('unsafeNoFsync leaves syncs out', async () => {
+  test('skips syncs that would fail when unsafeNoFsync is set', async () => {
     const disk = new RealDisk({ unsafeNoFsync: true });
     const file = disk.open('/dev/full', { write: true });
     file.sync();
@@ -135,10 +135,10 @@ describe('errors', () => {
 describe.each([
   { kind: 'urgent', urgent: true },
   { kind: 'other', urgent: false },
-])('$kind threads', ({ urgent }) => {
+])('RealDisk.thread ($kind)', ({ urgent }) => {
   const makeDisk = (): RealDisk => new RealDisk({ quickSyncMs: 0 });
 
-  test('use the same shared memory again', async () => {
+  test('reuses its shared memory across bursts of writes', async () => {
     const disk = makeDisk();
     const thread = disk.thread('bursts', urgent);
     const file = disk.open(join(top, 'bursts'), { write: true, create: true });
@@ -163,7 +163,7 @@ describe.each([
     file.close();
   });
 
-  test('long jobs go through little shared memory, in order', async () => {
+  test('runs large jobs in order with bounded shared memory', async () => {
     const disk = makeDisk();
     const thread = disk.thread('long', urgent);
     const file = disk.open(join(top, 'long'), { write: true, create: true });
@@ -198,7 +198,7 @@ describe.each([
     file.close();
   });
 
-  test('nothing of a long job is run behind the operation that failed, and the next job is whole', async () => {
+  test('skips the rest of a large job after a failure and completes the next job', async () => {
     const disk = makeDisk();
     const thread = disk.thread('failing', urgent);
     const file = disk.open(join(top, 'failing'), { write: true, create: true });
@@ -225,7 +225,7 @@ describe.each([
     file.close();
   });
 
-  test('jobs under way together fail each for itself', async () => {
+  test('reports success or failure separately for each queued job', async () => {
     const disk = makeDisk();
     const thread = disk.thread('outcomes', urgent);
     const file = disk.open(join(top, 'outcomes'), { write: true, create: true });
@@ -258,7 +258,7 @@ describe.each([
     file.close();
   });
 
-  test('handles of one name share a thread; it ends with the last of them', async () => {
+  test('shares one thread among handles of the same name until the last is closed', async () => {
     const disk = makeDisk();
     const a = disk.thread('shared', urgent);
     const b = disk.thread('shared', urgent);
@@ -277,7 +277,7 @@ describe.each([
     c.close();
   });
 
-  test('a large log file is written through a thread while private bytes are reused', async () => {
+  test('writes the correct bytes when the caller reuses its buffer between jobs', async () => {
     const disk = makeDisk();
     const thread = disk.thread('reuse', urgent);
     const file = disk.open(join(top, 'reuse'), { write: true, create: true });
@@ -298,8 +298,8 @@ describe.each([
   });
 });
 
-describe('threads', () => {
-  test('libuv’s pool, stalled by four jobs for three seconds, delays neither writes nor syncs of a log', async () => {
+describe('RealDisk.thread', () => {
+  test("keeps writing and syncing the WAL while libuv's thread pool is blocked", async () => {
     const dir = join(top, 'stalled');
     const options = {
       disk: new RealDisk(),
@@ -335,7 +335,7 @@ describe('threads', () => {
     await wal.close();
   });
 
-  test('pending work keeps the process alive; an idle thread does not, nor does it hold up an exit', async () => {
+  test('keeps the process alive only while jobs are pending', async () => {
     for (const what of ['pending', 'idle']) {
       const process = child(what, join(top, what));
       expect(await firstLine(process)).toBe('done');
@@ -347,7 +347,7 @@ describe('threads', () => {
   test.each([
     { device: 'a quick', quickSyncMs: Infinity, inPlace: true },
     { device: 'a slow', quickSyncMs: 0, inPlace: false },
-  ])('brief jobs on $device device', async ({ quickSyncMs, inPlace }) => {
+  ])('completes brief and ordinary jobs in order on $device device', async ({ quickSyncMs, inPlace }) => {
     const disk = new RealDisk({ quickSyncMs });
     const file = disk.open(`${top}/brief-${inPlace}`, { write: true, create: true });
     const thread = disk.thread('brief', true);
@@ -386,7 +386,7 @@ describe('threads', () => {
   });
 });
 
-test('the rights of new files and folders', () => {
+test('RealDisk creates files and directories that only their owner can access', () => {
   const disk = new RealDisk();
   const dir = join(top, 'rights/below');
   disk.mkdir(dir, 0o700);

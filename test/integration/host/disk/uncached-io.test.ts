@@ -63,13 +63,13 @@ async function writesAndReads(length: number, position: number): Promise<void> {
 }
 
 it.each([0, 1, 4095, 4096, 4097, mebibyte, 2 * mebibyte + 5])(
-  'writes and reads %d bytes at any position',
+  'uncached I/O writes and reads %d bytes at aligned and unaligned positions',
   async (length) => {
     for (const position of [0, 7, 4096, mebibyte]) await writesAndReads(length, position);
   },
 );
 
-it.runIf(isLinux)('reserves few addresses, since `ulimit -v` counts them', async () => {
+it.runIf(isLinux)('uncached I/O reserves less than 2 GiB of address space', async () => {
   const reserved = (): number =>
     Number(/^VmSize:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]) * 1024;
   const before = reserved();
@@ -77,7 +77,7 @@ it.runIf(isLinux)('reserves few addresses, since `ulimit -v` counts them', async
   expect(reserved() - before).toBeLessThan(2048 * mebibyte);
 });
 
-it('fails like any read behind the end of a file', async () => {
+it('uncached I/O fails a read past the end of a file and a write to a read-only file', async () => {
   const path = join(dir, 'short');
   writeFileSync(path, randomBytes(5000));
   const file = disk.open(path, { write: false });
@@ -91,7 +91,7 @@ it('fails like any read behind the end of a file', async () => {
 });
 
 it.runIf(hasDevice)(
-  'reads from the device, also when another file has the name by now, and leaves nothing open',
+  'an uncached read bypasses the page cache for a replaced file and leaks no descriptor',
   async () => {
     const fromDevice = (): number => Number(/^read_bytes: (\d+)/m.exec(readFileSync('/proc/self/io', 'utf8'))?.[1]);
     const path = join(dir, 'replaced');
@@ -112,7 +112,7 @@ it.runIf(hasDevice)(
 );
 
 it.each([0, 5000, mebibyte, 2 * mebibyte + 4097])(
-  'one pass over %d bytes reads what the file has, also in steps that overlap',
+  'onePass reads a file of %d bytes correctly, even with overlapping reads',
   (length) => {
     const path = join(dir, 'passed');
     const bytes = randomBytes(length);
@@ -132,7 +132,7 @@ it.each([0, 5000, mebibyte, 2 * mebibyte + 4097])(
   },
 );
 
-it.runIf(isLinux)('a file keeps one descriptor after a pass', () => {
+it.runIf(isLinux)('onePass leaves no extra file descriptor open', () => {
   const path = join(dir, 'kept');
   writeFileSync(path, randomBytes(mebibyte));
   const file = disk.open(path, { write: false });

@@ -9,7 +9,7 @@ import { scratch } from '../../../support/member.ts';
 const place = scratch();
 afterEach(() => vi.restoreAllMocks());
 
-it('lines that are held are written at the end of the process', () => {
+it('openAuditFile flushes buffered lines when the process exits', () => {
   const atEnd: (() => void)[] = [];
   const once = (event: string, listener: () => void): NodeJS.Process => {
     if (event === 'exit') atEnd.push(listener);
@@ -26,7 +26,7 @@ it('lines that are held are written at the end of the process', () => {
   sink.close();
 });
 
-it('a single executable has its parts by name, any other program none', () => {
+it('readEmbeddedAsset returns assets by name only in a single executable', () => {
   const parts = new Map([['workers/disk.cjs', 'text']]);
   let isSea = true;
   const getAsset = (path: string): string => {

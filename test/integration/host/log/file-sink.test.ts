@@ -70,8 +70,8 @@ const rotation = { bytesMax: 10_000, daysMax: 0, filesMax: 0, localTime: false, 
 it.each([
   ['within a line', 12],
   ['between lines', 16],
-  ['before the first', 0],
-])('a disk that is full %s', async (_where, bytes) => {
+  ['before the first line', 0],
+])('a log file keeps lines intact and counts dropped ones when the disk fills %s', async (_where, bytes) => {
   const path = join(place.dir, `full-${bytes}`);
   const sink = openLogSink(path, bytes === 12 ? rotation : undefined, undefined, losses);
   room = bytes;
@@ -96,7 +96,7 @@ it.each([
   sink.close();
 });
 
-it('a second time full while the loss is written: nothing is counted twice or forgotten', async () => {
+it('a log file counts dropped lines exactly if the disk fills again while reporting them', async () => {
   const path = join(place.dir, 'twice');
   const sink = openLogSink(path, undefined, undefined, losses);
   room = 0;
@@ -116,7 +116,7 @@ it('a second time full while the loss is written: nothing is counted twice or fo
   sink.close();
 });
 
-it('a line that an earlier process left unfinished ends before the next begins', async () => {
+it("a log file ends an earlier process's partial line before appending", async () => {
   const path = join(place.dir, 'unfinished');
   appendFileSync(path, `${line(1)}{"n":`);
   const sink = openLogSink(path);
@@ -126,7 +126,7 @@ it('a line that an earlier process left unfinished ends before the next begins',
 });
 
 it.each([false, true])(
-  'a file that was deleted in use begins again, and loses no further line (rotated: %s)',
+  'a log file deleted while open is recreated without losing later lines (rotated: %s)',
   async (isRotated) => {
     const dir = join(place.dir, `deleted-${isRotated}`);
     mkdirSync(dir);
@@ -145,7 +145,7 @@ it.each([false, true])(
   },
 );
 
-it('a file that was deleted and cannot begin again says how many lines are missing', async () => {
+it('a deleted log file reports the lines dropped while it could not be recreated', async () => {
   const dir = join(place.dir, 'gone');
   mkdirSync(dir);
   const path = join(dir, 'log');

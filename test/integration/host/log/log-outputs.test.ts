@@ -32,7 +32,7 @@ const numbers = (text: string): number[] => text.split('\n').flatMap((l) => (/^\
 const upTo = (n: number): number[] => Array.from({ length: n }, (_, i) => i);
 const lossOf = (text: string): unknown => JSON.parse(text.split('\n').find((l) => l.startsWith('{')) ?? 'null');
 
-describe('a pipe', () => {
+describe('PipeLogSink', () => {
   let made = 0;
   let reader: number;
   let writer: number;
@@ -68,14 +68,14 @@ describe('a pipe', () => {
     return text;
   }
 
-  it('has each line at once while somebody reads', () => {
+  it('writes each line immediately while the pipe has space', () => {
     sink.write('a\n');
     sink.write('ü\n');
     expect([Buffer.from(read(), 'latin1').toString(), vi.getTimerCount()]).toEqual(['a\nü\n', 0]);
     sink.close();
   });
 
-  it('that is full has the rest every 10 ms, in order and whole', () => {
+  it('retries a full pipe every 10 ms and delivers all lines in order', () => {
     for (const n of upTo(300)) sink.write(line(n));
     expect(vi.getTimerCount()).toBe(1);
     const first = read();
@@ -94,7 +94,7 @@ describe('a pipe', () => {
     sink.close();
   });
 
-  it('holds a mebibyte and says how many lines were lost beyond', () => {
+  it('buffers 1 MiB and reports how many further lines were dropped', () => {
     for (const n of upTo(2000)) sink.write(line(n));
     const text = readAll();
     const { length } = numbers(text);
@@ -111,7 +111,7 @@ describe('a pipe', () => {
     sink.close();
   });
 
-  it('whose reader is gone is written to no more', () => {
+  it('stops writing once the reader has closed the pipe', () => {
     for (const n of upTo(100)) sink.write(line(n));
     closeSync(reader);
     vi.advanceTimersByTime(20);
@@ -121,7 +121,7 @@ describe('a pipe', () => {
     sink.close();
   });
 
-  it('is waited for half a second at the end, and given up then', () => {
+  it('waits at most 500 ms for a full pipe on flush', () => {
     let now = 1000;
     vi.spyOn(Date, 'now').mockImplementation(() => (now += 100));
     for (const n of upTo(100)) sink.write(line(n));
@@ -133,7 +133,7 @@ describe('a pipe', () => {
     sink.close();
   });
 
-  it('is closed with the sink that opened it, and left to its owner otherwise', () => {
+  it('closes the descriptor only if it owns it', () => {
     for (const n of upTo(100)) sink.write(line(n));
     sink.close();
     expect(vi.getTimerCount()).toBe(0);
@@ -145,7 +145,7 @@ describe('a pipe', () => {
   });
 });
 
-describe('a socket', () => {
+describe('SocketLogSink', () => {
   /** A process's stream as far as it is used here. */
   const stream = {
     writableLength: 0,
@@ -156,7 +156,7 @@ describe('a socket', () => {
     _handle: { setBlocking: vi.fn() },
   };
 
-  it('queues a mebibyte for its reader, and says how many lines were lost beyond', () => {
+  it('buffers 1 MiB and reports how many further lines were dropped', () => {
     const sink = new SocketLogSink(stream as unknown as NodeJS.WriteStream);
     expect(stream._handle.setBlocking).toHaveBeenCalledWith(false);
     expect(stream.on).toHaveBeenCalledWith('error', expect.any(Function));
@@ -177,7 +177,7 @@ describe('a socket', () => {
     sink.close();
   });
 
-  it('has one listener, however many sinks write to it', () => {
+  it('adds only one error listener to a stream shared by many sinks', () => {
     const shared = new PassThrough();
     for (let i = 0; i < 20; i++) new SocketLogSink(shared as unknown as NodeJS.WriteStream).close();
     expect(shared.listenerCount('error')).toBe(1);
@@ -185,7 +185,7 @@ describe('a socket', () => {
   });
 });
 
-it('a pipe that was closed is written to no more, whoever has its number now', () => {
+it('a closed PipeLogSink does not write to a reused descriptor number', () => {
   const fd = openSync(join(place.dir, 'closed'), 'w');
   const sink = new PipeLogSink(fd, true);
   sink.close();
@@ -197,7 +197,7 @@ it('a pipe that was closed is written to no more, whoever has its number now', (
   expect([next, readFileSync(other, 'utf8')]).toEqual([fd, '']);
 });
 
-describe('a file', () => {
+describe('openLogSink with a file', () => {
   const openFiles = (): string[] =>
     readdirSync('/proc/self/fd').flatMap((fd) => {
       try {
@@ -207,7 +207,7 @@ describe('a file', () => {
       }
     });
 
-  it('is gone on with, and closed with the last write', async () => {
+  it('appends to an existing file and closes it after the last write', async () => {
     const path = join(place.dir, 'file');
     writeFileSync(path, 'before\n', { mode: 0o600 });
     const sink = openLogSink(path);
@@ -224,14 +224,14 @@ describe('a file', () => {
     expect(openFiles()).not.toContain(path);
   });
 
-  it('is for its owner alone, and its folder must be there unless it rotates', () => {
+  it('uses mode 0600 and creates a missing directory only with rotation', () => {
     const path = join(place.dir, 'none', 'file');
     expect(() => openLogSink(path)).toThrow('ENOENT');
     openLogSink(path, { bytesMax: 100, daysMax: 0, filesMax: 0, localTime: false, compress: false }).close();
     expect([statSync(path).mode & 0o777, statSync(join(place.dir, 'none')).mode & 0o777]).toEqual([0o600, 0o700]);
   });
 
-  it('that is slow has lines held for it up to a bound, and is told how many were lost', async () => {
+  it('buffers lines for a slow disk up to a limit and reports the dropped ones', async () => {
     const path = join(place.dir, 'slow');
     const sink = openLogSink(path, undefined, 100);
     // The first is on its way at once; ten more are held.
@@ -252,7 +252,7 @@ describe('a file', () => {
     sink.close();
   });
 
-  it('that rotates is filled as far as lines fit, and a line that is too long has one of its own', async () => {
+  it('rotates at line boundaries and gives an oversized line its own file', async () => {
     const dir = join(place.dir, 'rotates');
     mkdirSync(dir);
     const path = join(dir, 'log');

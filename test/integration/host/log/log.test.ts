@@ -23,8 +23,8 @@ class Lines implements LogSink {
 const entries = (sink: Lines): Record<string, unknown>[] =>
   sink.lines.map((l) => JSON.parse(l) as Record<string, unknown>);
 
-describe('a line', () => {
-  it('has zap’s keys in zap’s order', () => {
+describe('createLog', () => {
+  it("writes JSON with zap's keys in zap's order", () => {
     const sink = new Lines();
     const log = createLog({ level: 'info', format: 'json', sinks: [sink] });
     log.debug('no');
@@ -38,7 +38,7 @@ describe('a line', () => {
     expect(Object.keys(second!)).toEqual(['level', 'ts', 'logger', 'caller', 'msg', 'stacktrace']);
   });
 
-  it('is tab-separated for people', () => {
+  it('writes tab-separated fields in console format', () => {
     const sink = new Lines();
     createLog({ level: 'debug', format: 'console', sinks: [sink] })
       .named('raft')
@@ -52,7 +52,7 @@ describe('a line', () => {
     ]);
   });
 
-  it('has the time of etcdutl’s lines when whole seconds are asked for', () => {
+  it("writes timestamps in etcdutl's format with wholeSeconds", () => {
     const sink = new Lines();
     createLog({ level: 'info', format: 'console', wholeSeconds: true, sinks: [sink] }).info('m', {
       'storage-version': '3.7',
@@ -62,7 +62,7 @@ describe('a line', () => {
     );
   });
 
-  it('is left out when the same message storms', () => {
+  it('drops most repeats when one message is logged 1,000 times', () => {
     const sink = new Lines();
     const log = createLog({ level: 'info', format: 'json', sinks: [sink] });
     for (let i = 0; i < 1000; i++) log.info('again');
@@ -71,7 +71,7 @@ describe('a line', () => {
   });
 });
 
-describe('outputs', () => {
+describe('log output', () => {
   let dir: string;
   beforeEach(() => {
     dir = mkdtempSync(join(tmpdir(), 'tsetcd-log-'));
@@ -80,7 +80,7 @@ describe('outputs', () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  it('write a file, whole when flushed', () => {
+  it('has written all lines to the file after flush', () => {
     const path = join(dir, 'log');
     const log = createLog({ level: 'info', format: 'json', sinks: [openLogSink(path)] });
     for (let i = 0; i < 50; i++) log.info(`line ${i}`);
@@ -92,7 +92,7 @@ describe('outputs', () => {
     log.close();
   });
 
-  it('rotate: the full file gets a name of its own, old ones are compressed and removed', async () => {
+  it('rotates a full file, and compresses and removes old ones', async () => {
     const path = join(dir, 'new', 'member.log');
     const rotation = { bytesMax: 2000, daysMax: 0, filesMax: 3, localTime: false, compress: true };
     const log = createLog({ level: 'info', format: 'json', sinks: [openLogSink(path, rotation)] });
@@ -112,7 +112,7 @@ describe('outputs', () => {
     log.close();
   });
 
-  it('change their level while they write', () => {
+  it('applies a level change at run time, including to named loggers', () => {
     const lines: string[] = [];
     const sink = { write: (line: string) => void lines.push(line), flush() {}, close() {} };
     const log = createLog({ level: 'info', format: 'json', sinks: [sink] });
@@ -127,7 +127,7 @@ describe('outputs', () => {
     expect(lines.map((l) => (JSON.parse(l) as { msg: string }).msg)).toEqual(['b', 'd']);
   });
 
-  it.each(['fifo', 'socket'])('never wait for a %s that nobody reads', async (kind) => {
+  it.each(['fifo', 'socket'])('never blocks on a %s that is not being read', async (kind) => {
     const script = join(dir, 'storm.mjs');
     execFileSync(join(top, 'node_modules/.bin/esbuild'), [
       join(top, 'src/host/log/log.ts'),

@@ -33,8 +33,8 @@ const names = (): string[] => readdirSync(dir).sort();
 const put = (...files: string[]): void => files.forEach((name) => writeFileSync(join(dir, name), name));
 const days = [1, 2, 3, 4, 5].map((day) => `m-2026-05-0${day}T00-00-00.000.log`);
 
-describe('a full file', () => {
-  it('has the time in its name, and another where there is one already', () => {
+describe('RotatingLogFile.replace', () => {
+  it('renames the full file with a timestamp and avoids name collisions', () => {
     vi.spyOn(Date, 'now').mockReturnValue(now);
     const file = new RotatingLogFile(join(dir, 'm.log'), rotation);
     expect(file.bytesMax).toBe(10);
@@ -49,7 +49,7 @@ describe('a full file', () => {
     expect([one, two].map((name) => readFileSync(join(dir, name), 'utf8'))).toEqual(['first', 'second']);
   });
 
-  it('may have the time of its zone', () => {
+  it('uses local time in the file name with localTime', () => {
     vi.spyOn(Date, 'now').mockReturnValue(now);
     vi.spyOn(Date.prototype, 'getTimezoneOffset').mockReturnValue(-90);
     put('m');
@@ -57,7 +57,7 @@ describe('a full file', () => {
     expect(names()).toEqual(['m', 'm-2026-05-10T13-30-00.005']);
   });
 
-  it('is written on when it cannot be moved', () => {
+  it('returns no new file while the directory is missing, and recovers later', () => {
     const file = new RotatingLogFile(join(dir, 'm.log'), rotation);
     rmSync(dir, { recursive: true });
     expect(file.replace()).toBeUndefined();
@@ -68,7 +68,7 @@ describe('a full file', () => {
   });
 });
 
-describe('old files', () => {
+describe('RotatingLogFile retention', () => {
   const strangers = [
     'm.log',
     'm-notes.log',
@@ -77,7 +77,7 @@ describe('old files', () => {
     'm-2026-05-01T00-00-00.000.log.bak',
   ];
 
-  it('are kept by number, the newest first, compressed or not', async () => {
+  it('keeps only the newest filesMax files, compressed or not', async () => {
     put(...strangers, ...days.slice(0, 4), `${days[4]}.gz`);
     new RotatingLogFile(join(dir, 'm.log'), { ...rotation, filesMax: 2 });
     const kept = [...strangers, days[3], `${days[4]}.gz`].sort();
@@ -85,7 +85,7 @@ describe('old files', () => {
     expect(names()).toEqual(kept);
   });
 
-  it('keep their order when the clock is set back, and when it has caught up', async () => {
+  it('keeps the newest files when the clock is set back', async () => {
     const clock = vi.spyOn(Date, 'now');
     const file = new RotatingLogFile(join(dir, 'm.log'), { ...rotation, filesMax: 3 });
     // Half past two, an hour earlier, and half past two again.
@@ -104,7 +104,7 @@ describe('old files', () => {
     expect(names().map((name) => readFileSync(join(dir, name), 'utf8'))).toEqual(['c', 'd', 'e', '']);
   });
 
-  it('with a time to come are as old as they are', async () => {
+  it('uses the modification time for files whose name has a future timestamp', async () => {
     put(...days);
     const [old = '', young = ''] = ['m-2099-01-01T00-00-00.000.log', 'm-2099-01-01T00-00-00.001.log'];
     put(old, young);
@@ -114,7 +114,7 @@ describe('old files', () => {
     expect(names()).toEqual([young]);
   });
 
-  it('are deleted even if no other one can be compressed, as on a full disk', async () => {
+  it('deletes old files even when compression fails', async () => {
     mkdirSync(join(dir, days[4] ?? ''));
     put(...days.slice(0, 4));
     new RotatingLogFile(join(dir, 'm.log'), { ...rotation, filesMax: 2, compress: true });
@@ -124,7 +124,7 @@ describe('old files', () => {
     );
   });
 
-  it('are kept by age', async () => {
+  it('deletes files older than daysMax', async () => {
     vi.spyOn(Date, 'now').mockReturnValue(Date.UTC(2026, 4, 6));
     put(...strangers, ...days);
     new RotatingLogFile(join(dir, 'm.log'), { ...rotation, daysMax: 3 });
@@ -132,7 +132,7 @@ describe('old files', () => {
     expect(names()).toEqual([...strangers, ...days.slice(2)].sort());
   });
 
-  it('are compressed, each once, for their owner alone', async () => {
+  it('compresses each old file once, with owner-only permissions', async () => {
     put(...strangers, ...days.slice(0, 2));
     writeFileSync(join(dir, `${days[2]}.gz`), 'as it was');
     new RotatingLogFile(join(dir, 'm.log'), { ...rotation, compress: true });
@@ -147,7 +147,7 @@ describe('old files', () => {
     expect(readFileSync(join(dir, packed[2] ?? ''), 'utf8')).toBe('as it was');
   });
 
-  it('that cannot be compressed leave no half, and hold up nothing later', async () => {
+  it('removes the partial output of a failed compression and compresses other files', async () => {
     const [bad = '', ...good] = days;
     mkdirSync(join(dir, bad));
     put('m.log', ...good);

@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { expect, it } from 'vitest';
 import { readRawArguments } from '../../../../src/host/platform/raw-arguments.ts';
 
-it('arguments that Node decodes well are left alone', () => {
+it('readRawArguments returns valid UTF-8 arguments unchanged', () => {
   const argv = ['put', 'käse', 'v'];
   expect(readRawArguments(argv)).toBe(argv);
 });
 
-it.skipIf(process.platform !== 'linux')('bytes that are no UTF-8 come through', async () => {
+it.skipIf(process.platform !== 'linux')('readRawArguments preserves bytes that are not valid UTF-8', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'tsetcd-arguments-'));
   try {
     const outfile = join(dir, 'print.mjs');

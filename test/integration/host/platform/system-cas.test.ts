@@ -12,7 +12,7 @@ function file(name: string, text: string): string {
   return path;
 }
 
-it('the machine’s authorities are those that Go programs find', () => {
+it('loadSystemCAs finds CA certificates in the same locations as Go', () => {
   const one = file('one.pem', `# a comment\n${block('one')}\n${block('two')}\n`);
   const extra = file('extra.pem', block('extra'));
   const [dir, other] = [join(place.dir, 'dir'), join(place.dir, 'other')];

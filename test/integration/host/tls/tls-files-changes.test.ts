@@ -58,8 +58,8 @@ function change(path: string, bytes: Uint8Array | string): void {
   while (statSync(path).ctimeMs === before);
 }
 
-describe('files that were still for a while', () => {
-  it('are used again once they change, and said to be', () => {
+describe('TlsFiles reloading', () => {
+  it('reloads a changed certificate and logs it, but ignores unchanged content', () => {
     const files = filesOf();
     const listener = files.listenerTls();
     expect([listener.refresh(), told]).toEqual([undefined, []]);
@@ -71,7 +71,7 @@ describe('files that were still for a while', () => {
     expect([listener.refresh(), told]).toEqual([undefined, ['reloaded TLS files']]);
   });
 
-  it('that are broken are told of once for each reason', () => {
+  it('logs a failed reload once per distinct error', () => {
     const listener = filesOf().listenerTls();
     const failed = 'tlsReloadFailed';
     change(certFile, 'junk');
@@ -89,7 +89,7 @@ describe('files that were still for a while', () => {
     expect(told).toEqual([failed, failed, failed]);
   });
 
-  it('and name revoked certificates are read again when they change, and let nobody in when they are broken', () => {
+  it('reloads a changed CRL and rejects connections while it is malformed', () => {
     const serial = (path: string): string => new X509Certificate(readFileSync(path)).serialNumber;
     /** Node gives each certificate with the one that signed it. */
     const peer = (path: string, signedBy?: string): TLSSocket => {
@@ -116,7 +116,7 @@ describe('files that were still for a while', () => {
   });
 });
 
-it('connections to peers share what OpenSSL has made of the files, until these change', () => {
+it('TlsFiles.dialOptions reuses one secure context until the files change', () => {
   const files = filesOf();
   const { secureContext } = files.dialOptions();
   expect(secureContext).toBeDefined();
@@ -129,7 +129,7 @@ it('connections to peers share what OpenSSL has made of the files, until these c
   change(keyFile, readFileSync(a.key));
 });
 
-it('a member shows another certificate where it is the client, when there is one', () => {
+it('TlsFiles.dialOptions presents the separate client certificate if one is configured', () => {
   const read = (path: string): Buffer => readFileSync(path);
   const one = filesOf();
   expect(one.dialOptions()).toMatchObject({ cert: read(a.cert), key: read(a.key), ca: read(authority.ca) });
@@ -154,7 +154,7 @@ it('a member shows another certificate where it is the client, when there is one
   ]);
 });
 
-it('a file may have 4 MiB, and each authority in a bundle must be one', () => {
+it('TlsFiles rejects a CA bundle over 4 MiB or with a malformed certificate', () => {
   const large = `${place.dir}/large`;
   const pem = readFileSync(authority.ca, 'latin1');
   const bytesMax = 4 * 1024 * 1024;

@@ -54,10 +54,10 @@ function socket(pair: Pair | undefined, { error, cn, from = '127.0.0.1' }: Peer 
   } as unknown as TLSSocket;
 }
 
-describe('a client', () => {
+describe('TlsFiles client verification', () => {
   const verify = (over: Partial<TlsFilesOptions>, from: TLSSocket): unknown => filesOf(over).listenerTls().verify(from);
 
-  it('needs a certificate where there are authorities, or where it is asked for', () => {
+  it('requires a certificate when a trusted CA or clientCertAuth is set', () => {
     const missing = "tls: client didn't provide a certificate";
     expect(verify({}, socket(undefined))).toBe(missing);
     expect(verify({ trustedCaFile: '', clientCertAuth: true }, socket(undefined))).toBe(missing);
@@ -69,7 +69,7 @@ describe('a client', () => {
     ]).toEqual([true, false]);
   });
 
-  it('that OpenSSL refuses is looked at once more, by Go’s rules', () => {
+  it("re-checks a certificate by Go's rules when OpenSSL rejects it", () => {
     expect(verify({}, socket(own, { error: 'INVALID_PURPOSE' }))).toBeUndefined();
     expect(verify({}, socket(plain, { error: 'INVALID_PURPOSE' }))).toBe(
       'tls: failed to verify certificate: x509: certificate specifies an incompatible key usage',
@@ -91,9 +91,11 @@ describe('a client', () => {
     [{ allowedHostnames: ['other.test', 'host.test'] }, 'b', undefined],
     [{ allowedHostnames: ['10.0.0.1'] }, 'b', undefined],
     [{ allowedHostnames: ['10.0.0.2'] }, 'b', refused],
-  ])('by its names: %j, %j', (over, cn, outcome) => expect(verify(over, socket(named, { cn }))).toBe(outcome));
+  ])('applies the allowed names %j to a certificate with common name %j', (over, cn, outcome) =>
+    expect(verify(over, socket(named, { cn }))).toBe(outcome),
+  );
 
-  it('whose certificate is revoked is refused, and nobody passes a list that cannot be read', () => {
+  it('rejects a revoked certificate, and all certificates if the CRL is unreadable', () => {
     const crlFile = `${place.dir}/crl`;
     const files = filesOf({ crlFile }).listenerTls();
     const old = (file: string): void => {
@@ -112,7 +114,7 @@ describe('a client', () => {
   });
 });
 
-describe('a peer must come from where its certificate says', () => {
+describe('TlsFiles peer SAN verification', () => {
   const addresses: Readonly<Record<string, string>> = { 'host.test': '10.0.0.7' };
   const lookup = ((
     host: string,
@@ -136,7 +138,7 @@ describe('a peer must come from where its certificate says', () => {
     return filesOf().listenerTls(lookup).verify(peer);
   };
 
-  it('by address', async () => {
+  it('requires the remote address to match an IP SAN', async () => {
     expect(await from(own, '127.0.0.1')).toBeUndefined();
     expect(await from(own, '::ffff:127.0.0.1')).toBeUndefined();
     expect(await from(own, '10.0.0.9')).toBe('x509: certificate is valid for 127.0.0.1, not 10.0.0.9');
@@ -145,7 +147,7 @@ describe('a peer must come from where its certificate says', () => {
     expect(await from(plain, '10.0.0.9')).toBeUndefined();
   });
 
-  it('or by name, whichever way that leads to the address', async () => {
+  it('matches DNS SANs to the remote address by forward or reverse lookup', async () => {
     expect(await from(named, '10.0.0.1')).toBeUndefined();
     expect(await from(named, '10.0.0.7')).toBeUndefined();
     expect(await from(hosts, '10.0.0.8', ['other.test', 'host.test.'])).toBeUndefined();
@@ -156,11 +158,11 @@ describe('a peer must come from where its certificate says', () => {
   });
 });
 
-describe('a server', () => {
+describe('TlsFiles server verification', () => {
   const verify = (over: Partial<TlsFilesOptions>, to: TLSSocket, host?: string): unknown =>
     filesOf(over).verifyServer(to, host);
 
-  it('must have the name that was called, and a chain', () => {
+  it('requires the dialled host name and a valid certificate chain', () => {
     expect(verify({}, socket(named), 'host.test')).toBeUndefined();
     expect(verify({}, socket(named, { error: 'UNABLE_TO_GET_ISSUER_CERT' }), 'host.test')).toBeUndefined();
     expect(verify({}, socket(named, { error: 'ERR_TLS_CERT_ALTNAME_INVALID' }), 'other.test')).toBe(
@@ -179,7 +181,7 @@ describe('a server', () => {
     ).toBeUndefined();
   });
 
-  it('must be one of those allowed, and not revoked', () => {
+  it('rejects a disallowed common name, and any server if the CRL is missing', () => {
     expect(verify({ allowedCommonNames: ['a'] }, socket(named, { cn: 'a' }), 'host.test')).toBeUndefined();
     expect(verify({ allowedCommonNames: ['a'] }, socket(named, { cn: 'b' }), 'host.test')).toBe(
       'client certificate authentication failed',
@@ -187,7 +189,7 @@ describe('a server', () => {
     expect(verify({ crlFile: `${place.dir}/none` }, socket(named), 'host.test')).toContain('no such file');
   });
 
-  it('is called by alternative names alone', () => {
+  it('matches the host against SANs only, never the common name', () => {
     const { checkServerIdentity, rejectUnauthorized } = filesOf().dialOptions();
     const check = (subjectaltname: string | undefined): Error | undefined =>
       checkServerIdentity?.('host.test', {

@@ -40,7 +40,7 @@ function options(over: Partial<TlsFilesOptions> = {}): TlsFilesOptions {
   };
 }
 
-describe('files of a listener', () => {
+describe('TlsFiles', () => {
   it.each([
     [{ keyFile: '' }, /^KeyFile and CertFile must both be present/],
     [{ keyFile: b.key }, 'tls: private key does not match public key'],
@@ -62,7 +62,7 @@ describe('files of a listener', () => {
       { allowedCommonNames: ['x', 'z'], allowedHostnames: ['y'] },
       'mutually exclusive (cns=["x" "z"], hostnames=["y"])',
     ],
-  ] as [Partial<TlsFilesOptions>, string | RegExp | Error][])('cannot be %j', (over, message) => {
+  ] as [Partial<TlsFilesOptions>, string | RegExp | Error][])('rejects the invalid options %j', (over, message) => {
     expect(() => new TlsFiles(options(over))).toThrow(message);
   });
 
@@ -71,7 +71,7 @@ describe('files of a listener', () => {
     [true, { clientCertAuth: false }],
     [false, { clientCertAuth: false, trustedCaFile: '' }],
   ] as [boolean, Partial<TlsFilesOptions>][])(
-    'ask for certificates (%s) with %j, and then resume no session',
+    'sets requestCert to %s with %j, and resumes sessions only without it',
     (asks, over) => {
       const { options: tls } = new TlsFiles(options(over)).listenerTls();
       const resumes = ((tls.secureOptions ?? 0) & constants.SSL_OP_NO_TICKET) === 0;
@@ -79,7 +79,7 @@ describe('files of a listener', () => {
     },
   );
 
-  it('are read again when they change, and kept when what is new is broken', () => {
+  it('reloads changed files and keeps the previous ones if the new are invalid', () => {
     const dir = `${place.dir}/live`;
     mkdirSync(dir);
     const [certFile, keyFile, trustedCaFile] = [`${dir}/c`, `${dir}/k`, `${dir}/ca`];
@@ -109,16 +109,16 @@ describe('files of a listener', () => {
   });
 });
 
-describe('revocation lists', () => {
+describe('parseRevokedSerials', () => {
   const serial = (path: string): string => normalizeCertSerial(new X509Certificate(readFileSync(path)).serialNumber);
 
-  it('name serial numbers, as PEM and as DER', () => {
+  it('reads serial numbers from PEM and DER CRLs', () => {
     expect(parseRevokedSerials(readFileSync(authority.revoke().der)).size).toBe(0);
     const { pem, der } = authority.revoke(b);
     for (const path of [pem, der]) expect([...parseRevokedSerials(readFileSync(path))]).toEqual([serial(b.cert)]);
   });
 
-  it('S-007: of any broken form are refused or read, never more', () => {
+  it('S-007: parses a randomly corrupted CRL or rejects it as malformed', () => {
     const whole = readFileSync(authority.revoke().der);
     const random = new SeededRandom(7);
     const below = (n: number): number => Math.floor(random.float() * n);
@@ -137,8 +137,8 @@ describe('revocation lists', () => {
   });
 });
 
-describe('self-made certificates', () => {
-  it('S-098: name their hosts, are private, last as asked, and are used again until they expire', async () => {
+describe('ensureSelfSignedCert', () => {
+  it('S-098: sets hosts, file modes and validity, and reuses a certificate until it expires', async () => {
     const dir = `${place.dir}/made`;
     const now = Date.now();
     const paths = await ensureSelfSignedCert(
@@ -169,7 +169,7 @@ describe('self-made certificates', () => {
   });
 });
 
-it('a hosts file gives every name of an address, the first one too', () => {
+it('findNamesInHostsFile returns the canonical name and all aliases of an address', () => {
   const text =
     '127.0.0.1 localhost\n10.0.0.7\tm1.cluster.test m1 # 10.0.0.8\n#10.0.0.7 no\n2001:DB8:0::7 six.\n\n10.0.0.7 again\n';
   expect(findNamesInHostsFile(text, '10.0.0.7')).toEqual(['m1.cluster.test', 'm1', 'again']);

@@ -47,7 +47,7 @@ function old(authEnabled: boolean): Promise<ClientListener> {
 it.each([
   [false, { authEnabled: false, users: 2, hasRoot: true }],
   [true, { authEnabled: undefined, users: 0 }],
-])('sees whether an etcd 3.4 asks for a user: %s', async (authEnabled, seen) => {
+])('collectFacts infers the auth state of etcd 3.4 (auth enabled: %s)', async (authEnabled, seen) => {
   const member = await old(authEnabled);
   try {
     const client = { connect: connectHttp2, endpoints: [`http://127.0.0.1:${member.port}`] };
@@ -65,7 +65,7 @@ it.each([
   }
 });
 
-it('knows the alarms from the status of members when the list of alarms gets no answer', async () => {
+it('collectFacts takes alarms from Status when the Alarm RPC does not respond', async () => {
   const table = new GrpcHandlerTable();
   const errors = ['alarm:CORRUPT', 'memberID:7 alarm:NOSPACE ', 'etcdserver: no leader'];
   table.addUnary(Maintenance.status, (call) =>
@@ -97,9 +97,9 @@ it('knows the alarms from the status of members when the list of alarms gets no 
 });
 
 it.each([
-  ['has lost the others meanwhile', [1n, 0n], { leader: 0n, isStalled: false }],
-  ['still knows a leader', [1n, 1n], { leader: 1n, isStalled: true }],
-])('looks again at a member that held a call: one that %s', async (_, leaders, seen) => {
+  ['has since lost its leader', [1n, 0n], { leader: 0n, isStalled: false }],
+  ['still has a leader', [1n, 1n], { leader: 1n, isStalled: true }],
+])('collectFacts re-checks the status after a stalled call to a member that %s', async (_, leaders, seen) => {
   const table = new GrpcHandlerTable();
   const left = [...leaders];
   table.addUnary(Maintenance.status, (call) =>
@@ -132,7 +132,7 @@ it.each([
 const listOf = (urls: readonly string[]): MessageInit<Member>[] =>
   urls.map((url, i) => ({ ID: BigInt(i + 1), name: `m${i + 1}`, clientURLs: [url], peerURLs: [] }));
 
-it('asks those that know a leader for what a member that is cut off cannot answer', async () => {
+it('collectFacts reads alarms and auth state from a member with a leader, not an isolated one', async () => {
   const tables = [new GrpcHandlerTable(), new GrpcHandlerTable()] as const;
   const urls: string[] = [];
   tables.forEach((table, i) => {
@@ -169,7 +169,7 @@ it('asks those that know a leader for what a member that is cut off cannot answe
   }
 });
 
-it('a gRPC proxy, which lists itself, is no cluster without a leader, nor a healthy one', async () => {
+it('doctor gives the verdict "unknown" when the endpoint is a gRPC proxy', async () => {
   const fake = await FakeCluster.start([{ member: { ID: 0n, clientURLs: ['127.0.0.1:9'] } }]);
   try {
     const client = { connect: connectHttp2, endpoints: fake.endpoints };
@@ -190,7 +190,7 @@ it('a gRPC proxy, which lists itself, is no cluster without a leader, nor a heal
   }
 });
 
-it('a load balancer that leads to a member which hangs leads to the others, too, when it is asked again', async () => {
+it('doctor retries through a load balancer and reports a hung member behind it', async () => {
   const table = new GrpcHandlerTable();
   const header = { clusterId: 7n, memberId: 1n };
   const urls: string[] = [];
@@ -241,7 +241,7 @@ it('a load balancer that leads to a member which hangs leads to the others, too,
   }
 });
 
-it('an endpoint that was too busy to refuse at first is told by its refusal', async () => {
+it('doctor reports not-etcd for an HTTP server that responds only on a retry', async () => {
   const other = createHttpServer((_request, response) => response.end('no etcd')).listen(0, '127.0.0.1');
   const held = new Set<Socket>();
   let isBusy = true;
@@ -272,7 +272,7 @@ it('an endpoint that was too busy to refuse at first is told by its refusal', as
   }
 });
 
-it('a member that was too busy to answer at first is not away', async () => {
+it('doctor does not report a member as down if it responds on a retry', async () => {
   const members = listOf(['', '']);
   const tables = members.map(({ ID: memberId = 0n }) => {
     const table = new GrpcHandlerTable();
@@ -320,7 +320,7 @@ it('a member that was too busy to answer at first is not away', async () => {
   }
 });
 
-it('a load balancer that led only the question for the members to one that hangs is asked again', async () => {
+it('collectFacts retries a MemberList call that hangs behind a load balancer', async () => {
   const table = new GrpcHandlerTable();
   const header = { clusterId: 7n, memberId: 1n };
   const urls: string[] = [];
@@ -352,7 +352,7 @@ it('a load balancer that led only the question for the members to one that hangs
   }
 });
 
-it('a member that was asked earlier than the others does not lag', async () => {
+it('collectFacts re-reads the applied index so that concurrent writes do not look like lag', async () => {
   // Thousands of writes between two answers.
   const entries = [[1000, 9000], [9000]] as const;
   const members = await Promise.all(
@@ -389,9 +389,9 @@ it('a member that was asked earlier than the others does not lag', async () => {
 });
 
 it.each([
-  ['once more, when nothing was slow', [0, 0, 0], 2],
-  ['until it is sure', [0, 1, 2, 3, 4], 4],
-])('reads the metrics %s', async (_, slow, readings) => {
+  ['twice when no fsync is slow', [0, 0, 0], 2],
+  ['four times when slow fsyncs keep occurring', [0, 1, 2, 3, 4], 4],
+])('collectFacts samples the metrics %s', async (_, slow, readings) => {
   const times = [...slow];
   let read = 0;
   const metrics = (): string[] => {

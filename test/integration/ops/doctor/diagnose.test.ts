@@ -52,7 +52,7 @@ const ids = (facts: Partial<DoctorFacts>): string[] =>
   diagnoseCluster({ ...well, ...facts }, 'tsetcd').findings.map((f) => `${f.severity} ${f.id}`);
 
 describe('doctor', () => {
-  it('has nothing against a member elsewhere that is well', () => {
+  it('reports no findings for a healthy remote member', () => {
     expect(diagnoseCluster(well, 'tsetcd')).toEqual({
       verdict: 'healthy',
       members: 1,
@@ -62,20 +62,20 @@ describe('doctor', () => {
     });
   });
 
-  it('tells of doors that stand open to the network', () => {
+  it('warns about a remote cluster without auth, and about passwords sent without TLS', () => {
     expect(ids({ authEnabled: false })).toEqual(['warning open-to-all']);
     expect(ids({ authEnabled: false, probes: [met('127.0.0.1')] })).not.toContain('warning open-to-all');
     expect(ids({ sendsPassword: true })).toEqual(['warning plain-password']);
   });
 
-  it('tells of addresses that lead clients to themselves', () => {
+  it('warns when a remote member advertises a loopback or wildcard client URL', () => {
     const at = (clientUrl: string) =>
       members({ ID: 1n, name: 'm1', peerURLs: ['http://10.0.0.1:2380'], clientURLs: [clientUrl] });
     for (const url of ['http://localhost:2379', 'http://127.0.0.1:2379', 'http://0.0.0.0:2379', 'http://[::1]:2379'])
       expect(ids({ members: at(url) })).toEqual(['warning advertises-loopback']);
   });
 
-  it('tells when certificates end, by their own span', () => {
+  it('rates an expiring certificate relative to its total lifetime', () => {
     const ending = (days: number, span: number) =>
       ids({ ownCertificate: { fromMs: nowMs + (days - span) * dayMs, untilMs: nowMs + days * dayMs } });
     expect([ending(40, 365), ending(20, 365), ending(2, 365), ending(-1, 365), ending(0.5, 1)]).toEqual([
@@ -87,7 +87,7 @@ describe('doctor', () => {
     ]);
   });
 
-  it('tells of certificates that are not valid yet: yours, and those for other members', () => {
+  it('reports client and peer certificates that are not yet valid as critical', () => {
     const early = { fromMs: nowMs + dayMs, untilMs: nowMs + 365 * dayMs };
     const knocks = [{ url: 'http://10.0.0.1:2380', portState: 'open', why: '', certificate: early }] as const;
     expect([ids({ ownCertificate: early }), ids({ peerProbes: knocks })]).toEqual([
@@ -99,7 +99,7 @@ describe('doctor', () => {
     );
   });
 
-  it('writes commands that a shell takes as they are meant', () => {
+  it('shell-quotes endpoints in suggested commands', () => {
     const evil = met('h', { endpoint: "http://h:1/$(reboot)'; reboot" });
     const { findings } = diagnoseCluster(
       { ...well, probes: [evil], users: 1, hasRoot: true, authEnabled: false },
@@ -111,22 +111,22 @@ describe('doctor', () => {
   });
 
   it.each([
-    ['one member whose name has no address', ['a.test', 'gone.test', 'c.test'], 1n, ['warning unknown-peer'], []],
+    ['only one member is affected', ['a.test', 'gone.test', 'c.test'], 1n, ['warning unknown-peer'], []],
     [
-      'names that are lost for the members, too',
+      'the members cannot resolve them either',
       ['gone.test', 'gone.test'],
       0n,
       ['warning unknown-peer', 'warning unknown-peer'],
       [],
     ],
     [
-      'a network of their own, whose names only the members know',
+      'only the members can resolve them',
       ['gone.test', 'gone.test', 'gone.test'],
       1n,
       [],
       [expect.stringMatching(/^the peer URLs/)],
     ],
-  ])('tells apart: %s', async (_, hosts, leader, found, unseen) => {
+  ])('classifies unresolvable peer names when %s', async (_, hosts, leader, found, unseen) => {
     const fake = await FakeCluster.start(
       hosts.map((host, i) => ({ member: { peerURLs: [`http://${host}:${2380 + i}`] }, status: { leader } })),
     );
@@ -148,7 +148,7 @@ describe('doctor', () => {
     }
   });
 
-  it('asks for the address of every name first', async () => {
+  it('resolves each host name before connecting and reports unknown names', async () => {
     const fake = await FakeCluster.start([{ member: { peerURLs: ['http://gone.test:2380'] } }]);
     const asked: string[] = [];
     const lookup = (host: string): Promise<never> => {

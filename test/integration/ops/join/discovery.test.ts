@@ -44,7 +44,7 @@ async function found(own: string): Promise<{ cluster: Record<string, readonly st
   return { cluster: Object.fromEntries(initialCluster), errors };
 }
 
-it('members have the scheme of their service; those of both are numbered in one row', async () => {
+it('discoverCluster takes the scheme from the SRV service and numbers members across both', async () => {
   dns.records.set(secure, [at(1), at(2)]);
   dns.records.set(plain, [at(3), at(4)]);
   expect(await found('http://127.0.0.1:3')).toEqual({
@@ -58,7 +58,7 @@ it('members have the scheme of their service; those of both are numbered in one 
   });
 });
 
-it('a record of this member under the other scheme is left out, and the reason told when it was the only one', async () => {
+it('discoverCluster skips its own record under the wrong scheme and reports the mismatch', async () => {
   dns.records.set(secure, [at(3)]);
   dns.records.set(plain, [at(3), at(4)]);
   const { cluster, errors } = await found('http://127.0.0.1:3');
@@ -70,7 +70,7 @@ it('a record of this member under the other scheme is left out, and the reason t
   expect((await found('http://127.0.0.1:3')).errors).toEqual([]);
 });
 
-it('without a record there is no cluster, nor without one of this member', async () => {
+it('discoverCluster fails without SRV records, or without one for this member', async () => {
   await expect(found('http://127.0.0.1:3')).rejects.toThrow(
     /^error setting up initial cluster: error querying .*_etcd-server-ssl .*\n.*_etcd-server /,
   );

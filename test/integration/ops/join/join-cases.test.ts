@@ -105,22 +105,22 @@ async function join({
   return { result, own };
 }
 
-describe('a cluster is left alone', () => {
+describe('joinCluster', () => {
   it.each<readonly [string, Known, Error]>([
     ['that has a member of this name', { name: 'm1' }, withReason('nameTaken', '"m1"', 'http:')],
-    ['of another id than the endpoints have', { id: '8' }, withReason('peerUrlsOfOtherCluster')],
-    ['that is newer', { cluster: '3.9.0' }, withReason('clusterTooNew', '3.9.0', '3.7')],
+    ['whose peer and client URLs report different cluster IDs', { id: '8' }, withReason('peerUrlsOfOtherCluster')],
+    ['with a newer version', { cluster: '3.9.0' }, withReason('clusterTooNew', '3.9.0', '3.7')],
     [
       'where this member has served already',
       { others: (own) => [{ name: 'late', peerURLs: [own], clientURLs: ['http://127.0.0.1:3'] }] },
       withReason('memberDataMissing', '(late)'),
     ],
-  ])('%s', async (_what, known, why) => {
+  ])('refuses a cluster %s', async (_what, known, why) => {
     await expect((await join(known)).result).rejects.toThrow(why);
   });
 });
 
-it('gives up after 20 s on a cluster that has not agreed on a version', async () => {
+it('joinCluster gives up after 20 s on a cluster that has not agreed on a version', async () => {
   let now = 0;
   const clock: JoinOptions['clock'] = {
     mono: () => now,
@@ -136,7 +136,7 @@ it('gives up after 20 s on a cluster that has not agreed on a version', async ()
   expect(now).toBe(20_500);
 });
 
-it('a member that has its data goes on without an answer', async () => {
+it('fetchCurrentMembership keeps the configuration when the cluster is unreachable', async () => {
   const argv = ['--name=late', `--join=${nobody}`, '--listen-peer-urls=http://127.0.0.1:0'];
   const { config } = buildServerConfig(
     readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }),
@@ -150,7 +150,7 @@ it('a member that has its data goes on without an answer', async () => {
   expect(await fetchCurrentMembership(options)).toBe(options.config);
 });
 
-it('a gRPC proxy, which lists itself alone, is refused at once, and is no answer for a member that has its data', async () => {
+it('joinCluster rejects a gRPC proxy endpoint, and fetchCurrentMembership ignores it', async () => {
   const proxy = await FakeCluster.start([{ member: { ID: 0n, name: 'proxy', peerURLs: [] } }]);
   open.push(proxy);
   const argv = [
@@ -172,7 +172,7 @@ it('a gRPC proxy, which lists itself alone, is refused at once, and is no answer
   expect(await fetchCurrentMembership(options)).toBe(options.config);
 });
 
-describe('the vote of a learner', () => {
+describe('requestPromotionToVoter', () => {
   /** Answers of the leader, one for each time that it is asked. */
   function asked(
     isLearner: boolean,
@@ -228,7 +228,7 @@ describe('the vote of a learner', () => {
     return { told, times: () => times };
   }
 
-  it('is not requested while the member is on hold, or once its shutdown has begun', async () => {
+  it('sends no request while the member is on hold or shutting down', async () => {
     const shutdown = new AbortController();
     const holds = ['a scale-down'];
     more = { signal: shutdown.signal, findHold: async () => holds.pop() ?? void shutdown.abort() };
@@ -237,13 +237,13 @@ describe('the vote of a learner', () => {
     expect({ requests: times(), last: told.at(-1) }).toEqual({ requests: 0, last: 'joinOnHold a scale-down' });
   });
 
-  it('is asked for until it is given, and each reason told once', async () => {
+  it('retries until promoted and logs each refusal reason once', async () => {
     const { told, times } = asked(true, errors.learnerNotReady, errors.learnerNotReady, undefined);
     await expect.poll(() => told.at(-1), { timeout: 15_000 }).toBe('promotedToVoter');
     expect([times(), told.length]).toEqual([3, 3]);
   });
 
-  it('that would make two voters of one is asked for after a while, or when a third member is there', async () => {
+  it('delays becoming the second voter unless a third member is running', async () => {
     const began = performance.now();
     const { told } = askedIn([voter(1n), learner(5n)], true, undefined);
     await expect.poll(() => told.at(-1), { timeout: 15_000 }).toBe('twoVoters');
@@ -254,7 +254,7 @@ describe('the vote of a learner', () => {
     expect(askedIn([voter(1n), learner(5n), learner(absent)], true, undefined).times()).toBe(0);
   });
 
-  it('is not asked for while a voter that runs is not connected with it in both directions', async () => {
+  it('waits until every running voter is connected in both directions', async () => {
     const [there, back] = ['http://h2:2380', 'http://late:2380'];
     /** The event of the last line, and the peer URLs that it names as unreachable. */
     const named = (): unknown => told.at(-1)?.match(/^\w+|http:\/\/\w+:\d+/g);
@@ -272,7 +272,7 @@ describe('the vote of a learner', () => {
     await expect.poll(() => told.at(-1)).toBe('promotedToVoter');
   });
 
-  it('is missing after a wrong peer URL was corrected in the flags alone, and the log says what else to do', async () => {
+  it('suggests `member update` when a wrong peer URL was corrected only in the flags', async () => {
     links.set(2n, { reaches: true, isReached: false });
     advertised = ['http://right:2380'];
     const { told } = asked(true, undefined);
@@ -283,7 +283,7 @@ describe('the vote of a learner', () => {
     await expect.poll(() => told.at(-1)).toBe('promotedToVoter');
   });
 
-  it('is asked for at once when that voter is down, or nobody knows', async () => {
+  it('does not wait for a disconnected voter that is down or in an unknown state', async () => {
     links.set(2n, { reaches: false, isReached: false });
     for (present of [[{ id: 2n, takesPart: false }], [], undefined]) {
       const { told } = asked(true, undefined);
@@ -291,7 +291,7 @@ describe('the vote of a learner', () => {
     }
   });
 
-  it('is asked for when the machine of that voter has hung or lost power, though its connections seem to be open', async () => {
+  it('does not wait for a hung voter whose connections still appear open', async () => {
     links.set(2n, { reaches: false, isReached: true });
     expect(asked(true, undefined).times()).toBe(0);
     for (const takesPart of [false, undefined]) {
@@ -301,7 +301,7 @@ describe('the vote of a learner', () => {
     }
   });
 
-  it('is not asked for by a voter, nor again after a refusal that stays', async () => {
+  it('does nothing for a voter, and does not retry after a permanent error', async () => {
     expect(asked(false).told).toEqual([]);
     const { times } = asked(true, errors.memberNotFound, undefined);
     await sleep(700);

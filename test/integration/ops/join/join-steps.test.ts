@@ -75,19 +75,19 @@ const join = async (): Promise<unknown> => [
     .initialCluster,
 ];
 
-it('a member whose quota the data exceeds is refused before it is added', async () => {
+it('joinCluster fails before adding a member whose quota is below the database size', async () => {
   member.on(Maintenance.status, () => ({ dbSize: 3 * 2 ** 30, dbSizeQuota: 2 ** 33 }));
   await expect(join()).rejects.toThrow(`--quota-backend-bytes=${2 ** 33}`);
   expect(added).toEqual([]);
 });
 
-describe('a new member', () => {
+describe('joinCluster', () => {
   const cluster = (): unknown => [
     ['late', [own]],
     ['m1', [peerUrl]],
   ];
 
-  it('is added as a learner, and knows all members then', async () => {
+  it('adds the member as a learner only once and returns the full membership', async () => {
     expect(await join()).toEqual(cluster());
     expect(added).toEqual([{ peerURLs: [own], isLearner: true }]);
     // An earlier attempt was ended behind that: it is not added twice.
@@ -95,7 +95,7 @@ describe('a new member', () => {
     expect(added).toHaveLength(1);
   });
 
-  it('starts where it is awaited as the second voter: there is no leader without it', async () => {
+  it('proceeds without a leader if the member was already added as the second voter', async () => {
     members = [...members, { ID: 2n, name: '', peerURLs: [own], clientURLs: [], isLearner: false }];
     member.on(Cluster.memberList, ({ linearizable }) => {
       if (linearizable) throw new RpcError(errors.noLeader);
@@ -105,7 +105,7 @@ describe('a new member', () => {
     expect(added).toEqual([]);
   });
 
-  it('waits while the cluster cannot take it, and says each reason once', async () => {
+  it('retries temporary refusals and logs each reason once', async () => {
     refusals = [errors.tooManyLearners, errors.tooManyLearners, errors.memberNotEnoughStarted, errors.notLeader];
     expect(await join()).toEqual(cluster());
     expect(told).toEqual([
@@ -116,7 +116,7 @@ describe('a new member', () => {
     ]);
   });
 
-  it('waits for another learner while that runs, and says which one does not', async () => {
+  it('waits while another learner exists, and logs whether that learner is down', async () => {
     const learner = (url: string) => ({
       ID: 0xabn,
       name: 'm2',
@@ -143,20 +143,20 @@ describe('a new member', () => {
     [errors.permissionDenied, withReason('rootRoleRequired', 'permission denied')],
     [errors.peerURLExist, withReason('peerUrlsOverlap', 'http://127.0.0.1:')],
     [errors.memberBadURLs, 'given member URLs are invalid'],
-  ])('is told what waiting does not mend: %o', async (status, why) => {
+  ])('fails with advice on the permanent error %o', async (status, why) => {
     refusals = [status];
     await expect(join()).rejects.toThrow(why);
   });
 });
 
-it('the port for other members is no port to join at', async () => {
+it('joinCluster rejects a peer URL given as the endpoint', async () => {
   const there = { ...config, join: { ...config.join, endpoints: [peerUrl] } };
   await expect(
     joinCluster({ config: there, log, clock: processClock, clientOptions: () => joinClientOptions(there, {}) }),
   ).rejects.toThrow(withReason('notClientUrl', peerUrl, '--listen-client-urls', 2379));
 });
 
-it('a member that has its data only asks who the others are', async () => {
+it('fetchCurrentMembership reads the member list without adding a member', async () => {
   members = [
     ...members,
     { ID: 0xabn, name: '', peerURLs: ['http://b:2', 'http://b:1'], clientURLs: [], isLearner: false },
@@ -186,14 +186,14 @@ it('a member that has its data only asks who the others are', async () => {
   expect(added).toEqual([]);
 });
 
-describe('how it asks', () => {
+describe('joinClientOptions', () => {
   const asked = (env: NodeJS.ProcessEnv, ...words: string[]): Promise<unknown> =>
     joinClientOptions(configOf(...words), env).then(
       ({ username, password, tls }) => [username, password, tls],
       (error: Error) => error.message,
     );
 
-  it('with a user and his password, or not at all', async () => {
+  it('has no credentials by default and requires a password with --join-user', async () => {
     expect(await asked({})).toEqual([undefined, undefined, undefined]);
     expect(await asked({ TSETCD_JOIN_PASSWORD: 'pw' }, '--join-user=ann')).toEqual(['ann', 'pw', undefined]);
     expect(await asked({}, '--join-user=ann')).toBe(

@@ -12,7 +12,7 @@ import { joinClientOptions } from '../../../../src/commands/server/join-client.t
 import { processClock } from '../../../../src/host/process-clock.ts';
 import { withReason } from '../../../support/error-reason.ts';
 
-it('leaves a cluster alone that is too old for it', async () => {
+it('joinCluster refuses an etcd 3.4 cluster as too old', async () => {
   // As an etcd 3.4 answers its peers.
   const peer = createServer((request, response) => {
     response.setHeader('X-Etcd-Cluster-Id', '7');

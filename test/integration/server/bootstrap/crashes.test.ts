@@ -39,9 +39,9 @@ async function killedAsEarlierVersion({ disk }: SimMember): Promise<void> {
 }
 
 const cases: Readonly<Record<string, Case>> = {
-  'an orderly stop': { prepare: async () => undefined, run: (m) => m.stop() },
-  'a start after one': { prepare: stopped, run: (m) => m.start() },
-  'a take-over of the file that somebody changed': {
+  'a graceful shutdown': { prepare: async () => undefined, run: (m) => m.stop() },
+  'a start after a graceful shutdown': { prepare: stopped, run: (m) => m.start() },
+  'the import of an externally modified bbolt file': {
     async prepare(member) {
       await member.stop();
       // The file's head is not what this program wrote.
@@ -52,7 +52,7 @@ const cases: Readonly<Record<string, Case>> = {
     },
     run: (m) => m.start(),
   },
-  'a take-over of a directory as etcd leaves it': {
+  'the import of an etcd data directory': {
     async prepare(member) {
       await member.stop();
       member.disk.removeTree(`${snapDir}/db.store`);
@@ -61,7 +61,7 @@ const cases: Readonly<Record<string, Case>> = {
     },
     run: (m) => m.start(),
   },
-  'a start beside a damaged file': {
+  'a start with a corrupt bbolt file': {
     async prepare(member) {
       await member.stop();
       const file = member.disk.open(`${snapDir}/db`, { write: true });
@@ -75,21 +75,21 @@ const cases: Readonly<Record<string, Case>> = {
     prepare: killedAsEarlierVersion,
     run: (m) => m.start(),
   },
-  'a start on such a directory that came with an image': {
+  'a start on an earlier version’s directory from a container image': {
     async prepare(member) {
       await killedAsEarlierVersion(member);
       member.disk.freeze('data');
     },
     run: (m) => m.start(),
   },
-  'a start on directories that came with an image': {
+  'a start on directories from a container image': {
     async prepare(member) {
       await member.stop();
       member.disk.freeze('data');
     },
     run: (m) => m.start(),
   },
-  'a stop on directories that came with an image': {
+  'a shutdown on directories from a container image': {
     async prepare(member) {
       member.disk.kill();
       await member.start();
@@ -99,9 +99,9 @@ const cases: Readonly<Record<string, Case>> = {
   },
 };
 
-describe('a crash at any step of', () => {
+describe('data directory crash recovery', () => {
   it.each(Object.entries(cases))(
-    '%s',
+    'loses no acknowledged write after a crash at any step of %s',
     async (name, { prepare, run }) => {
       let crashes = 0;
       for (let k = 1; k < stepsMax; k++) {

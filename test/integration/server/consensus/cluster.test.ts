@@ -17,7 +17,7 @@ const get = async (s: RunningServer, key: string, serializable = false): Promise
   return kv === undefined ? undefined : Buffer.from(kv.value).toString();
 };
 
-describe('three members', () => {
+describe('a three-member cluster', () => {
   let cluster: TestCluster;
   beforeEach(async () => {
     cluster = new TestCluster(['a', 'b', 'c']);
@@ -28,7 +28,7 @@ describe('three members', () => {
     expect(cluster.fatal).toEqual([]);
   });
 
-  it('elect a leader, publish themselves and agree on the cluster version', async () => {
+  it('elects a leader, publishes member names and agrees on the cluster version', async () => {
     await until('a leader', () => cluster.leader !== undefined);
     await until('all names', () =>
       [...cluster.servers.values()].every((s) => s.member.cluster.members().every((m) => m.name !== '')),
@@ -37,7 +37,7 @@ describe('three members', () => {
     expect([...cluster.servers.values()].filter((s) => s.member.isLeader)).toHaveLength(1);
   });
 
-  it('take writes anywhere and show them everywhere', async () => {
+  it('accepts a write on a follower and serves it from every member', async () => {
     const follower = cluster.followers()[0]!;
     await put(follower, 'k', 'v');
     for (const s of cluster.servers.values()) expect(await get(s, 'k')).toBe('v');
@@ -45,7 +45,7 @@ describe('three members', () => {
     expect(cluster.sent[MessageType.MsgReadIndex]).toBeGreaterThan(0);
   });
 
-  it('apply many writes of many callers in one order', async () => {
+  it('applies concurrent writes in the same order on every member', async () => {
     const all = [...cluster.servers.values()];
     await Promise.all(Array.from({ length: 300 }, (_, i) => put(all[i % 3]!, `k${i % 17}`, `v${i}`)));
     const index = cluster.leader!.member.committedIndex;
@@ -61,7 +61,7 @@ describe('three members', () => {
     expect(all.map((s) => s.member.kv.currentRev)).toEqual([301, 301, 301]);
   });
 
-  it('go on without a leader that is cut off; the old one refuses', async () => {
+  it('replaces a partitioned leader, which catches up after the partition heals', async () => {
     const old = cluster.leader!;
     const name = [...cluster.servers].find(([, s]) => s === old)![0];
     await put(old, 'k', '1');
@@ -75,7 +75,7 @@ describe('three members', () => {
     expect(await get(old, 'k')).toBe('2');
   });
 
-  it('end one that comes back without its log, and do not let it start again', async () => {
+  it('stops a member that returns without its WAL and refuses its restart', async () => {
     const follower = cluster.followers()[0]!;
     const name = [...cluster.servers].find(([, s]) => s === follower)![0];
     for (let i = 0; i < 20; i++) await put(cluster.leader!, 'k', `${i}`);
@@ -91,7 +91,7 @@ describe('three members', () => {
     await put(cluster.leader!, 'k', 'after');
   });
 
-  it('move leadership when asked, and hand it over when the leader stops', async () => {
+  it('transfers leadership on request and when the leader shuts down', async () => {
     const target = cluster.followers()[0]!;
     const error = await new Promise((resolve) => cluster.leader!.member.moveLeader(target.member.memberId, resolve));
     expect(error).toBeUndefined();
@@ -102,7 +102,7 @@ describe('three members', () => {
     await put(cluster.leader!, 'k', 'after');
   });
 
-  it('renew leases through a follower and end them by the leader', async () => {
+  it('renews a lease through a follower and expires it on every member', async () => {
     const follower = cluster.followers()[0]!;
     const { ID } = await follower.channel().unary(Lease.leaseGrant, { TTL: 1 });
     const ttl = await new Promise<number>((resolve, reject) =>
@@ -120,7 +120,7 @@ describe('three members', () => {
     expect(error).toBe(errors.leaseNotFound);
   });
 
-  it('remove a member for good', async () => {
+  it('removes a follower and keeps accepting writes', async () => {
     const gone = cluster.followers()[0]!;
     await until('connections', () => true);
     const result = await new Promise<{ error: unknown; n: number }>((resolve) =>
@@ -134,12 +134,12 @@ describe('three members', () => {
     cluster.fatal.length = 0;
   });
 
-  it('refuse what raft cannot do: a transfer to a stranger', async () => {
+  it('rejects a leadership transfer to an unknown member', async () => {
     const error = await new Promise((resolve) => cluster.leader!.member.moveLeader(42n, resolve));
     expect(error).toBe(errors.badLeaderTransferee);
   });
 
-  it('restart from their disks', async () => {
+  it("keeps a member's data across its restart", async () => {
     await put(cluster.leader!, 'k', 'kept');
     await cluster.stopOne('a');
     await cluster.startOne('a');

@@ -394,7 +394,7 @@ function snapshotAt(index: number, term: number): Snapshot {
 }
 
 test.each(['nothing', 'all', 'random'] as const)(
-  'at every disk operation, keeping %s of what was not synced',
+  'a follower keeps acknowledged entries after a crash at any disk operation (unsynced kept: %s)',
   (crashKeeps) => {
     let [ownSnapshots, received, purged] = [0, 0, 0];
     for (const keep of [1, 2]) {
@@ -417,7 +417,7 @@ test.each(['nothing', 'all', 'random'] as const)(
   },
 );
 
-test('many lives in a row, each cut off at some operation', () => {
+test('a follower keeps acknowledged entries across repeated random crashes', () => {
   let crashes = 0;
   for (let seed = 1; seed <= 40; seed++) {
     const member = new Follower(seed, 1 + (seed % 2), 'random');
@@ -427,7 +427,7 @@ test('many lives in a row, each cut off at some operation', () => {
   expect(crashes).toBeGreaterThan(200);
 });
 
-test('syncs fail, and the process starts again on the running machine, before the power goes', () => {
+test('a follower keeps acknowledged entries after a failed sync, a restart and a power loss', () => {
   let failures = 0;
   for (let seed = 1; seed <= 60; seed++) {
     const member = new Follower(seed, 1 + (seed % 2), seed % 3 === 0 ? 'random' : 'nothing');

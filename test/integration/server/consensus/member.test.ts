@@ -15,7 +15,7 @@ afterEach(() => {
   setFailpoints(undefined);
 });
 
-it('one that joined and went down before it had applied anything waits for the others without work', async () => {
+it('a joined member that restarts with nothing applied waits for peers without spinning', async () => {
   const cluster = new TestCluster(['a']);
   const disk = cluster.disks.get('a')!;
   for (const dir of ['a', 'a/member', 'a/member/snap']) disk.mkdir(dir, 0o700);
@@ -37,11 +37,11 @@ it('one that joined and went down before it had applied anything waits for the o
   await cluster.stop();
 });
 
-describe('two members', () => {
+describe('the leader of a two-member cluster', () => {
   let cluster: TestCluster;
   afterEach(() => cluster.stop());
 
-  it('leave nobody waiting when one stops', async () => {
+  it('fails pending and new requests with "server stopped" when it stops', async () => {
     cluster = new TestCluster(['a', 'b']);
     await cluster.start();
     await until('a leader', () => cluster.leader !== undefined);
@@ -71,7 +71,7 @@ describe('two members', () => {
     expect(ended).not.toContain('never');
   });
 
-  it('have a configuration change on disk before it is answered', async () => {
+  it('persists a configuration change before responding', async () => {
     cluster = new TestCluster(['a', 'b']);
     // The store commits what it is asked to commit, and nothing else.
     await cluster.start(['--backend-batch-interval=1h', '--strict-reconfig-check=false']);
@@ -93,7 +93,7 @@ describe('two members', () => {
     );
   });
 
-  it('renew no lease while raft stands still: another leader may have ended it', async () => {
+  it('delays lease renewals while its raft loop is stalled', async () => {
     cluster = new TestCluster(['a', 'b']);
     await cluster.start();
     await until('a leader', () => cluster.leader !== undefined);

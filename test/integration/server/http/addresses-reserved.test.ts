@@ -5,7 +5,7 @@ import { scratch } from '../../../support/member.ts';
 import { dial, settled } from '../../wire/peers.ts';
 import { until } from '../../../support/wait.mjs';
 
-it('a port is nobody else’s from then on, and who comes early is served late', async () => {
+it('ReservedPort holds its port and serves early connections once serving starts', async () => {
   const port = await ReservedPort.reserve('http://127.0.0.1:0');
   expect([port.url, port.boundUrl, port.plainToo]).toEqual([
     'http://127.0.0.1:0',
@@ -27,7 +27,7 @@ it('a port is nobody else’s from then on, and who comes early is served late',
   for (const { socket } of [early, late]) socket.destroy();
 });
 
-it('who waits for a port that is given up is cut', async () => {
+it('ReservedPort disconnects waiting clients when it is closed', async () => {
   const port = await ReservedPort.reserve('http://127.0.0.1:0');
   const client = dial(port.number);
   let connected = false;
@@ -40,7 +40,7 @@ it('who waits for a port that is given up is cut', async () => {
   client.socket.destroy();
 });
 
-it('a socket of this machine keeps its URL, and takes the place of one that was left behind', async () => {
+it("ReservedPort keeps a Unix socket's URL and replaces an existing socket file", async () => {
   const folder = scratch();
   const url = `unix://${folder.dir}/a.sock`;
   const first = await ReservedPort.reserve(url);

@@ -13,7 +13,7 @@ it.each([
   ['http://[::1]:2379', { host: '::1', port: 2379 }],
   ['http://10.0.0.1:0', { host: '10.0.0.1', port: 0 }],
   ['unix:///tmp/a.sock', { path: '/tmp/a.sock' }],
-])('%s', (url, address) => {
+])('parseListenAddress returns the bind address for %s', (url, address) => {
   expect(parseListenAddress(url)).toEqual(address);
 });
 
@@ -21,7 +21,7 @@ it.each([
   ['::1 localhost ip6-localhost', '::1'],
   ['::1 localhost\n127.0.0.1 localhost m1', '127.0.0.1'],
   ['10.0.0.1 m1', '127.0.0.1'],
-])('localhost where the hosts file has %j', (lines, host) => {
+])('parseListenAddress resolves localhost with the hosts file %j', (lines, host) => {
   const place = scratch();
   const file = join(place.dir, 'hosts');
   writeFileSync(file, `${lines}\n`);

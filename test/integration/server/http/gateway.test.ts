@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
 import { sleep } from '../../../support/wait.mjs';
 
-describe('over the network', () => {
+describe('JSON gateway', () => {
   let member: EmbeddedMember;
   let port: number;
   beforeAll(async () => {
@@ -35,7 +35,7 @@ describe('over the network', () => {
       })();
     });
 
-  it('takes requests of a stream in pieces, several in one body', async () => {
+  it('parses several stream requests from one body split into arbitrary chunks', async () => {
     await post('/v3/lease/grant', ['{"ID":"7","TTL":"60"}']);
     const body = ['{"I', 'D":"7"}{"ID"', ':"8"}', '\n\n{"ID":7}'];
     const { status, text } = await post('/v3/lease/keepalive', body);
@@ -53,7 +53,7 @@ describe('over the network', () => {
     ]);
   });
 
-  it('tells the end of a call that streams as a line, also where it is the only one', async () => {
+  it("sends a streaming call's error as a JSON line, even if it is the only line", async () => {
     const steps: readonly (readonly [string, object])[] = [
       ['user/add', { name: 'root', options: { no_password: true } }],
       ['user/grant', { user: 'root', role: 'root' }],
@@ -76,7 +76,7 @@ describe('over the network', () => {
     }
   });
 
-  it('answers errors with their status, before and in a stream', async () => {
+  it('answers malformed requests with 400, and ends a stream at malformed input', async () => {
     expect(await post('/v3/election/observe', ['{"x"'])).toEqual({
       status: 400,
       text: '{"code":3,"message":"unexpected EOF"}',
@@ -106,13 +106,13 @@ describe('over the network', () => {
     expect((await post('/v3/kv/put', ['\xff'])).status).toBe(400);
   });
 
-  it('refuses what is too large', async () => {
+  it('rejects an oversized request with 429 and ResourceExhausted', async () => {
     const value = Buffer.alloc(2_200_000, 1).toString('base64');
     const { status, text } = await post('/v3/kv/put', [`{"key":"YQ==","value":"${value}"}`]);
     expect([status, (JSON.parse(text) as { code: number }).code]).toEqual([429, 8]);
   });
 
-  it('speaks WebSocket', async () => {
+  it('serves streaming and unary calls over WebSocket', async () => {
     const watch = await WebSocketClient.open(port, '/v3/watch');
     watch.send('{"create_request":{"key":"d3M="}}');
     expect(await watch.next()).toMatchObject({ result: { created: true } });

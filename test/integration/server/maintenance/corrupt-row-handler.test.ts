@@ -61,8 +61,8 @@ async function corruptRaised(member: EmbeddedMember): Promise<void> {
   while (!(await alarms(member)).includes(AlarmType.CORRUPT)) await sleep(10);
 }
 
-describe('a damaged row', () => {
-  it('is refused to who asks for it; all others are served, over restarts and compactions', async () => {
+describe('a single member with a corrupt record', () => {
+  it('fails reads of that record and serves all others across restarts and compactions', async () => {
     const dataDir = await withDamage();
     const fatal: Error[] = [];
     for (const round of [1, 2]) {
@@ -87,7 +87,7 @@ describe('a damaged row', () => {
     }
   });
 
-  it('is no other matter when the index is lost as well', async () => {
+  it('serves the other records and raises CORRUPT when the index is lost too', async () => {
     const dataDir = await withDamage();
     loseIndex(dataDir);
     for (const round of [1, 2]) {
@@ -104,7 +104,7 @@ describe('a damaged row', () => {
     }
   });
 
-  it('may be many, and beyond recognition, with the index lost', async () => {
+  it('serves the intact records when many records are zeroed and the index is lost', async () => {
     const dataDir = await withDamage((bytes) => bytes.fill(0, bytes.indexOf('DAMAGE-ME') - 40, bytes.indexOf('c/50')));
     loseIndex(dataDir);
     const member = await startMember({ dataDir });
@@ -117,7 +117,7 @@ describe('a damaged row', () => {
     await member.close();
   });
 
-  it('keeps the member down when it took a part of who its members are', async () => {
+  it('refuses to start when the record held membership data', async () => {
     const dataDir = await withDamage((bytes) => void (bytes[bytes.lastIndexOf('peerURLs')] = 0x21));
     loseIndex(dataDir);
     await expect(startMember({ dataDir })).rejects.toThrow(
@@ -125,7 +125,7 @@ describe('a damaged row', () => {
     );
   });
 
-  it('fails a txn as a whole: without effect, or with all of it', async () => {
+  it('keeps a txn that touches the record atomic', async () => {
     const member = await startMember({ dataDir: await withDamage() });
     const { client } = member;
     const range = { requestRange: { key: Buffer.from('bad') } };
@@ -143,7 +143,7 @@ describe('a damaged row', () => {
     await member.close();
   });
 
-  it('fails a txn that only reads, and the member goes on', async () => {
+  it('fails a read-only txn on the record and keeps running', async () => {
     const fatal: Error[] = [];
     const member = await startMember({ dataDir: await withDamage(), onFatal: (error) => fatal.push(error) });
     const { client } = member;
@@ -159,7 +159,7 @@ describe('a damaged row', () => {
     expect(fatal).toEqual([]);
   });
 
-  it('lets nobody join: from the log a new member would make other data', async () => {
+  it('rejects MemberAdd after the corruption was detected', async () => {
     const member = await startMember({ dataDir: await withDamage() });
     const { client } = member;
     await expect(client.getText('bad')).rejects.toThrow(damaged);
@@ -174,7 +174,7 @@ describe('a damaged row', () => {
     await member.close();
   });
 
-  it('lets nobody join when nobody has asked for it yet', async () => {
+  it('rejects MemberAdd even before any client has read the record', async () => {
     const member = await startMember({ dataDir: await withDamage() });
     await expect(member.client.call(rpc.Cluster.memberAdd, { peerURLs: ['http://127.0.0.1:1'] })).rejects.toThrow(
       errors.memberWasDamaged.message,
@@ -183,7 +183,7 @@ describe('a damaged row', () => {
     await member.close();
   });
 
-  it('is healed by a write, or by deleting its key', async () => {
+  it('serves the key again after it is overwritten or deleted', async () => {
     const member = await startMember({ dataDir: await withDamage() });
     const { client } = member;
     await client.put('bad', 'good');
@@ -199,7 +199,7 @@ describe('a damaged row', () => {
   });
 });
 
-it('asks nothing of a closed store for the alarm that is still to be raised', () => {
+it('CorruptRowHandler stops retrying its alarm and leaves the store alone after close', () => {
   const later: (() => void)[] = [];
   const run = (): void => {
     for (const fn of later.splice(0)) fn();
@@ -235,7 +235,7 @@ it('asks nothing of a closed store for the alarm that is still to be raised', ()
   expect([asked, later.length]).toEqual([0, 0]);
 });
 
-it('searches no longer than a new member waits, who then checks all rows', () => {
+it('CorruptRowHandler.inspect stops scanning after 3 s', () => {
   const clock = new FakeClock();
   const backend = new ModelBackend();
   let read = 0;

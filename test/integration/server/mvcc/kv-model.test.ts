@@ -28,8 +28,8 @@ function check(result: RangeResult, expected: ModelKv[], q: RangeQuery, rev: num
   expect(result.kvs.map(decodeKv)).toEqual(rows);
 }
 
-describe.each(seeds)('seed %d', (seed) => {
-  test(`${String(opsPerSeed)} operations`, () => {
+describe.each(seeds)('MVCC store (seed %d)', (seed) => {
+  test(`matches a reference model over ${String(opsPerSeed)} random operations`, () => {
     const random = new SeededRandom(seed);
     const pick = (n: number): number => random.u32() % n;
     const h = new Harness({ compactionBatchRows: 50 });

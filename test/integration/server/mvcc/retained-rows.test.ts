@@ -116,9 +116,9 @@ class World {
 describe.each([
   ['one key tree', undefined],
   ['several key trees', 2000],
-])('with %s', (_, runBytes) => {
+])('listRowsKeptByCompaction with %s', (_, runBytes) => {
   it.each([1, 2, 3, 4])(
-    'the file of the index gives the rows that are visible at the compacted revision, seed %d',
+    'lists the rows visible at the compacted revision from the index file (seed %d)',
     async (seed) => {
       const random = new SeededRandom(seed);
       const below = (n: number): number => random.u32() % n;
@@ -136,7 +136,7 @@ describe.each([
     },
   );
 
-  it('a walk passes over many deleted keys in steps', async () => {
+  it('skips many deleted keys in several steps when it walks the index', async () => {
     const w = new World(runBytes);
     w.fill(10_200);
     w.write(Array.from({ length: 10_000 }, (_, i) => ({ key: keyOf(100 + i, false), isPut: false })));
@@ -147,7 +147,7 @@ describe.each([
   });
 
   it.each(['put', 'tombstone'])(
-    'a %s that a compaction has overlooked is not listed: the next attempt walks the index',
+    'fails on a %s that compaction missed, then falls back to walking the index',
     async (kind) => {
       const w = new World(runBytes);
       w.fill(300);
@@ -162,7 +162,7 @@ describe.each([
   );
 });
 
-it('during a compaction the index is walked', async () => {
+it('listRowsKeptByCompaction walks the index while a compaction is running', async () => {
   const w = new World();
   w.fill(300);
   w.fill(200);
@@ -170,7 +170,7 @@ it('during a compaction the index is walked', async () => {
   expect([await w.kept(w.rev), w.walks]).toEqual([w.expected(w.rev), 1]);
 });
 
-it('a compaction before the index is written ends the attempt', async () => {
+it('listRowsKeptByCompaction fails if a compaction starts before the index is written', async () => {
   const w = new World();
   w.fill(300);
   await w.compact(w.rev);
@@ -180,7 +180,7 @@ it('a compaction before the index is written ends the attempt', async () => {
   await expect(kept).rejects.toThrow(RetainedRowsChangedError);
 });
 
-it('the index is walked when the disk has no room to write it', async () => {
+it('listRowsKeptByCompaction walks the index when writing it fails with ENOSPC', async () => {
   const w = new World();
   w.fill(300);
   await w.compact(w.rev);
@@ -188,7 +188,7 @@ it('the index is walked when the disk has no room to write it', async () => {
   expect([await w.kept(w.rev), w.walks]).toEqual([w.expected(w.rev), 1]);
 });
 
-describe('a list of many parts', () => {
+describe('listRowsKeptByCompaction with many batches', () => {
   const keys = 60_000;
   async function large(): Promise<World> {
     const w = new World();
@@ -197,7 +197,7 @@ describe('a list of many parts', () => {
     return w;
   }
 
-  it('is that of its beginning, whatever is written and compacted meanwhile', async () => {
+  it('returns the rows as of its start despite concurrent writes and compactions', async () => {
     const w = await large();
     const expected = w.expected(w.rev);
     const kept = await w.kept(w.rev, async () => {
@@ -210,7 +210,7 @@ describe('a list of many parts', () => {
     expect([kept.length, kept.join() === expected.join(), w.walks]).toEqual([keys - 100, true, 0]);
   });
 
-  it('ends when its reader stalls, or the disk fails', async () => {
+  it('fails when its consumer stalls or a disk read fails', async () => {
     const w = await large();
     await expect(
       w.kept(w.rev, () => settle(w.clock, new Promise<void>((r) => w.clock.after(pinnedMsMax, r)))),

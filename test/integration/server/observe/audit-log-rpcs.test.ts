@@ -214,7 +214,7 @@ afterAll(async () => {
   await member.close();
 });
 
-it('every RPC is listed: as one that changes something, or as one that only reads', () => {
+it('the audit test table classifies every RPC as mutating or read-only', () => {
   const listed = [...deeds.map((d) => d.method), ...readOnly].map(nameOf);
   expect(listed.sort()).toEqual(methods.map(nameOf).sort());
 });
@@ -254,25 +254,30 @@ async function byJson({ method, request }: Deed): Promise<void> {
 describe.each([
   ['grpc', byGrpc],
   ['json', byJson],
-] as const)('by %s', (way, send) => {
-  it.each(deeds.map((d) => [nameOf(d.method), d] as const))('%s', async (name, deed) => {
-    const before = entries().length;
-    const sent = send(deed);
-    if (deed.fails === true) await expect(sent).rejects.toThrow();
-    else await sent;
-    const line = await until(`the line of ${name}`, () => entries().find((e, i) => i >= before && e['call'] === name));
-    const again = name === 'Auth/AuthDisable';
-    expect(line).toMatchObject({
-      user: 'root',
-      address: expect.stringMatching(/^127\.0\.0\.1:\d+$/) as string,
-      ...deed.says(way),
-    });
-    expect(line['outcome'] === 'OK').toBe(deed.fails !== true);
-    if (again) await enableAuth();
-  });
+] as const)('audit log for calls over %s', (way, send) => {
+  it.each(deeds.map((d) => [nameOf(d.method), d] as const))(
+    'records the user, address and outcome of %s',
+    async (name, deed) => {
+      const before = entries().length;
+      const sent = send(deed);
+      if (deed.fails === true) await expect(sent).rejects.toThrow();
+      else await sent;
+      const line = await until(`the line of ${name}`, () =>
+        entries().find((e, i) => i >= before && e['call'] === name),
+      );
+      const again = name === 'Auth/AuthDisable';
+      expect(line).toMatchObject({
+        user: 'root',
+        address: expect.stringMatching(/^127\.0\.0\.1:\d+$/) as string,
+        ...deed.says(way),
+      });
+      expect(line['outcome'] === 'OK').toBe(deed.fails !== true);
+      if (again) await enableAuth();
+    },
+  );
 });
 
-it('what a lock or an election writes has lines of its own, with the lease that holds it', () => {
+it("the audit log records a Lock call's internal writes with their lease", () => {
   const held = entries().find((e) => e['call'] === 'Lock/Lock');
   const within = entries().filter((e) => e['within'] === 'Lock/Lock');
   expect(within.slice(0, 2)).toMatchObject([
@@ -284,7 +289,7 @@ it('what a lock or an election writes has lines of its own, with the lease that 
   );
 });
 
-it('a lease that expires has a line too: its keys were deleted by nobody', async () => {
+it('the audit log records a lease expiry without a user or address', async () => {
   const { ID } = await root.grantLease(1);
   await root.put('short', 'secret', { lease: ID });
   const line = await until('the end of the lease', () =>
@@ -296,7 +301,7 @@ it('a lease that expires has a line too: its keys were deleted by nobody', async
   expect(line['at-revision']).toBe(Number(put?.['at-revision']) + 1);
 });
 
-it('a caller that is refused has a name too, also where a stream is refused', async () => {
+it('the audit log names the user of a rejected unary or streaming call', async () => {
   const nobody = connect({ endpoints: member.endpoints, username: 'nobody', password: 'secret' });
   await expect(snapshotOf(nobody)).rejects.toThrow('permission denied');
   // Refused for its shape, before anybody asks for rights.
@@ -308,7 +313,7 @@ it('a caller that is refused has a name too, also where a stream is refused', as
     );
 });
 
-it('what a backup carries away has a line, and needs the same right as a snapshot', async () => {
+it('Backup.Changes is denied to an unprivileged user and recorded in the audit log', async () => {
   const nobody = connect({ endpoints: member.endpoints, username: 'nobody', password: 'secret' });
   await expect(snapshotOf(nobody, Backup.changes, { revision: 1 })).rejects.toThrow('permission denied');
   await nobody.close();
@@ -323,6 +328,6 @@ it('what a backup carries away has a line, and needs the same right as a snapsho
   ]);
 });
 
-it('has no value and no password', () => {
+it('the audit log contains no values or passwords', () => {
   expect(readFileSync(file, 'utf8')).not.toContain('secret');
 });

@@ -11,7 +11,7 @@ import { defaultWireLimits } from '../../../../src/wire/limits.ts';
 import { ClientListener } from '../../../../src/wire/listener.ts';
 import { GrpcServer } from '../../../../src/wire/server-call.ts';
 
-it('a sampled call is told to the collector, with the names from the configuration', async () => {
+it('startTracing exports a sampled call with the configured service name and instance ID', async () => {
   const got: unknown[] = [];
   const table = new GrpcHandlerTable();
   table.addUnary(TraceService.export, (call) => {

@@ -96,8 +96,8 @@ beforeEach(async () => {
   store(disk, '/s.db', await snapshotOf(sample));
 });
 
-describe('a look at a directory', () => {
-  it('says how far its log goes, and changes nothing', async () => {
+describe('readSurvivingMember', () => {
+  it('reports the last index, term and commit index without changing the directory', async () => {
     const dir = await member('m1', [1, 2, 2], 5);
     const before = contentOf(dir);
     const seen = await readSurvivingMember(tool, `${dir}/`, '');
@@ -112,7 +112,7 @@ describe('a look at a directory', () => {
     await readSurvivingMember(tool, dir, '');
   });
 
-  it('of a log that ends with its snapshot, and of one that lies elsewhere', async () => {
+  it('reads a WAL that ends at its snapshot, and one in a separate directory', async () => {
     expect(await readSurvivingMember(tool, await member('m1', []), '')).toMatchObject({
       lastIndex: 3,
       lastTerm: 1,
@@ -124,7 +124,7 @@ describe('a look at a directory', () => {
     await expect(readSurvivingMember(tool, '/none', '')).rejects.toThrow('no such file or directory');
   });
 
-  it('refuses the log of another cluster', async () => {
+  it('rejects the WAL of another cluster', async () => {
     const dir = await member('m1', [], 3, '/wal');
     const other = { initialCluster, initialClusterToken: 'other', initialAdvertisePeerUrls: url('m1') };
     await restoreSnapshot(tool, { ...restoreDefaults, ...other, name: 'm1', dataDir: '/other', walDir: '/other-wal' });
@@ -137,7 +137,7 @@ describe('a look at a directory', () => {
     ['', { index: 6, term: 2 }, withReason('walBehindStore', 'index 5', 6)],
     ['/wal', { index: 6, term: 2 }, withReason('walOfAnotherMember', '--wal-dir')],
     ['/wal', { index: 5, term: 3 }, withReason('walOfAnotherMember', '--wal-dir')],
-  ])('refuses a log with which the member would not start: %j, store at %j', async (walDir, position, error) => {
+  ])('rejects a WAL that does not match the store (WAL directory %j, store at %j)', async (walDir, position, error) => {
     const dir = await member('m1', [1, 2], 3, walDir);
     const backend = openAt(disk, `${dir}/member/snap/db.store`);
     backend.setConsistentIndex(position.index, position.term);
@@ -159,7 +159,7 @@ describe('a look at a directory', () => {
   });
 });
 
-describe('of several logs', () => {
+describe('comparing the raft logs of survivors', () => {
   const log = (...terms: readonly number[]): SurvivingMember => ({
     ...{
       dataDir: '',
@@ -176,7 +176,7 @@ describe('of several logs', () => {
     termAt: (index) => terms[index - 1],
   });
 
-  it('the highest term counts, then the length', () => {
+  it('ranks by last term, then by length', () => {
     const [old, short, long] = [log(1, 1, 2, 2, 2, 2), log(1, 1, 3), log(1, 1, 3, 3)];
     for (const order of [
       [old, short, long],
@@ -186,7 +186,7 @@ describe('of several logs', () => {
       expect(order.sort(compareByNewestLog)).toEqual([long, short, old]);
   });
 
-  it('one that was refused before it ever served comes last, also with the newest log', () => {
+  it('ranks a refused member that never served last, even with the newest log', () => {
     const members = [{ id: 1n, name: 'm1', peerUrls: [], clientUrls: [url('m1')], isLearner: false }];
     const [restored, empty, setBack] = [
       log(1, 3),
@@ -203,15 +203,15 @@ describe('of several logs', () => {
     [[2, 2], [1], 1],
     [[2], [1, 1], 2],
     [[1, 3], [1, 2], 1],
-  ])('%j lacks of %j so many entries', (newest, other, count) => {
+  ])('counts the entries that a log with terms %j lacks from %j', (newest, other, count) => {
     expect(countDivergentEntries(log(...newest), log(...other))).toBe(count);
   });
 });
 
-describe('one that goes on alone', () => {
+describe('forceSingleMemberCluster', () => {
   const options = { dataDir: '/m1', walDir: '', copy: '/copy', peerUrls: [url('m1')] };
 
-  it('keeps all of its log, committed, and is the only member from there on', async () => {
+  it('commits the entire log and removes all other members', async () => {
     await member('m1', [1, 2], 3);
     const before = contentOf('/m1');
     const { memberId, members } = await readSurvivingMember(tool, '/m1', '');
@@ -240,7 +240,7 @@ describe('one that goes on alone', () => {
     await readSurvivingMember(tool, '/m1', '');
   });
 
-  it('goes on with a log that has lost entries, which no start would', async () => {
+  it('accepts a WAL that is marked as having lost entries', async () => {
     await member('m1', [1, 2], 3);
     const dir = '/m1/member/wal';
     markLostEntries({ disk, dir, log: silentLog }, 'its disk was set back');
@@ -255,14 +255,14 @@ describe('one that goes on alone', () => {
     expect(() => throwIfWalLostEntries(disk, '/copy/member/wal')).toThrow('its disk was set back');
   });
 
-  it('is alone already when its disk is too full for the notes about that, and says so', async () => {
+  it('reports a failure to write its marker file, with the other members already removed', async () => {
     await member('m1', [1, 2], 3);
     disk.mkdir('/m1/member/sole-by-choice.tmp', 0o700);
     await expect(forceSingleMemberCluster(tool, options)).rejects.toThrow(withReason('rescueMarkerNotWritten'));
     expect((await readSurvivingMember(tool, '/m1', '')).removed.size).toBe(2);
   });
 
-  it('leaves a folder alone that lies where the copy is to be; a log elsewhere is copied too', async () => {
+  it('does not overwrite a directory at the backup path, and backs up a separate WAL too', async () => {
     await member('m1', [2], 3, '/wal');
     disk.mkdir('/copy', 0o700);
     store(disk, '/copy/mine', Buffer.from('x'));
@@ -274,7 +274,7 @@ describe('one that goes on alone', () => {
     expect(await forceSingleMemberCluster(tool, { ...options, walDir: '/wal' })).toBe('/copy.2');
   });
 
-  it('keeps the copy in the directory itself when a volume is mounted there', async () => {
+  it('puts the backup copy inside a data directory that is a mount point', async () => {
     const volume = new FaultyDisk(new RealClock());
     volume.fault = (op, path) => (op === 'rename' && path === '/m1/before-rescue.try' ? 'EXDEV' : undefined);
     [disk, tool] = [volume, toolOn(volume)];
@@ -300,7 +300,7 @@ describe('one that goes on alone', () => {
     expect(disk.list('/m1')).toEqual(['before-rescue', 'before-rescue.2', 'lost+found', 'member']);
   });
 
-  it('keeps its first copy when it is repeated, and makes another one after a write', async () => {
+  it('reuses its backup copy when repeated, and makes a new one after a write', async () => {
     await member('m1', [1, 2], 3);
     const before = contentOf('/m1');
     expect(await forceSingleMemberCluster(tool, options)).toBe('/copy');
@@ -316,7 +316,7 @@ describe('one that goes on alone', () => {
     expect(await forceSingleMemberCluster(tool, options)).toBe('/copy.3');
   });
 
-  it('makes another copy when the member went on with the first one beside the others', async () => {
+  it('makes a new backup copy if the member has since run with its old cluster', async () => {
     await member('m1', [1, 2], 3);
     await forceSingleMemberCluster(tool, options);
     disk.removeTree('/m1');
@@ -326,7 +326,7 @@ describe('one that goes on alone', () => {
   });
 
   it.each([[[1, 2, 2]], [[1, 2, 4]], [[1, 2, 4, 4, 4]]])(
-    'is refused when the member has run with the copy instead: %j',
+    'has its result rejected as outdated once the member ran from the backup copy (terms %j)',
     async (terms) => {
       await member('m1', terms, 3);
       disk.rename('/m1', '/used');
@@ -345,7 +345,7 @@ describe('one that goes on alone', () => {
     },
   );
 
-  it('is seen as it was before, until something is written: a rescue of several can be repeated', async () => {
+  it('leaves the pre-rescue state readable until the first write, so a rescue can be repeated', async () => {
     await member('m1', [1, 2], 3);
     await member('m2', [1], 3);
     const before = await readSurvivingMember(tool, '/m1', '');

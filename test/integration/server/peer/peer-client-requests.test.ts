@@ -77,7 +77,7 @@ const ask = (
     }),
   );
 
-it('a question has its headers and the length of its body', async () => {
+it("PeerClient sends the given headers and the body's length in bytes", async () => {
   answer = (_request, response) => void response.writeHead(404, { 'X-Y': 'z' }).end('no');
   const got = await ask({ method: 'POST', path: '/leases', headers: { 'Content-Type': 'x/y' }, body: 'grüße' });
   expect(got).toMatchObject({
@@ -92,7 +92,7 @@ it('a question has its headers and the length of its body', async () => {
   });
 });
 
-it('a host is looked up, and a socket’s path is not', async () => {
+it('PeerClient resolves a host name but not a Unix socket path', async () => {
   const names: string[] = [];
   const lookup = ((name, _options, done) => {
     names.push(name);
@@ -105,10 +105,10 @@ it('a host is looked up, and a socket’s path is not', async () => {
   expect([names, asked.length]).toEqual([['member.test'], 2]);
 });
 
-describe('the URL in use', () => {
+describe('PeerClient URL failover', () => {
   const urls = ['http://a:1', 'http://b:1', 'http://c:1'];
 
-  it('changes when it fails, once for all that saw it fail', () => {
+  it('advances only once when several requests report the same URL as failed', () => {
     client = clientOf(urls);
     const seen = [client.url];
     for (const failed of ['http://a:1', 'http://a:1', 'http://b:1', 'http://c:1']) {
@@ -124,7 +124,7 @@ describe('the URL in use', () => {
     expect(client.url).toBe('');
   });
 
-  it('is another one after a question that had no answer, and the same after one that had', async () => {
+  it('switches URL after a connection error but not after an HTTP 500', async () => {
     client.setUrls([`http://127.0.0.1:${port}`, 'http://b:1']);
     answer = (_request, response) => void response.writeHead(500).end();
     await ask();
@@ -135,7 +135,7 @@ describe('the URL in use', () => {
   });
 });
 
-it('a question is asked again when its idle connection was closed meanwhile', async () => {
+it('PeerClient retries a request after a reset only on a reused connection', async () => {
   await ask();
   let cut = false;
   answer = (request, response) => {
@@ -160,13 +160,13 @@ it('a question is asked again when its idle connection was closed meanwhile', as
 
 it.each<[string, () => void, Partial<PeerRequestOptions>, RegExp]>([
   [
-    'does not come',
+    'times out',
     () => (answer = () => undefined),
     { timeoutMs: 20 },
     /^GET http:\/\/127\.0\.0\.1:\d+\/version: timed out$/,
   ],
   [
-    'breaks off',
+    'is truncated',
     () =>
       (answer = (request, response) => (
         response.writeHead(200, { 'Content-Length': 9 }).write('x', () => request.socket.destroy()),
@@ -176,15 +176,18 @@ it.each<[string, () => void, Partial<PeerRequestOptions>, RegExp]>([
     /^(unexpected EOF|aborted)$/,
   ],
   ['is too large', () => undefined, { bytesMax: 3 }, /: the response is too large$/],
-])('an answer that %s is an error, and its connection ends', async (_, prepare, options, error) => {
-  prepare();
-  const got = await ask(options);
-  expect([got.error, got.answer]).toEqual([expect.stringMatching(error), undefined]);
-  await until('the connection to end', () => sockets.size === 0);
-  expect(answered).toBe(1);
-});
+])(
+  'PeerClient fails the request and closes the connection when the response %s',
+  async (_, prepare, options, error) => {
+    prepare();
+    const got = await ask(options);
+    expect([got.error, got.answer]).toEqual([expect.stringMatching(error), undefined]);
+    await until('the connection to end', () => sockets.size === 0);
+    expect(answered).toBe(1);
+  },
+);
 
-it('an answer without a limit of time may take long; a cancelled one says nothing', async () => {
+it('PeerClient waits for a late response without a timeout, and never calls back after cancel', async () => {
   let reply: (() => void) | undefined;
   answer = (_request, response) => (reply = () => response.end('late'));
   const got = ask({ timeoutMs: undefined });
@@ -199,13 +202,13 @@ it('an answer without a limit of time may take long; a cancelled one says nothin
   expect(told).toEqual([]);
 });
 
-it('a URL that is none fails as a question does', async () => {
+it('PeerClient fails a request to an invalid URL and switches to the next URL', async () => {
   client.setUrls(['http://a b', 'http://b:1']);
   expect((await ask()).error).toBe('Invalid URL');
   expect(client.url).toBe('http://b:1');
 });
 
-it('a connection that was there in time is used, though this process stood still meanwhile', async () => {
+it('PeerClient does not time out a dial that completed while the event loop was blocked', async () => {
   client = clientOf([`http://127.0.0.1:${port}`], () => undefined, 50);
   const got = ask();
   // The system connects in the meantime.
@@ -213,18 +216,18 @@ it('a connection that was there in time is used, though this process stood still
   expect(await got).toMatchObject({ error: undefined, answer: { status: 200 } });
 });
 
-it('a host that is not found in the time of a dial is given up', async () => {
+it('PeerClient applies the dial timeout to a hanging DNS lookup', async () => {
   client = clientOf(['http://nowhere.test:1'], () => undefined, 20);
   expect((await ask()).error).toBe('dial http://nowhere.test:1: i/o timeout');
 });
 
-it('a server that speaks no TLS is told of in the words of Go', async () => {
+it("PeerClient reports a non-TLS server with Go's error message", async () => {
   const tls = { dialOptions: () => ({}), verifyServer: () => undefined };
   client = new PeerClient({ urls: [`https://127.0.0.1:${port}`], dialMs: 60_000, lookup: () => undefined, tls });
   expect((await ask()).error).toBe('tls: first record does not look like a TLS handshake');
 });
 
-it('a close ends what is being dialled', async () => {
+it('PeerClient aborts a pending TLS handshake on close or timeout', async () => {
   const silent = createNetServer((socket) => sockets.add(socket.on('close', () => sockets.delete(socket)).resume()));
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
   const tls = { dialOptions: () => ({}), verifyServer: () => undefined };
@@ -264,26 +267,26 @@ describe('forwarded requests to a peer that hangs', () => {
     expect(asked).toHaveLength(count + 1);
   });
 
-  it('time out while they wait', async () => {
+  it('time out while they are queued', async () => {
     expect((await ask({ isForwarded: true, timeoutMs: 1 })).error).toMatch(/timed out$/);
     expect(asked).toHaveLength(concurrentForwardsMax);
   });
 
-  it('end with a close, and open no further connections', async () => {
+  it('fail when the client is closed, without being sent', async () => {
     client.close();
     await until('all requests to end', () => ended === count);
     expect(asked).toHaveLength(concurrentForwardsMax);
   });
 });
 
-it('a close ends idle connections', async () => {
+it('PeerClient.close closes idle connections', async () => {
   await ask();
   expect(sockets.size).toBe(1);
   client.close();
   await until('the connection to end', () => sockets.size === 0);
 });
 
-it('does not time out while a large response keeps arriving', async () => {
+it('PeerClient does not time out while a large response keeps arriving', async () => {
   answer = (_request, response) => {
     let left = 25;
     const timer = setInterval(() => (left-- > 0 ? response.write(Buffer.alloc(20_000)) : response.end()), 50);

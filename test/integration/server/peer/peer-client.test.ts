@@ -56,7 +56,7 @@ const ask = (
     ),
   );
 
-it('a server that is believed answers, and its connection serves the next question', async () => {
+it('PeerClient reuses its TLS connection to a verified server', async () => {
   const client = clientThat(undefined);
   for (let i = 0; i < 2; i++) expect(String((await ask(client)).answer?.body)).toBe('here');
   expect([paths, connections]).toEqual([['/version', '/version'], 1]);
@@ -68,7 +68,7 @@ it('a server that is believed answers, and its connection serves the next questi
   await until('all connections to end', () => ended === connections);
 });
 
-it('a handshake may take longer than a connect', async () => {
+it('PeerClient lets a TLS handshake take longer than the dial timeout', async () => {
   const dialMs = 500;
   const slow = createNetServer({ pauseOnConnect: true }, (socket) =>
     setTimeout(() => server.emit('connection', socket), 3 * dialMs),
@@ -83,7 +83,7 @@ it('a handshake may take longer than a connect', async () => {
   }
 });
 
-it('one that is refused gets no byte of a request, and is told why', async () => {
+it('PeerClient sends a TLS alert and no request to a server that fails verification', async () => {
   const alerts: (string | undefined)[] = [];
   server.on('clientError', (error: NodeJS.ErrnoException) => alerts.push(error.code));
   const client = clientThat('x509: of somebody else');

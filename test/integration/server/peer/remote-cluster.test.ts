@@ -43,34 +43,34 @@ afterAll(() => {
   }
 });
 
-describe('members', () => {
+describe('RemoteClusterClient.members', () => {
   const one = { id: 5n, name: 'b', peerUrls: ['http://b:1'], clientUrls: [], isLearner: false };
   const list = '[{"id":5,"name":"b","peerURLs":["http://b:1"],"clientURLs":[]}]';
 
   it.each<[string, Answers]>([
     ['does not answer', {}],
-    ['knows nobody itself', { '/members': '[]' }],
-    ['answers with something else', { '/members': '<html>' }],
-  ])('are those of the next member when one %s', async (_, answers) => {
+    ['returns an empty list', { '/members': '[]' }],
+    ['returns invalid JSON', { '/members': '<html>' }],
+  ])('tries the next URL when the first member %s', async (_, answers) => {
     [first, second] = [answers, { '/members': list }];
     expect(await remote.members(urls, timeoutMs)).toEqual({ clusterId: 0x9cn, members: [one] });
     expect(asked).toEqual(['0 /members', '1 /members']);
   });
 
-  it('are asked for once where the first has them', async () => {
+  it('stops at the first URL that returns a member list', async () => {
     first = { '/members': list };
     expect((await remote.members(urls, timeoutMs))?.members).toHaveLength(1);
     expect(asked).toEqual(['0 /members']);
   });
 
-  it('of no cluster, or of nobody, are none', async () => {
+  it('returns undefined without a cluster ID in the response, or without URLs', async () => {
     [first, second, clusterId] = [{ '/members': list }, { '/members': list }, undefined];
     expect(await remote.members(urls, timeoutMs)).toBeUndefined();
     expect(await remote.members([], timeoutMs)).toBeUndefined();
   });
 });
 
-it('a member is found wherever it is among the URLs, by its id and that of its cluster', async () => {
+it('findRunningUrl returns the URL whose member ID and cluster ID both match', async () => {
   const member = { memberId: 0x8e9e05c52164694dn, clusterId: 0x9cn };
   [first, second] = [{ '/members/own-id': '5\n' }, { '/members/own-id': '8e9e05c52164694d\n' }];
   expect(await remote.findRunningUrl(member, urls, timeoutMs)).toBe(urls[1]);
@@ -78,7 +78,7 @@ it('a member is found wherever it is among the URLs, by its id and that of its c
   expect(await remote.findRunningUrl({ ...member, clusterId: 7n }, urls, timeoutMs)).toBeUndefined();
 });
 
-it('a member that is starting is told from one that runs, and from none', async () => {
+it('isStartingAt is true only for a member that is starting with data', async () => {
   [first, second] = [{ '/members/own-id': '5\n' }, { '/members/own-id': peerStartingMessage }];
   expect([await remote.isStartingAt(urls, timeoutMs), await remote.isStartingAt(urls.slice(0, 1), timeoutMs)]).toEqual([
     true,
@@ -91,13 +91,13 @@ it('a member that is starting is told from one that runs, and from none', async 
   }
 });
 
-it('versions are those of the first that tells them', async () => {
+it('RemoteClusterClient.version returns the first valid response', async () => {
   [first, second] = [{ '/version': '{}' }, { '/version': '{"etcdserver":"3.7.1","etcdcluster":"3.7.0"}' }];
   expect(await remote.version(urls, timeoutMs)).toEqual({ server: '3.7.1', cluster: '3.7.0' });
   expect(await remote.version(urls.slice(0, 1), timeoutMs)).toBeUndefined();
 });
 
-it('a cluster has begun when it has a version: its first leader sets that, and backups contain it', async () => {
+it('hasBegun is false only when the peer reports its cluster version as not_decided', async () => {
   const at = (cluster: string): Answers => ({ '/version': `{"etcdserver":"3.7.1","etcdcluster":"${cluster}"}` });
   [first, second] = [at('3.7.0'), at('not_decided')];
   expect(await Promise.all(urls.map((url) => remote.hasBegun(url, timeoutMs)))).toEqual([true, false]);
@@ -109,7 +109,7 @@ it.each([
   ['true\n', true],
   ['false', false],
   [undefined, false],
-])('a downgrade is under way when the first that answers says so: %j', async (text, enabled) => {
+])('downgradeEnabled follows the first peer that responds (response %j)', async (text, enabled) => {
   second = text === undefined ? {} : { '/downgrade/enabled': text };
   expect(await remote.downgradeEnabled(urls, timeoutMs)).toBe(enabled);
 });

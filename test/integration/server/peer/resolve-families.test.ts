@@ -34,7 +34,7 @@ const find = (name: string): Promise<string> =>
     );
   });
 
-it('an address that has no other beside it may come late', async () => {
+it('the peer DNS lookup waits for a late IPv6 answer when there is no IPv4 address', async () => {
   dns.addresses.set('six', ['fd00::5']);
   dns.addresses.set('both', ['127.0.0.5', 'fd00::6']);
   dns.silentOnIpv6 = true;

@@ -36,14 +36,16 @@ const find = (lookup: ReturnType<typeof createPeerDnsLookup>, name: string): Pro
     });
   });
 
-describe('names to ask for', () => {
+describe('DNS search list', () => {
   const pod = { search: ['a.local', 'local'], ndots: 2 };
   it.each([
     ['etcd-0', 'etcd-0.a.local. etcd-0.local. etcd-0.'],
     ['etcd-0.etcd', 'etcd-0.etcd.a.local. etcd-0.etcd.local. etcd-0.etcd.'],
     ['x.y.z', 'x.y.z. x.y.z.a.local. x.y.z.local.'],
     ['x.', 'x.'],
-  ])('%s', (name, all) => expect(dnsSearchNames(name, pod).join(' ')).toBe(all));
+  ])('expands %s into candidate names according to ndots', (name, all) =>
+    expect(dnsSearchNames(name, pod).join(' ')).toBe(all),
+  );
 
   it.each([
     ['search a b.\nsearch . c.d.\n', 'm', 'c.d', 1],
@@ -51,14 +53,14 @@ describe('names to ask for', () => {
     ['domain x.y z\n', 'm', 'x.y', 1],
     ['# search a\n', 'm.example.org', 'example.org', 1],
     ['options ndots:0', 'm', '', 0],
-  ])('resolv.conf %j', (text, host, search, ndots) => {
+  ])('is parsed together with ndots from the resolv.conf %j', (text, host, search, ndots) => {
     const conf = parseResolvConf(text, host);
     expect([conf.search.join(' '), conf.ndots]).toEqual([search, ndots]);
   });
 });
 
-describe('a look-up', () => {
-  it('completes short names as a pod does', async () => {
+describe('createPeerDnsLookup', () => {
+  it("completes short names with a Kubernetes pod's search domains", async () => {
     dns.addresses.set('etcd-0.etcd.svc.cluster.local', ['127.0.0.5']);
     expect(
       await find(
@@ -69,7 +71,7 @@ describe('a look-up', () => {
     expect([...new Set(dns.asked)]).toEqual(['etcd-0.etcd.default.svc.cluster.local', 'etcd-0.etcd.svc.cluster.local']);
   });
 
-  it('gives every address of both families, and waits for no answer that never comes', async () => {
+  it('returns IPv4 and IPv6 addresses, or only IPv4 if the IPv6 query is unanswered', async () => {
     dns.addresses.set('far', ['fd00::5', '127.0.0.5', '127.0.0.6']);
     expect(
       await find(
@@ -86,7 +88,7 @@ describe('a look-up', () => {
     ).toBe('127.0.0.5 127.0.0.6');
   });
 
-  it('outlives a name server that is slow: the answers to the first two questions come too late', async () => {
+  it('retries when the name server does not answer the first two attempts', async () => {
     dns.addresses.set('slow', ['127.0.0.5']);
     // One question for each family.
     dns.silentFor = 4;
@@ -97,7 +99,7 @@ describe('a look-up', () => {
     expect(answer).toBe('127.0.0.5');
   });
 
-  it('is answered once, also when the other family comes late', async () => {
+  it('calls back only once when the IPv6 answer arrives late', async () => {
     dns.addresses.set('slow', ['127.0.0.5', 'fd00::5']);
     dns.silentOnIpv6 = true;
     const lookup = createPeerDnsLookup(() => 0, files);
@@ -111,14 +113,14 @@ describe('a look-up', () => {
     expect(answers).toEqual(['127.0.0.5']);
   });
 
-  it('looks at the hosts file first, at every name of a line', async () => {
+  it('checks the hosts file first, including aliases', async () => {
     const lookup = createPeerDnsLookup(() => 0, files);
     expect(await find(lookup, 'TWO')).toBe('127.0.0.9 ::9');
     expect(await find(lookup, 'one.')).toBe('127.0.0.9');
     expect(await find(lookup, 'three')).toBe('lookup three: no such host');
   });
 
-  it('gives one address, or those of one family, to who wants no more', async () => {
+  it('honours the `all` and `family` options', async () => {
     const lookup = createPeerDnsLookup(() => 0, files);
     const one = (options: object): Promise<unknown[]> =>
       new Promise((resolve) => lookup('two', options, (...args) => resolve(args)));
@@ -131,7 +133,7 @@ describe('a look-up', () => {
     );
   });
 
-  it('of a name without addresses is one that nobody has; a name server that is away is another matter', async () => {
+  it('distinguishes a name without addresses from an unreachable name server', async () => {
     dns.addresses.set('bare', []);
     const lookup = createPeerDnsLookup(() => 0, files);
     expect(await find(lookup, 'bare.')).toBe('lookup bare.: no such host');
@@ -142,7 +144,7 @@ describe('a look-up', () => {
     expect(await find(lookup, 'two')).toBe('127.0.0.9 ::9');
   });
 
-  it('keeps an answer for five seconds, a failure not at all, and 256 names', async () => {
+  it('caches up to 256 names for 5 s and does not cache failures', async () => {
     let now = 0;
     const lookup = createPeerDnsLookup(() => now, files);
     const names = Array.from({ length: 257 }, (_, i) => `n${i}`);
@@ -162,7 +164,7 @@ describe('a look-up', () => {
     expect(await find(lookup, 'n0')).toBe('127.0.0.3');
   });
 
-  it('asks once for many, keeps the answer a while, and follows a changed resolv.conf', async () => {
+  it('merges concurrent lookups, caches the result and reloads a changed resolv.conf', async () => {
     let now = 0;
     // An earlier test's question may still be repeated.
     const asked = (): number => dns.asked.filter((name) => name.startsWith('m.')).length;

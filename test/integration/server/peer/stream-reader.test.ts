@@ -59,7 +59,7 @@ function readerOf(
   return { reader, downs, close };
 }
 
-it('keeps a stream that fell silent until another is there', async () => {
+it('PeerStreamReader keeps a silent stream open until its replacement is connected', async () => {
   const dials: { readonly answered: boolean; closed: boolean }[] = [];
   let answers = true;
   const server = createServer((_request, response) => {
@@ -98,7 +98,7 @@ it('keeps a stream that fell silent until another is there', async () => {
   }
 });
 
-it('drops what waited in a stream while this process stood still', async () => {
+it('PeerStreamReader drops messages that were buffered while the process was paused', async () => {
   const streams: ServerResponse[] = [];
   const server = createServer((_request, response) => {
     streams.push(response);

@@ -71,7 +71,7 @@ afterEach(() => {
   server.close();
 });
 
-it('counts a peer as active again if a post fails after its streams have opened', async () => {
+it('HttpTransport marks a peer active again when stream data arrives after a failed POST', async () => {
   const posts: ServerResponse[] = [];
   answer = (request, response) => void (request.url === '/raft' && posts.push(response));
   transport.send([{ ...newRaftMessage(MessageType.MsgHeartbeat, other), from: self }]);
@@ -87,7 +87,7 @@ it('counts a peer as active again if a post fails after its streams have opened'
   await expect.poll(() => transport.activeSince(other), { timeout: 10_000 }).toBeDefined();
 });
 
-describe('a database', () => {
+describe('HttpTransport.sendSnapshot', () => {
   const message = { ...newRaftMessage(MessageType.MsgSnap, other), from: self };
   let released: number;
   /** Of a store without rows. */
@@ -102,7 +102,7 @@ describe('a database', () => {
   });
   const told = (): unknown[][] => events.filter(([what]) => what !== 'unreachable');
 
-  it('is sent, and raft hears that it arrived', async () => {
+  it('sends the snapshot and reports success to raft', async () => {
     transport.sendSnapshot(message, view());
     await until('the report', () => told().length > 0);
     expect([events, asked, released]).toEqual([[['snapshot', other, true]], ['/raft/snapshot'], 1]);
@@ -113,15 +113,18 @@ describe('a database', () => {
     [403, 'the member was removed: removed member', true],
     [403, 'another member', false],
     [500, 'removed member', false],
-  ])('that is refused with %i, “%s”, is reported; it tells this member to go: %s', async (status, text, removed) => {
-    answer = (_request, response) => void response.writeHead(status).end(text);
-    transport.sendSnapshot(message, view());
-    await until('the report', () => events.some(([what]) => what === 'snapshot'));
-    expect(events).toEqual([...(removed ? [['removed']] : []), ['unreachable', other], ['snapshot', other, false]]);
-    expect([released, transport.activeSince(other)]).toEqual([1, undefined]);
-  });
+  ])(
+    'reports failure on the response %i "%s" (treated as this member\'s removal: %s)',
+    async (status, text, removed) => {
+      answer = (_request, response) => void response.writeHead(status).end(text);
+      transport.sendSnapshot(message, view());
+      await until('the report', () => events.some(([what]) => what === 'snapshot'));
+      expect(events).toEqual([...(removed ? [['removed']] : []), ['unreachable', other], ['snapshot', other, false]]);
+      expect([released, transport.activeSince(other)]).toEqual([1, undefined]);
+    },
+  );
 
-  it('is one of sixteen at most, and a stop ends them all', async () => {
+  it('runs at most 16 transfers at once and aborts them all on stop', async () => {
     let waiting = 0;
     answer = (request) => {
       if (request.url === '/raft/snapshot') waiting++;
@@ -141,7 +144,7 @@ describe('a database', () => {
     await until('its report', () => told().length === 18);
   });
 
-  it('that fails after one that arrived makes the peer inactive, with the reason', async () => {
+  it('marks an active peer inactive, with the reason, when a transfer fails', async () => {
     transport.sendSnapshot(message, view());
     await until('the report', () => told().length === 1);
     answer = (_request, response) => void response.writeHead(500).end('no room\n');
@@ -150,7 +153,7 @@ describe('a database', () => {
     expect(reasons).toEqual(['failed to post (500 no room)']);
   });
 
-  it('makes room for another one when it is over', async () => {
+  it('frees the concurrency slot of a failed transfer', async () => {
     answer = (_request, response) => void response.writeHead(500).end();
     for (let i = 1; i <= 17; i++) {
       transport.sendSnapshot(message, view());
@@ -160,8 +163,8 @@ describe('a database', () => {
   });
 });
 
-describe('questions', () => {
-  it('go to every peer, and are answered when all have', async () => {
+describe('HttpTransport peer queries', () => {
+  it('collect versions and hashes from every peer', async () => {
     transport.addPeer(third, urls);
     answer = (request, response) => {
       const text =
@@ -178,7 +181,7 @@ describe('questions', () => {
     expect([...hashes.values()]).toEqual(Array(2).fill({ hash: 5, revision: 9, compactRevision: 0, hashRevision: 0 }));
   });
 
-  it('for their newest revision go to one peer after the other, since an etcd holds up writes while it reads its rows', async () => {
+  it('ask peers for their latest revision one at a time', async () => {
     transport.addPeer(third, urls);
     for (const id of [other, third]) transport.send([{ ...newRaftMessage(MessageType.MsgVote, id), from: self }]);
     await until('the connections', () => [other, third].every((id) => transport.activeSince(id) !== undefined));
@@ -198,7 +201,7 @@ describe('questions', () => {
     ]);
   });
 
-  it('for a lease or a promotion go to the leader', async () => {
+  it('forward lease and promotion requests to the leader', async () => {
     answer = (request, response) => {
       if (request.url === '/leases') response.end(LeaseKeepAliveResponse.encode({ ID: 7n, TTL: 60 }));
       else response.writeHead(404).end();
@@ -217,10 +220,10 @@ describe('questions', () => {
   });
 });
 
-describe('a peer', () => {
+describe('HttpTransport', () => {
   const send = (to: bigint): void => transport.send([{ ...newRaftMessage(MessageType.MsgVote, to), from: self }]);
 
-  it('that moved is sent to where it is now', async () => {
+  it("sends to a peer's new URL after it changes", async () => {
     transport.addPeer(third, [`http://${nobody}`]);
     send(third);
     await until('the failure', () => events.some(([, id]) => id === third));
@@ -232,12 +235,12 @@ describe('a peer', () => {
     expect(transport.knows(77n)).toBe(false);
   });
 
-  it('that was removed by force is not connected with, even while the store still contains it', () => {
+  it('ignores addPeer for a forcibly removed member', () => {
     transport.addPeer(gone, urls);
     expect(transport.knows(gone)).toBe(false);
   });
 
-  it('that was removed is sent nothing more, and a stopped transport sends nobody anything', async () => {
+  it('sends nothing to a removed peer, or to any peer after stop', async () => {
     transport.addPeer(third, urls);
     send(third);
     await until('the message and its answer', () => asked.length === 1 && transport.activeSince(third) !== undefined);

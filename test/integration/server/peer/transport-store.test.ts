@@ -90,7 +90,7 @@ const member =
   ({ method }: IncomingMessage, response: ServerResponse): void =>
     void (method === 'GET' ? response.end(text) : response.writeHead(status).end(taken));
 
-it('files go to a member that reads them', async () => {
+it('HttpTransport sends a snapshot as store files to a member that supports them', async () => {
   const bodies: number[] = [];
   answer = (request, response, body) => {
     if (request.method === 'POST') bodies.push(body.length);
@@ -104,14 +104,14 @@ it('files go to a member that reads them', async () => {
 it.each<[string, (request: IncomingMessage, response: ServerResponse) => void]>([
   ['an etcd or an older release', (_, response) => void response.writeHead(404).end('404 page not found\n')],
   ['a release with an older format', (_, response) => void response.end('{"format":0,"files":{}}')],
-  ['anybody who answers something else', (_, response) => void response.end('<html>')],
-])('%s gets rows', async (_, how) => {
+  ['a peer with an unexpected response', (_, response) => void response.end('<html>')],
+])('HttpTransport falls back to a row-based snapshot for %s', async (_, how) => {
   answer = how;
   expect(await send()).toBe('as rows');
   expect(asked).toEqual(['GET /members/store']);
 });
 
-it('a member that refuses the files gets rows the next time, and files after that', async () => {
+it('HttpTransport falls back to a row-based snapshot once after store files are rejected', async () => {
   answer = member(nothing, 200, '\nrow 7.0 with a wrong checksum\n');
   expect(await send()).toBe('released, failed');
   expect(await send()).toBe('as rows');
@@ -119,35 +119,38 @@ it('a member that refuses the files gets rows the next time, and files after tha
   expect(await send()).toBe('released, arrived');
 });
 
-it.each(['.pages', '.seg'])('a member gets rows after a bad sector in a file (%s) of the leader', async (end) => {
-  answer = member('{"format":1,"index":5,"files":{}}', 200, 'taken\n');
-  const thread = leader.disk.thread.bind(leader.disk);
-  leader.disk.thread = () => {
-    const made = thread();
-    const submit = made.submit.bind(made);
-    made.submit = (ops, done) => {
-      const path = ops.flatMap((op) => (op.kind === 'read' ? [op.file.path] : [])).find((read) => read.endsWith(end));
-      if (path === undefined) submit(ops, done);
-      else done(new DiskError({ code: 'EIO', op: 'read', path }), 0);
+it.each(['.pages', '.seg'])(
+  'HttpTransport falls back to a row-based snapshot after a read error in a %s file',
+  async (end) => {
+    answer = member('{"format":1,"index":5,"files":{}}', 200, 'taken\n');
+    const thread = leader.disk.thread.bind(leader.disk);
+    leader.disk.thread = () => {
+      const made = thread();
+      const submit = made.submit.bind(made);
+      made.submit = (ops, done) => {
+        const path = ops.flatMap((op) => (op.kind === 'read' ? [op.file.path] : [])).find((read) => read.endsWith(end));
+        if (path === undefined) submit(ops, done);
+        else done(new DiskError({ code: 'EIO', op: 'read', path }), 0);
+      };
+      return made;
     };
-    return made;
-  };
-  expect(await send()).toBe('released, failed');
-  expect(await send()).toBe('as rows');
-  leader.disk.thread = thread;
-  expect(await send()).toBe('released, arrived');
-});
+    expect(await send()).toBe('released, failed');
+    expect(await send()).toBe('as rows');
+    leader.disk.thread = thread;
+    expect(await send()).toBe('released, arrived');
+  },
+);
 
 it.each([
   [507, 'no room'],
   [503, 'another store is being received'],
-])('a member that answers %i gets files when it can take them', async (status, text) => {
+])('HttpTransport retries with store files after the temporary HTTP error %i', async (status, text) => {
   answer = member(nothing, status, text);
   expect(await send()).toBe('released, failed');
   expect(await send()).toBe('released, failed');
 });
 
-it('a member that builds an index, or does not answer, is asked again later', async () => {
+it('HttpTransport fails a snapshot without uploading if the member is busy or disconnects', async () => {
   answer = member('{"format":1,"isBusy":true,"files":{}}', 200, '');
   expect(await send()).toBe('failed');
   answer = (request) => void request.socket.destroy();

@@ -103,8 +103,8 @@ const streamOf = (id: bigint): Stream => {
   return stream;
 };
 
-describe('a peer', () => {
-  it('is asked for both streams, and hears every third of the time after which a link counts as dead', async () => {
+describe('HttpTransport streams', () => {
+  it('are both dialled, and send a heartbeat every third of the link timeout', async () => {
     const stream = streamOf(other);
     await until('both questions and the probe', () => paths.length === 3);
     expect(paths.sort()).toEqual(['/raft/probing', '/raft/stream/message/1', '/raft/stream/msgapp/1']);
@@ -116,13 +116,13 @@ describe('a peer', () => {
     expect(beats).toEqual([1, 2, 2, 3]);
   });
 
-  it('gets all of one turn in one write', () => {
+  it('send a batch of messages in one write', () => {
     const stream = streamOf(other);
     transport.send([to(other, { type: MessageType.MsgVote }), to(other, { type: MessageType.MsgVoteResp, index: 6 })]);
     expect(stream.writes).toEqual([[], [`${MessageType.MsgVote} 5`, `${MessageType.MsgVoteResp} 6`]]);
   });
 
-  it('whose stream ended is not active any more; one that was removed loses its streams', () => {
+  it('mark the peer inactive when detached, and are aborted when it is removed', () => {
     const stream = streamOf(other);
     expect(transport.activeSince(other)).toBe(0);
     transport.detach(other, 'message', stream.asHttp);
@@ -133,41 +133,41 @@ describe('a peer', () => {
   });
 });
 
-describe('of two acknowledgements in a row the first is left out', () => {
+describe('HttpTransport with two consecutive acknowledgements (MsgAppResp)', () => {
   it.each<[string, Partial<Message>, Partial<Message>, number]>([
-    ['when the second says as much', {}, {}, 1],
-    ['when it says more', {}, { index: 6 }, 1],
-    ['but not when it says less', {}, { index: 4 }, 2],
-    ['nor when it is of another term', {}, { index: 6, term: 5 }, 2],
-    ['nor when it rejects', {}, { index: 6, reject: true }, 2],
-    ['nor when the first rejects', { reject: true }, { index: 6 }, 2],
-    ['nor when it is something else', {}, { index: 6, type: MessageType.MsgHeartbeatResp }, 2],
-    ['nor when the first is something else', { type: MessageType.MsgHeartbeatResp }, { index: 6 }, 2],
+    ['drops the first when the second has the same index', {}, {}, 1],
+    ['drops the first when the second has a higher index', {}, { index: 6 }, 1],
+    ['sends both when the second has a lower index', {}, { index: 4 }, 2],
+    ['sends both when their terms differ', {}, { index: 6, term: 5 }, 2],
+    ['sends both when the second is a rejection', {}, { index: 6, reject: true }, 2],
+    ['sends both when the first is a rejection', { reject: true }, { index: 6 }, 2],
+    ['sends both when the second has another message type', {}, { index: 6, type: MessageType.MsgHeartbeatResp }, 2],
+    ['sends both when the first has another message type', { type: MessageType.MsgHeartbeatResp }, { index: 6 }, 2],
   ])('%s', (_, first, second, count) => {
     const stream = streamOf(other);
     transport.send([to(other, first), to(other, second)]);
     expect(stream.writes[1]).toHaveLength(count);
   });
 
-  it('nor when it is for somebody else', () => {
+  it('sends both when they are for different peers', () => {
     const streams = [other, third].map(streamOf);
     transport.send([to(other), to(third, { index: 6 })]);
     expect(streams.map((s) => s.writes[1]?.length)).toEqual([1, 1]);
   });
 });
 
-describe('what is on its way to a stranger', () => {
+describe('HttpTransport with a POST in flight to a remote (non-peer)', () => {
   it.each<[string, () => void]>([
     ['is removed', () => transport.removePeer(stranger)],
-    ['is known by now', () => transport.addPeer(stranger, urls)],
+    ['becomes a peer', () => transport.addPeer(stranger, urls)],
     [
-      'made place for others',
+      'is evicted by newer remotes',
       () => {
         for (let id = 100n; id < 116n; id++) transport.addRemote(id, urls);
       },
     ],
-    ['is there at the stop', () => transport.stop()],
-  ])('ends when it %s', async (_, change) => {
+    ['is closed by stop()', () => transport.stop()],
+  ])('aborts the request when the remote %s', async (_, change) => {
     transport.addRemote(stranger, urls);
     transport.send([to(stranger)]);
     await until('the post', () => posted.length === 1);
@@ -177,8 +177,8 @@ describe('what is on its way to a stranger', () => {
   });
 });
 
-describe('a stranger', () => {
-  it('that went may come again', async () => {
+describe('HttpTransport.addRemote', () => {
+  it('accepts a remote again after it was removed or evicted', async () => {
     transport.addRemote(stranger, urls);
     transport.removePeer(stranger);
     transport.addRemote(stranger, urls);
@@ -190,7 +190,7 @@ describe('a stranger', () => {
     await until('the next one', () => posted.length === 2);
   });
 
-  it('that became a peer leaves its place to another', async () => {
+  it('does not count a remote that became a peer towards the limit of 16', async () => {
     transport.addRemote(third, urls);
     transport.addRemote(stranger, urls);
     transport.addPeer(stranger, urls);
@@ -199,7 +199,7 @@ describe('a stranger', () => {
     await until('a post to the oldest', () => posted.length === 1);
   });
 
-  it('is not this member itself', async () => {
+  it("ignores this member's own ID", async () => {
     transport.addRemote(self, urls);
     transport.addRemote(other, urls);
     transport.send([to(self), to(other)]);
@@ -209,7 +209,7 @@ describe('a stranger', () => {
   });
 });
 
-it('without a leader to ask nobody renews, finds or promotes anything', () => {
+it('HttpTransport fails lease and promotion requests to an unknown leader with "no leader"', () => {
   const answers: unknown[][] = [];
   transport.renewLease(77n, 1n, (...answer) => answers.push(answer));
   transport.leaseTimeToLive(77n, 1n, true, (...answer) => answers.push(answer));
@@ -222,7 +222,7 @@ it('without a leader to ask nobody renews, finds or promotes anything', () => {
   ]);
 });
 
-it('a stop leaves no timer', () => {
+it('HttpTransport.stop aborts streams and leaves no timer', () => {
   const stream = streamOf(other);
   transport.stop();
   expect([stream.aborted, clock.step()]).toEqual([true, false]);

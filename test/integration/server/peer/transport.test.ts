@@ -71,7 +71,7 @@ const message = (type: MessageType, to: bigint, more: Partial<Message>): Message
 });
 const { MsgAppResp, MsgHeartbeatResp } = MessageType;
 
-it('of several acknowledgements of one turn only the last is sent, and every rejection', async () => {
+it('HttpTransport merges consecutive acknowledgements in a batch but sends every rejection', async () => {
   transport.send([
     message(MsgAppResp, other, { index: 5 }),
     message(MsgAppResp, other, { index: 6 }),
@@ -91,7 +91,7 @@ it('of several acknowledgements of one turn only the last is sent, and every rej
   expect(got.sort()).toEqual(expected.sort());
 });
 
-it('takes what is for this member, and from nobody who was removed', () => {
+it('HttpTransport.receive rejects messages from removed members, for others, or after stop', () => {
   const from = (id: bigint, to: bigint): Message => ({ ...message(MsgAppResp, to, {}), from: id });
   expect(transport.receive(from(other, self))).toBeUndefined();
   expect(transport.receive(from(gone, self))).toBe(removedSenderMessage);
@@ -101,10 +101,10 @@ it('takes what is for this member, and from nobody who was removed', () => {
   expect(transport.receive(from(other, self))).toBe('raft is not running');
 });
 
-describe('whom this member knows', () => {
+describe('HttpTransport membership', () => {
   const urls = [`http://${nobody}`];
 
-  it('are peers; one that announced itself becomes one when it is added', () => {
+  it('knows a member only between addPeer and removePeer, and never itself', () => {
     expect(transport.knows(other)).toBe(false);
     transport.addPeer(other, urls);
     transport.addPeer(self, urls);
@@ -120,7 +120,7 @@ describe('whom this member knows', () => {
     expect(transport.knows(other)).toBe(false);
   });
 
-  it('answers sixteen strangers at most: a newer one takes the place of the oldest', async () => {
+  it('keeps at most 16 non-peer remotes and evicts the oldest', async () => {
     const { port } = server.address() as AddressInfo;
     const here = [`http://127.0.0.1:${port}`];
     // Two are there already.
@@ -138,8 +138,8 @@ describe('whom this member knows', () => {
   });
 });
 
-describe('a member that is not known', () => {
-  it('gets no snapshot: its view is let go of, and raft is told in a turn of its own', async () => {
+describe('HttpTransport without a matching peer', () => {
+  it("releases a snapshot's view and reports the failure asynchronously", async () => {
     let released = 0;
     const view = { release: () => released++ } as unknown as BackendView;
     transport.sendSnapshot(message(MessageType.MsgSnap, 77n, {}), view);
@@ -148,7 +148,7 @@ describe('a member that is not known', () => {
     expect(reported).toEqual([[77n, false]]);
   });
 
-  it('is no leader to ask', async () => {
+  it('fails lease and promotion requests asynchronously with "no leader"', async () => {
     const answers: unknown[] = [];
     transport.renewLease(77n, 1n, (error) => answers.push(error));
     transport.leaseTimeToLive(77n, 1n, true, (error) => answers.push(error));
@@ -158,7 +158,7 @@ describe('a member that is not known', () => {
     expect(answers).toEqual([errors.noLeader, errors.noLeader, errors.noLeader]);
   });
 
-  it('is not waited for: without peers all have answered', () => {
+  it('returns empty version and hash results immediately', () => {
     const answers: unknown[] = [];
     transport.versions((versions) => answers.push(versions));
     transport.hashes(1, (hashes) => answers.push(hashes));

@@ -54,8 +54,8 @@ const created = (watcher: Watcher): Promise<void> =>
     watcher.onCreated = () => resolve();
   });
 
-describe('watches', () => {
-  it('of a thousand clients on one key cost the member one', async () => {
+describe('gRPC proxy Watch', () => {
+  it('coalesces 1,000 watchers of one key into one upstream watcher', async () => {
     await open();
     const clients = Array.from({ length: 20 }, () => proxy.client());
     const before = watchersAtMember();
@@ -74,7 +74,7 @@ describe('watches', () => {
     expect(proxy.metric('etcd_grpc_proxy_watchers_coalescing_total')).toBe(0);
   });
 
-  it('from old revisions become one with those from now on, without loss or repetition', async () => {
+  it('merges historical watchers with current ones without losing or repeating events', async () => {
     await open();
     const client = proxy.client();
     const first = (await member.client.put('k', '0')).header?.revision ?? 0;
@@ -96,7 +96,7 @@ describe('watches', () => {
     expect(seenNow).toEqual(['put k=new']);
   });
 
-  it('of the future see nothing before it, and do not hide events from others', async () => {
+  it('starts a watcher at a future revision without hiding events from others', async () => {
     await open();
     const client = proxy.client();
     const revision = (await member.client.put('f', '0')).header?.revision ?? 0;
@@ -112,7 +112,7 @@ describe('watches', () => {
     expect(seenLater).toEqual(['put f=3', 'put f=4']);
   });
 
-  it('keep filters, previous values, ranges and fragments apart', async () => {
+  it("applies each watcher's own filters and prevKv option", async () => {
     await open();
     const client = proxy.client();
     await member.client.put('r/a', '1');
@@ -132,7 +132,7 @@ describe('watches', () => {
     expect(seen).toEqual({ noPut: ['del r/a='], noDelete: ['put r/a=2'] });
   });
 
-  it('tell of a compaction', async () => {
+  it('cancels a watcher of compacted history with the compact revision', async () => {
     await open();
     const revision = (await member.client.put('c', '0')).header?.revision ?? 0;
     await member.client.put('c', '1');
@@ -145,7 +145,7 @@ describe('watches', () => {
     expect((error as WatchCanceledError).compactRevision).toBe(revision + 1);
   });
 
-  it('answer progress requests once all events are delivered', async () => {
+  it('answers a progress request after all events are delivered', async () => {
     await open();
     const client = proxy.client();
     const watcher = client.watch('p');
@@ -166,7 +166,7 @@ describe('watches', () => {
     expect(marks[0]).toBeGreaterThanOrEqual(revision);
   });
 
-  it('refuse what a member refuses, and keep the ids that clients choose', async () => {
+  it('rejects invalid requests as a member does, and keeps client-chosen watch IDs', async () => {
     await open();
     const { stream } = await proxy.client().connection.stream(rpc.Watch.watch);
     const answers = reader(stream);
@@ -188,7 +188,7 @@ describe('watches', () => {
     stream.cancel();
   });
 
-  it('of a client that does not read cost bounded memory, and miss nothing when it reads on', async () => {
+  it('bounds buffering for a stalled client and delivers all events when it resumes', async () => {
     await open();
     // The library's watches require a leader, and share a stream only with those that do.
     const { stream } = await proxy.client().connection.stream(rpc.Watch.watch, { metadata: { hasleader: 'true' } });
@@ -233,8 +233,8 @@ function reader(stream: ClientStream<WatchRequest, WatchResponse>): () => Promis
   };
 }
 
-describe('ranges', () => {
-  it('are cached for serializable reads and forgotten by writes through the proxy', async () => {
+describe('gRPC proxy Range', () => {
+  it('caches serializable reads until a write through the proxy invalidates them', async () => {
     await open();
     const client = proxy.client();
     await client.put('a', '1');
@@ -254,7 +254,7 @@ describe('ranges', () => {
     expect(await client.getText('a', { serializable: true })).toBeUndefined();
   });
 
-  it('are forgotten when their lease ends or their lock is let go through the proxy', async () => {
+  it('invalidates the cache on LeaseRevoke and Unlock', async () => {
     await open();
     const client = proxy.client();
     const lease = (await client.grantLease(60)).ID;
@@ -268,7 +268,7 @@ describe('ranges', () => {
     expect(await client.getText('leased', { serializable: true })).toBeUndefined();
   });
 
-  it('are forgotten when a watch tells of a change', async () => {
+  it('invalidates a cached key on a watch event', async () => {
     await open();
     const client = proxy.client();
     const watcher = client.watch('w');
@@ -282,7 +282,7 @@ describe('ranges', () => {
     expect(await client.getText('w', { serializable: true })).toBe('2');
   });
 
-  it('come as a stream too', async () => {
+  it('forwards RangeStream calls', async () => {
     await open();
     for (let i = 0; i < 50; i++) await member.client.put(`s/${String(i).padStart(3, '0')}`, 'v');
     const { stream } = await proxy.client().connection.stream(rpc.KV.rangeStream);
@@ -297,7 +297,7 @@ describe('ranges', () => {
   });
 });
 
-describe('namespace', () => {
+describe('gRPC proxy namespace', () => {
   it('keeps clients under the prefix, in reads, writes, txns, watches, leases and locks', async () => {
     await open({ namespace: 'ns/' });
     const client = proxy.client();
@@ -325,8 +325,8 @@ describe('namespace', () => {
   });
 });
 
-describe('leases', () => {
-  it('are renewed for many clients by one stream', async () => {
+describe('gRPC proxy LeaseKeepAlive', () => {
+  it('renews leases for many concurrent clients and reports an unknown lease', async () => {
     await open();
     const leases = await Promise.all(Array.from({ length: 20 }, () => member.client.grantLease(120)));
     const clients = Array.from({ length: 5 }, () => proxy.client());
@@ -337,8 +337,8 @@ describe('leases', () => {
   });
 });
 
-describe('members', () => {
-  it('are the proxies that registered under the prefix', async () => {
+describe('gRPC proxy MemberList', () => {
+  it('lists the proxies registered under the resolver prefix', async () => {
     const options = { resolverPrefix: 'proxies', resolverTtlSeconds: 60 };
     const a = await open({ ...options, advertiseClientUrl: '10.0.0.1:1' });
     const b = await open({ ...options, advertiseClientUrl: '10.0.0.2:1', hostname: 'other' });
@@ -351,12 +351,12 @@ describe('members', () => {
     await until('one to be gone', async () => (await urls(a)).length === 1);
   });
 
-  it('are those of the cluster when no address is advertised', async () => {
+  it("lists the cluster's members when no address is advertised", async () => {
     await open();
     expect((await proxy.client().members())[0]?.name).toBe('embedded');
   });
 
-  it('are named as far as their registrations can be read, and otherwise the proxy itself is', async () => {
+  it('lists readable registrations and falls back to the proxy itself', async () => {
     const a = await open({ resolverPrefix: 'p', resolverTtlSeconds: 60, advertiseClientUrl: 'self:1' });
     const seen = async (): Promise<string[]> =>
       (await a.client().members()).map((m) => `${m.name}@${m.clientURLs.join()}`).sort();
@@ -375,7 +375,7 @@ describe('members', () => {
     await until('its registration to be written again', async () => (await member.client.get('p/self:1')).count === 1);
   });
 
-  it('are registered again when their lease is lost', async () => {
+  it('registers the proxy again after its lease is revoked', async () => {
     // A second is soon over here.
     const real = new RealClock();
     const clock: Clock = Object.assign(Object.create(real) as Clock, {
@@ -393,14 +393,14 @@ describe('members', () => {
     expect(await lease()).toBe(0n);
   });
 
-  it('stay those of the cluster for a proxy that has no address to register', async () => {
+  it("lists the cluster's members with a resolver prefix but no advertised address", async () => {
     const a = await open({ resolverPrefix: 'none', resolverTtlSeconds: 60 });
     expect((await a.client().members())[0]?.name).toBe('embedded');
   });
 });
 
-describe('with its options', () => {
-  it('the proxy follows the members’ addresses', async () => {
+describe('gRPC proxy', () => {
+  it('updates its endpoints from the member list only with auto-sync', async () => {
     const [port] = await freePorts(1);
     const url = `http://127.0.0.1:${port}`;
     const other = await startMember({ listen: url });
@@ -415,7 +415,7 @@ describe('with its options', () => {
     await other.close();
   });
 
-  it('serializable reads never go back in time; a first one waits for the members', async () => {
+  it('waits at start for a reachable member when serializable ordering is enabled', async () => {
     const [port] = await freePorts(1);
     const { log, lines } = keptLog();
     const client = { endpoints: [`http://127.0.0.1:${port}`], connect: connectHttp2, failFast: true };
@@ -429,7 +429,7 @@ describe('with its options', () => {
     await other.close();
   });
 
-  it('leases of keys are taken under their prefix, and given back in the end', async () => {
+  it('creates leasing keys under leasingPrefix and deletes them on close', async () => {
     const leasing = await open({ leasingPrefix: 'leasing/' });
     await member.client.put('k', 'v');
     expect(await leasing.client().getText('k')).toBe('v');
@@ -441,7 +441,7 @@ describe('with its options', () => {
   });
 });
 
-it('who leads an election is asked without forgetting anything; to take part in one changes keys', async () => {
+it('the gRPC proxy keeps its cache on Election.Leader and clears it on Campaign', async () => {
   await open();
   const client = proxy.client();
   const name = Buffer.from('e');

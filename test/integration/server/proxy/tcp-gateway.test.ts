@@ -70,8 +70,8 @@ function talk(port: number, text: string): Promise<string> {
   });
 }
 
-describe('tcp gateway', () => {
-  it('brings bytes both ways, half-closed connections too', async () => {
+describe('TcpGateway', () => {
+  it('forwards bytes in both directions, even on a half-closed connection', async () => {
     const a = await member('a');
     const gateway = await gatewayTo([{ port: a.port }]);
     const text = 'x'.repeat(1_000_000);
@@ -79,7 +79,7 @@ describe('tcp gateway', () => {
     await until('the gateway to forget the connection', () => gateway.connections === 0);
   });
 
-  it.runIf(hasTcpTable)('has both of its connections probed while nothing is said', async () => {
+  it.runIf(hasTcpTable)('enables TCP keepalive on the client and member connections', async () => {
     const a = await member('a');
     const gateway = await gatewayTo([{ port: a.port }]);
     const client = connect(gateway.port, '127.0.0.1');
@@ -91,7 +91,7 @@ describe('tcp gateway', () => {
     await until('the probes of the member', () => probedConnections(out[0] as number).join() === 'true');
   });
 
-  it('takes members in turn', async () => {
+  it('distributes connections round-robin', async () => {
     const [a, b] = [await member('a'), await member('b')];
     const gateway = await gatewayTo([{ port: a.port }, { port: b.port }]);
     const said = [];
@@ -99,7 +99,7 @@ describe('tcp gateway', () => {
     expect(said.sort().join('')).toBe('aabb');
   });
 
-  it('keeps to the best priority, and to weights within it', async () => {
+  it('uses only members of the best SRV priority, according to their weights', async () => {
     const [a, b, c] = [await member('a'), await member('b'), await member('c')];
     const gateway = await gatewayTo([
       { port: a.port, priority: 1, weight: 90 },
@@ -111,7 +111,7 @@ describe('tcp gateway', () => {
     expect(a.accepted()).toBeGreaterThan(b.accepted());
   });
 
-  it('takes the member that the dice fall on: by weight, and one without a weight once in a hundred times', async () => {
+  it('picks members randomly by weight, and a zero-weight one once in 100 times', async () => {
     const [a, b, c] = [await member('a'), await member('b'), await member('c')];
     const dice: number[] = [];
     const random = { float: () => dice.shift() ?? 0 } as Random;
@@ -136,7 +136,7 @@ describe('tcp gateway', () => {
     expect([await said(all, 0.0099), await said(all, 0.01, 0), await said(all, 0.99, 0.8)]).toEqual(['c', 'a', 'b']);
   });
 
-  it('a port that is in use is told, and so is where it leads', async () => {
+  it('lists its endpoints and fails with EADDRINUSE on a port in use', async () => {
     const a = await member('a');
     const options = { retryMs: 50, clock: new RealClock(), random: new SeededRandom(7), log: silentLog };
     const record = { port: 5, priority: 0, weight: 0 };
@@ -154,7 +154,7 @@ describe('tcp gateway', () => {
     expect(gateway.port).toBeGreaterThan(0);
   });
 
-  it('ends a client whose member goes, and a member whose client goes', async () => {
+  it('closes the other side when the client or the member disconnects', async () => {
     const a = await member('a');
     const gateway = await gatewayTo([{ port: a.port }]);
     const dial = async (): Promise<Socket> => {
@@ -172,7 +172,7 @@ describe('tcp gateway', () => {
     await until('the gateway to forget them', () => gateway.connections === 0);
   });
 
-  it('closed, ends what is open and looks after no member any more', async () => {
+  it('closes open connections and cancels its retry timer on close', async () => {
     const [away = 0] = await freePorts(1);
     const a = await member('a');
     const clock = new CountedClock();
@@ -188,7 +188,7 @@ describe('tcp gateway', () => {
     expect(await talk(gateway.port, '')).toBe('');
   });
 
-  it('passes over a member that refuses, and takes it back when it listens again', async () => {
+  it('skips a member that refuses connections and reactivates it once it listens', async () => {
     const [away = 0] = await freePorts(1);
     const a = await member('a');
     const lines: string[] = [];
@@ -202,7 +202,7 @@ describe('tcp gateway', () => {
     await until('a connection to it', async () => (await talk(gateway.port, '')) === 'bbye');
   });
 
-  it('ends a client when no member is there', async () => {
+  it('disconnects the client when no member is reachable', async () => {
     const [away = 0] = await freePorts(1);
     const gateway = await gatewayTo([{ port: away }], 60_000);
     expect(await talk(gateway.port, 'hello')).toBe('');

@@ -27,7 +27,7 @@ function server(auth: Partial<AuthStore> & { revision?: number }) {
   return { store, member, context, channel, login };
 }
 
-it('each call reaches the log as the request of its kind, as it was prepared', async () => {
+it('each Auth RPC proposes the prepared raft request of the matching type', async () => {
   const kinds: string[] = [];
   const { channel, member } = server({
     prepare: (request, done) => {
@@ -50,7 +50,7 @@ it('each call reaches the log as the request of its kind, as it was prepared', a
   expect(new Set(proposed.map((r) => r.authUserAdd?.name))).toEqual(new Set(['prepared']));
 });
 
-it('what cannot be prepared, or is refused when it is applied, is answered with the reason', async () => {
+it('an Auth RPC returns the error from preparing or applying its request', async () => {
   let done: [Status | undefined, RaftRequest | undefined] = [errors.requestTooManyRequests, undefined];
   const { channel } = server({ prepare: (_request, told) => told(...done) });
   expect(await refusal(channel.unary(Auth.userAdd, { name: 'a' }))).toEqual(errors.requestTooManyRequests);
@@ -58,11 +58,11 @@ it('what cannot be prepared, or is refused when it is applied, is answered with 
   expect(await refusal(channel.unary(Auth.userAdd, { name: 'a' }))).toEqual(errors.authNotEnabled);
 });
 
-describe('a login', () => {
+describe('Authenticate', () => {
   const proposal: RaftRequest = { authenticate: { name: 'ann', simpleToken: 't' } };
   const result = { error: undefined, rev: 3, body: [emptyBytes], whenCompacted: undefined };
 
-  it('has its password looked at for its address once the member has caught up, and nothing else of it is proposed', async () => {
+  it('checks the password only when there is a leader, and does not propose it', async () => {
     const asked: unknown[] = [];
     const { login, member, context } = server({
       enabled: true,
@@ -85,7 +85,7 @@ describe('a login', () => {
     expect([context.logins.remembered, context.logins.waiting]).toEqual([0, 0]);
   });
 
-  it('counts as a failure when the password is wrong, and for no other reason', async () => {
+  it('counts only a wrong password as a failed login', async () => {
     let refused: Status = errors.requestTooManyRequests;
     const { login, context, store, member } = server({
       enabled: true,
@@ -103,13 +103,13 @@ describe('a login', () => {
     expect(context.logins.remembered).toBe(2);
   });
 
-  it('is refused at once where too many wait', async () => {
+  it('fails with "too many requests" when the login queue is full', async () => {
     const { login, context } = server({ enabled: true, prepare: () => expect.unreachable() });
     context.logins.enter = () => false;
     expect(await refusal(login())).toEqual(errors.requestTooManyRequests);
   });
 
-  it('while auth is off is not held up, and told so', async () => {
+  it('does not throttle failed logins while auth is disabled', async () => {
     const { login, context } = server({
       enabled: false,
       prepare: (_request, done) => done(errors.authFailed, undefined),
@@ -118,7 +118,7 @@ describe('a login', () => {
     expect(context.logins.remembered).toBe(0);
   });
 
-  it('starts over when users changed before its token was applied, but not for ever', async () => {
+  it('makes at most 10 attempts when users change before the token is applied', async () => {
     let changes = 1;
     let looked = 0;
     const { login, member, store, context } = server({
@@ -146,16 +146,16 @@ describe('a login', () => {
   });
 
   it.each([
-    ['the log', [errors.timeout, undefined]],
+    ['the proposal', [errors.timeout, undefined]],
     ['apply', [undefined, { ...result, error: errors.authFailed }]],
-  ] as const)('that %s refuses is told so', async (_, answer) => {
+  ] as const)('returns the error when %s fails', async (_, answer) => {
     const { login, member } = server({ enabled: true, prepare: (_request, done) => done(undefined, proposal) });
     member.propose = (_request, _auth, completion) =>
       completion.complete(...(answer as [Status | undefined, typeof result | undefined]));
     expect(await refusal(login())).toEqual(answer[0] ?? errors.authFailed);
   });
 
-  it('gives its place at the hasher to the next when it is over, and is passed over when its caller has gone', async () => {
+  it('starts the next queued login when one finishes, skipping cancelled ones', async () => {
     const atWork: Done[] = [];
     const names: string[] = [];
     const { channel, context, member } = server({

@@ -29,7 +29,7 @@ const strict = {
   close: () => undefined,
 } as unknown as AuthStore;
 
-describe('admission', () => {
+describe('ServiceContext admission', () => {
   const channels: InProcessChannel[] = [];
   afterEach(() => {
     for (const c of channels.splice(0)) c.close();
@@ -47,7 +47,7 @@ describe('admission', () => {
     return channel;
   }
 
-  it('refuses before a handler that asks nothing', async () => {
+  it('rejects an unauthenticated unary call before its handler runs', async () => {
     let reached = 0;
     const channel = server((context) => {
       context.unary(KV.put, () => reached++);
@@ -59,7 +59,7 @@ describe('admission', () => {
     expect(reached).toBe(0);
   });
 
-  it('shows no message of a stream to who may not send it', async () => {
+  it('withholds unauthenticated stream messages from the handler', async () => {
     const seen: unknown[] = [];
     const channel = server((context) => {
       context.stream(Lease.leaseKeepAlive, (scope) => {
@@ -86,7 +86,7 @@ describe('admission', () => {
     expect(seen).toEqual([undefined, undefined]);
   });
 
-  it('serves nothing that has no rule', () => {
+  it('denies a method that has no auth rule', () => {
     const odd = { ...methods[0], path: '/etcdserverpb.KV/Odd', name: 'Odd' } as MethodDef;
     expect(rpcAuthRequirement(odd)).toBeUndefined();
     expect(() => assertHasAuthRule(odd)).toThrow('every method that is served has a rule');

@@ -25,7 +25,7 @@ it.each([
     revision: Number.MAX_SAFE_INTEGER,
     raftTerm: Number.MAX_SAFE_INTEGER,
   },
-])('a header is one field with what is not zero: %o', (header) => {
+])('ServiceContext.header encodes %o like ResponseHeader.encode', (header) => {
   const { revision, ...member } = header;
   const context = contextOf(member);
   const bytes = context.header(revision);
@@ -34,7 +34,7 @@ it.each([
   expect(context.headerMessage(revision)).toEqual(header);
 });
 
-it('a header follows revision and term', () => {
+it('ServiceContext.header reflects changes of revision and raft term', () => {
   const member = { raftTerm: 5 };
   const context = contextOf(member);
   const decoded = (rev: number): unknown[] => {
@@ -50,7 +50,7 @@ it('a header follows revision and term', () => {
   expect(decoded(2)).toEqual([2, 6]);
 });
 
-it('a proposal answers once, with header and body or with the reason', () => {
+it('a proposed call gets one response: header and body, or the error', () => {
   let proposal!: ProposalCallback;
   const context = contextOf({
     propose: (_request: unknown, _auth: unknown, done: ProposalCallback) => (proposal = done),
@@ -73,7 +73,7 @@ it('a proposal answers once, with header and body or with the reason', () => {
   expect(said.at(-1)).toBe(errors.noLeader);
 });
 
-it('a token younger than what the member has applied makes it catch up first', async () => {
+it('a unary call waits for the member to catch up if its token is ahead of the applied index', async () => {
   let index = 4;
   const auth = { ...noAuth, enabled: true, tokenIndex: () => index };
   const { channel, member } = new Services({ auth });
@@ -107,7 +107,7 @@ it('a token younger than what the member has applied makes it catch up first', a
   expect(rounds).toBe(3);
 });
 
-it('streams too wait until the member knows their token, and keep what was asked meanwhile', async () => {
+it('a stream buffers its requests until the member has applied its auth token', async () => {
   const auth = { ...noAuth, enabled: true, tokenIndex: () => 5 };
   const { channel, member } = new Services({ auth });
   const answers: ((error: Status | undefined) => void)[] = [];
@@ -132,7 +132,7 @@ it('streams too wait until the member knows their token, and keep what was asked
   known.cancel();
 });
 
-it('a read that waits for the member to catch up is not served for a caller that has gone', async () => {
+it('a Range that is cancelled while waiting for ReadIndex does not read the store', async () => {
   const { channel, member } = new Services();
   const reads: (() => void)[] = [];
   member.linearizableRead = (done) => reads.push(() => done(undefined));

@@ -10,13 +10,13 @@ import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
 import { LoneMember, noAuth, refusal, Services, ZeroSnapshot } from '../../../unit/server/services/lone-member.ts';
 
-it('an id that the member picks is positive and free', () => {
+it('pickUnusedLeaseId returns a positive ID that is not in use', () => {
   const ids = [0n, 1n << 63n, 5n, (1n << 63n) | 6n];
   const member = { nextId: () => ids.shift(), lessor: { has: (id: bigint) => id === 5n } } as unknown as MemberFacade;
   expect(pickUnusedLeaseId(member)).toBe(6n);
 });
 
-it('a grant without an id is given one, another keeps its own', async () => {
+it('LeaseGrant generates a missing ID, keeps a given one and rejects a duplicate', async () => {
   const { channel, member } = new Services();
   const { ID } = await channel.unary(Lease.leaseGrant, { TTL: 60 });
   expect([ID > 0n, member.lessor.has(ID)]).toEqual([true, true]);
@@ -26,7 +26,7 @@ it('a grant without an id is given one, another keeps its own', async () => {
   expect(await refusal(channel.unary(Lease.leaseRevoke, { ID: 7n }))).toEqual(errors.leaseNotFound);
 });
 
-it('no more leases are granted than there may be', async () => {
+it('LeaseGrant fails at leasesMax until a lease is revoked', async () => {
   const member = new LoneMember();
   const table = new GrpcHandlerTable();
   const limits = { watchersPerStreamMax: 1, watchersMax: 1, leasesMax: 2 };
@@ -38,8 +38,8 @@ it('no more leases are granted than there may be', async () => {
   await channel.unary(Lease.leaseGrant, { ID: 3n, TTL: 60 });
 });
 
-describe('the time that is left', () => {
-  it('comes with the time granted, and with the keys where they are wanted', async () => {
+describe('LeaseTimeToLive', () => {
+  it('returns the remaining and granted TTL, and the keys on request', async () => {
     const services = new Services();
     const { channel, member } = services;
     await channel.unary(Lease.leaseGrant, { ID: 5n, TTL: 60 });
@@ -57,7 +57,7 @@ describe('the time that is left', () => {
     expect(await refusal(channel.unary(Lease.leaseTimeToLive, { ID: 5n }))).toEqual(errors.timeout);
   });
 
-  it('is told to who may not see the keys, without them', async () => {
+  it('denies the keys, but not the TTL, to a user without read permission', async () => {
     let denied: Status | undefined;
     const mayRead = (_info: unknown, _id: bigint, write: boolean): Status | undefined =>
       write ? errors.permissionDenied : denied;
@@ -84,7 +84,7 @@ describe('the time that is left', () => {
   });
 });
 
-describe('a keepalive stream', () => {
+describe('LeaseKeepAlive stream', () => {
   /** A stream whose renewals are answered when the test says so. */
   function keepAlive() {
     const services = new Services();
@@ -127,7 +127,7 @@ describe('a keepalive stream', () => {
     expect(services.member.listeners).toBe(0);
   });
 
-  it('ends with any other error, and renews nothing more', () => {
+  it('ends with the error of a timed-out renewal and renews nothing more', () => {
     const { renewals, said, call, services } = keepAlive();
     call.onMessage?.({ ID: 1n });
     renewals[0]?.done(errors.timeout, 0);
@@ -135,7 +135,7 @@ describe('a keepalive stream', () => {
     expect([said, renewals.length, services.member.listeners]).toEqual([[errors.timeout], 1, 0]);
   });
 
-  it('waits for a client that does not read, and reads no further when too many renewals wait', () => {
+  it('applies backpressure when the client does not read and too many renewals are queued', () => {
     const { renewals, said, call } = keepAlive();
     call.room = false;
     for (let ID = 0n; ID < 128n + 1025n; ID++) call.onMessage?.({ ID });
@@ -148,13 +148,13 @@ describe('a keepalive stream', () => {
     expect(renewals.length).toBe(129);
   });
 
-  it('ends at once when nothing waits any more', () => {
+  it('ends immediately on half-close when no renewal is pending', () => {
     const { said, call } = keepAlive();
     call.onHalfClose?.();
     expect(said).toEqual(['end']);
   });
 
-  it('says nothing of a renewal that comes back when the client has gone', () => {
+  it('sends no response for a renewal that completes after the client cancelled', () => {
     const { renewals, said, call } = keepAlive();
     call.onMessage?.({ ID: 1n });
     call.onMessage?.({ ID: 2n });

@@ -93,7 +93,7 @@ describe.each([
     }
   });
 
-  it('sends imports once over a stream, what is asked for as often as it is asked for', async () => {
+  it('sends imported files once per stream, and requested files every time', async () => {
     const { answers } = await ask(
       [
         { fileByFilename: 'v3lockpb/lock.proto' },
@@ -109,7 +109,7 @@ describe.each([
     ]);
   });
 
-  it('says when there is no such thing, and goes on', async () => {
+  it('answers unknown files and symbols with an error and keeps the stream open', async () => {
     const { answers, end } = await ask(
       [
         { fileByFilename: 'nosuch.proto' },
@@ -134,7 +134,7 @@ describe.each([
   });
 });
 
-it('the descriptors are whole: a client builds every method and message from them', async () => {
+it('reflection descriptors are complete enough to build every method and message', async () => {
   const { answers } = await ask(
     ['etcdserverpb.KV', 'v3lockpb.Lock', 'v3electionpb.Election'].map((s) => ({ fileContainingSymbol: s })),
   );

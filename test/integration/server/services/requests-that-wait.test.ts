@@ -7,7 +7,7 @@ import type { AuthStore } from '../../../../src/server/auth/auth-store.ts';
 import { LoneMember, refusal, Services } from '../../../unit/server/services/lone-member.ts';
 import { until } from '../../../support/wait.mjs';
 
-it('keepalives that wait for the leader are all answered, however many', async () => {
+it('LeaseKeepAlive answers all of 3,000 renewals that wait for the leader', async () => {
   const services = new Services();
   await services.channel.unary(Lease.leaseGrant, { ID: 5n, TTL: 60 });
   const { member } = services;
@@ -24,7 +24,7 @@ it('keepalives that wait for the leader are all answered, however many', async (
 it.each([
   ['one key', {}],
   ['a range', { rangeEnd: utf8Bytes('l') }],
-])('a read of %s that waited is refused when permissions changed meanwhile', async (_, more) => {
+])('a read of %s fails if permissions change while it waits for ReadIndex', async (_, more) => {
   let revision = 7;
   const auth = {
     ...new LoneMember().auth,

@@ -34,7 +34,7 @@ async function fill(client: Client, hundreds: number): Promise<void> {
 const compact = async (client: Client) =>
   client.call(KV.compact, { revision: (await client.status()).header!.revision, physical: true });
 
-it('refuses writes whose history exceeds a prefix quota, until it is compacted', async () => {
+it('a prefix quota rejects writes once history exceeds it, until a compaction', async () => {
   const { client, run } = await start('--quota-prefix-bytes=a/=1000000', '--quota-prefix-bytes=b/=1000000');
   const burst = await Promise.allSettled(Array.from({ length: 30 }, () => client.put('a/key', value)));
   expect(burst.filter((put) => put.status === 'fulfilled')).toHaveLength(9);
@@ -49,7 +49,7 @@ it('refuses writes whose history exceeds a prefix quota, until it is compacted',
   await client.call(KV.txn, nested);
 });
 
-it('counts a prefix exactly after a restart, while it is written and compacted', async () => {
+it('prefix quota usage is exact after a restart with concurrent writes and compaction', async () => {
   const { member, client } = await start('--quota-prefix-bytes=a/=100000000');
   await fill(client, 300);
   await member.stop('SIGKILL');
@@ -104,6 +104,9 @@ it('top and doctor name the busiest client to root, and to nobody else', async (
   await expect(team.call(Usage.report, {})).rejects.toMatchObject({ code: Code.PermissionDenied });
 });
 
-it.each(['a/', '=5', 'a/=0', 'a/=1GB', 'a/=1, b/=2', 'a/=1,a/=2'])('rejects --quota-prefix-bytes=%s', (text) => {
-  expect(() => parsePrefixQuotas(text.split(','))).toThrow('--quota-prefix-bytes');
-});
+it.each(['a/', '=5', 'a/=0', 'a/=1GB', 'a/=1, b/=2', 'a/=1,a/=2'])(
+  'parsePrefixQuotas rejects --quota-prefix-bytes=%s',
+  (text) => {
+    expect(() => parsePrefixQuotas(text.split(','))).toThrow('--quota-prefix-bytes');
+  },
+);

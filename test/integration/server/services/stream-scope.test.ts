@@ -45,9 +45,9 @@ it.each<[string, (o: ReturnType<typeof open>) => void, unknown[]]>([
   ['its handler', ({ scope }) => scope.end(), ['over', 'end']],
   ['an error', ({ scope }) => scope.fail(errors.timeout), ['over', errors.timeout]],
   ['its client', ({ call }) => call.onCancel?.(), ['over']],
-  ['the member that stops', () => member.stop(), ['over', errors.stopped]],
+  ['member shutdown', () => member.stop(), ['over', errors.stopped]],
   ['the loss of the leader', () => member.loseLeader(), ['over', errors.noLeader]],
-])('ended by %s, a stream is over for all', (_, end, wanted) => {
+])('a stream ended by %s cleans up exactly once', (_, end, wanted) => {
   const opened = open({ hasleader: 'true' });
   expect([opened.scope.over, member.listeners]).toEqual([false, 2]);
   end(opened);
@@ -64,13 +64,13 @@ it.each<[string, (o: ReturnType<typeof open>) => void, unknown[]]>([
   expect(said.at(-1)).toBe('late');
 });
 
-it('who did not ask for a leader stays when it is lost', () => {
+it('a stream without require-leader stays open when the leader is lost', () => {
   const { scope } = open({ hasleader: 'false' });
   member.loseLeader();
   expect(scope.over).toBe(false);
 });
 
-it('each message is seen by whom the rules let pass, and told to the audit log', () => {
+it('an authorized stream message reaches the handler and the audit log', () => {
   const message = { ID: 5n };
   const { scope, call } = open({}, undefined);
   const seen: unknown[] = [];
@@ -85,7 +85,7 @@ it('each message is seen by whom the rules let pass, and told to the audit log',
   expect(said).toEqual([[undefined, message, undefined]]);
 });
 
-it('a message that is refused ends the stream, unless somebody takes the reason', () => {
+it('a denied message ends the stream unless the handler handles the denial', () => {
   const message = { ID: 5n };
   const { scope, call } = open({}, errors.permissionDenied);
   const refusals: Status[] = [];

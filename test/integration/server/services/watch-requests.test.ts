@@ -47,7 +47,7 @@ function write(change: (txn: ReturnType<typeof services.member.kv.write>) => voi
 }
 
 describe('a watcher', () => {
-  it('is told its id and the revision, and sees what it asked for alone', async () => {
+  it('gets its ID and the revision on creation, then only events matching its range and filters', async () => {
     expect(await create('a')).toMatchObject({ watchId: 0, created: true, canceled: false, header: { revision: 1 } });
     expect((await create('a', { rangeEnd: utf8Bytes('c'), filters: [0] })).watchId).toBe(1);
     expect((await create('a', { rangeEnd: utf8Bytes('c'), filters: [1], prevKv: true })).watchId).toBe(2);
@@ -68,14 +68,14 @@ describe('a watcher', () => {
     expect(again.sort()).toEqual(['2: put b was 2', '3: put b']);
   });
 
-  it('begins at the revision that it names', async () => {
+  it('replays events from its start revision', async () => {
     for (const value of ['1', '2', '3']) await services.put('a', value);
     await create('a', { startRevision: 3 });
     await until(() => w.got.flatMap((m) => m.events).length === 2);
     expect(w.got.flatMap((m) => m.events.map((e) => e.kv?.modRevision))).toEqual([3, 4]);
   });
 
-  it('keeps the id that it chose; one that is taken is refused, one that was cancelled is free', async () => {
+  it('can choose its ID unless an active watcher already has it', async () => {
     for (const watchId of [7, -7]) {
       expect((await create('a', { watchId })).watchId).toBe(watchId);
       expect(await create('a', { watchId })).toMatchObject({
@@ -98,7 +98,7 @@ describe('a watcher', () => {
     expect((await create('b')).watchId).toBe(0);
   });
 
-  it('ends when its history is gone: the answer names the compacted revision, and none of its own', async () => {
+  it('is cancelled with the compact revision when its start revision is compacted', async () => {
     for (const value of ['1', '2', '3']) await services.put('a', value);
     services.member.kv.compact(4, () => {});
     for (const watchId of [3, -3]) {
@@ -109,7 +109,7 @@ describe('a watcher', () => {
   });
 });
 
-it('a large change comes in fragments to who takes them, to others whole', async () => {
+it('Watch fragments a large response only for watchers that set `fragment`', async () => {
   services = new Services({ config: { maxRequestBytes: 1000 } });
   w = services.stream(Watch.watch);
   await create('a', { rangeEnd: utf8Bytes('c'), fragment: true });
@@ -127,7 +127,7 @@ it('a large change comes in fragments to who takes them, to others whole', async
 });
 
 it.each([true, false])(
-  'very many events of one change come before what follows, to a client that reads: %s',
+  'Watch delivers a 1,100-event revision before later ones (client is reading: %s)',
   async (reads) => {
     await create('k', { rangeEnd: utf8Bytes('l') });
     if (!reads) w.stream.pause();
@@ -153,7 +153,7 @@ it.each([true, false])(
   },
 );
 
-it('how long messages take is told by their kind', async () => {
+it('Watch records send durations separately for control, progress and event responses', async () => {
   const told: string[] = [];
   /** Between nothing and what the few looks at the clock take. */
   const sound = (seconds: number): string => (seconds > 0 && seconds < 1 ? '' : ` ${seconds} s`);
@@ -189,8 +189,8 @@ it('how long messages take is told by their kind', async () => {
   expect(told).toEqual(['control', 'progress', '1 events', '1 events', 'control', 'control']);
 });
 
-describe('a watch id below zero', () => {
-  it('cancels no watcher that has another id', async () => {
+describe('a negative watch ID', () => {
+  it('is not cancelled by a cancel request for another negative ID', async () => {
     await create('a', { watchId: -7 });
     w.stream.send({ cancelRequest: { watchId: -2 } });
     expect((await create('b')).created).toBe(true);
@@ -210,7 +210,7 @@ describe('a watch id below zero', () => {
   });
 });
 
-describe('refused', () => {
+describe('Watch create request', () => {
   const refused = (cancelReason: string) => ({
     watchId: -1,
     created: true,
@@ -219,14 +219,14 @@ describe('refused', () => {
     header: { revision: 1 },
   });
 
-  it('is a range without keys, and a revision below zero', async () => {
+  it('is rejected for an empty range or a negative revision', async () => {
     for (const end of ['a', 'b'])
       expect(await create('b', { rangeEnd: utf8Bytes(end) })).toMatchObject(refused('mvcc: watcher range is empty'));
     expect(await create('b', { startRevision: -1 })).toMatchObject(refused(errors.compacted.message));
     expect(services.member.kv.watchers.watcherCount).toBe(0);
   });
 
-  it('is what its sender may not read', async () => {
+  it('is rejected without read permission, and the stream stays open', async () => {
     const info = { username: 'ann', revision: 1 };
     services = new Services({
       auth: {
@@ -246,7 +246,7 @@ describe('refused', () => {
   it.each([
     [{ watchersPerStreamMax: 2, watchersMax: 9 }, [true, true, false, true]],
     [{ watchersPerStreamMax: 9, watchersMax: 2 }, [true, true, false, false]],
-  ])('are more watchers than there may be: %o', async (most, wanted) => {
+  ])('is rejected over the watcher limits %o', async (most, wanted) => {
     const member = new LoneMember();
     const table = new GrpcHandlerTable();
     registerServices(table, member, { snapshots: new ZeroSnapshot(0), limits: { ...most, leasesMax: 1 } });
@@ -266,7 +266,7 @@ describe('refused', () => {
   it.each([
     { watchersPerStreamMax: 2, watchersMax: 9 },
     { watchersPerStreamMax: 9, watchersMax: 2 },
-  ])('are more watchers than there may be, with those that a compaction ended: %o', async (most) => {
+  ])('counts watchers cancelled by compaction towards the limits %o', async (most) => {
     const { member } = services;
     const table = new GrpcHandlerTable();
     registerServices(table, member, { snapshots: new ZeroSnapshot(0), limits: { ...most, leasesMax: 1 } });
@@ -289,8 +289,8 @@ describe('refused', () => {
   });
 });
 
-describe('progress', () => {
-  it('is told on request when there are watchers and all are up to date', async () => {
+describe('a watch progress notification', () => {
+  it('is sent on request only if the stream has watchers and all are synced', async () => {
     w.stream.send({ progressRequest: {} });
     expect((await create('a')).created).toBe(true);
     expect(await ask({ progressRequest: {} })).toMatchObject({
@@ -306,7 +306,7 @@ describe('progress', () => {
     expect((await create('a')).created).toBe(true);
   });
 
-  it('includes every write before the request, also while thousands of watchers are told', async () => {
+  it('covers every write before the request, even with thousands of watchers', async () => {
     const { watchers } = services.member.kv;
     const crowd = watchers.open(() => true);
     const options = {
@@ -329,7 +329,7 @@ describe('progress', () => {
     expect(w.got.flatMap(events)).toEqual(['put a', 'put a']);
   });
 
-  it('is told to who wants it, when it saw nothing for an interval', async () => {
+  it('is sent to a progress_notify watcher after an interval without events', async () => {
     const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
     services = new Services({ clock, config: { watchProgressNotifyMs: 10_000 } });
     w = services.stream(Watch.watch);

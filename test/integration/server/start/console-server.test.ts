@@ -50,7 +50,7 @@ const ask = (
     headers: { 'content-type': 'application/json', ...options.headers },
   });
 
-describe('without users', () => {
+describe('member console with auth disabled', () => {
   it.each([
     ['127.0.0.1:5', 200],
     ['127.8.9.1:5', 200],
@@ -61,11 +61,11 @@ describe('without users', () => {
     ['10.0.0.1:5', 401],
     ['10.127.0.0:5', 401],
     ['[::12]:5', 401],
-  ])('who comes from %s gets %i', async (peer, status) => {
+  ])('answers a request from %s with %i', async (peer, status) => {
     expect((await ask(consoleOf(), 'me', {}, { peer })).status).toBe(status);
   });
 
-  it('a client certificate lets in from elsewhere, and TLS alone does not', async () => {
+  it('admits a remote client with a client certificate, but not with TLS alone', async () => {
     const statusOf = async (console: WebConsole, secure: boolean): Promise<number> =>
       (await ask(console, 'me', {}, { peer: '10.0.0.1:5', secure })).status;
     const demanding = consoleOf('--client-cert-auth', '--trusted-ca-file=/ca', '--cert-file=/c', '--key-file=/k');
@@ -74,7 +74,7 @@ describe('without users', () => {
     expect(await statusOf(consoleOf(), true)).toBe(401);
   });
 
-  it('a login says why there is none', async () => {
+  it('rejects a login and explains that only local access is allowed', async () => {
     const { status, text } = await ask(consoleOf(), 'login', { name: 'a', password: 'b' });
     expect([status, text]).toEqual([
       401,
@@ -83,7 +83,7 @@ describe('without users', () => {
   });
 
   it.each(['forwarded', 'x-forwarded-for', 'x-forwarded-proto', 'x-real-ip', 'via'])(
-    'nobody behind a proxy counts as this machine, or has its certificate: %s',
+    'rejects a request with the proxy header %s, even if local or with a certificate',
     async (name) => {
       const headers = { [name]: '10.0.0.1' };
       expect((await ask(consoleOf(), 'me', {}, { headers })).status).toBe(401);
@@ -92,12 +92,12 @@ describe('without users', () => {
     },
   );
 
-  it('a proxy that says nothing of itself is known by the public address', async () => {
+  it('rejects local requests when --console-public-urls implies a proxy', async () => {
     expect((await ask(consoleOf('--console-public-urls=https://console.test'), 'me')).status).toBe(401);
   });
 });
 
-it('answers under the names of its URLs and of the whitelist', async () => {
+it('the member console accepts only Host headers from its URLs and --host-whitelist', async () => {
   const console = consoleOf(
     '--console-listen-urls=http://127.0.0.1:0',
     '--advertise-client-urls=http://own.test:2379',
@@ -109,14 +109,14 @@ it('answers under the names of its URLs and of the whitelist', async () => {
   expect(await Promise.all(statuses)).toEqual([200, 200, 403]);
 });
 
-it('changes what it is asked to, under the member’s name', async () => {
+it("the member console saves a key and reports the member's name", async () => {
   const console = consoleOf('--name=m7', '--initial-cluster=m7=http://localhost:2380');
   expect((await ask(console, 'save', { key: 'k', value: 'v', expected: 0 })).status).toBe(200);
   expect(await member.client.getText('k')).toBe('v');
   expect(JSON.parse((await ask(console, 'me')).text)).toMatchObject({ program: 'm7', readOnly: false, user: '' });
 });
 
-it('answers its page at the public address, however the proxy calls it', async () => {
+it('the member console accepts its public URLs as Origin and rejects foreign ones', async () => {
   const console = consoleOf('--console-public-urls=https://console.test,http://console.test:8080');
   const statusOf = async (host: string, origin: string): Promise<number> =>
     (await ask(console, 'login', { name: 'a', password: 'b' }, { host, headers: { origin } })).status;
@@ -127,8 +127,8 @@ it('answers its page at the public address, however the proxy calls it', async (
   expect(await statusOf('other.test', 'https://console.test')).toBe(403);
 });
 
-describe('with users', () => {
-  it('each sees what its roles allow', async () => {
+describe('member console with auth enabled', () => {
+  it('shows each user only the keys that their roles permit', async () => {
     const guarded = await startMember({ flags: { 'bcrypt-cost': 4 } });
     const console = openMemberConsole({
       config: configOf(),
@@ -179,7 +179,7 @@ describe('with users', () => {
   });
 });
 
-describe('the members', () => {
+describe('createMemberClusterAccess', () => {
   const dir = mkdtempSync(join(tmpdir(), 'tsetcd-console-'));
   let other: Server;
   let url: string;
@@ -205,7 +205,7 @@ describe('the members', () => {
     rmSync(dir, { recursive: true });
   });
 
-  it('this one is asked inside the process, others by network with a certificate', async () => {
+  it('calls the local member in-process and other members with a client certificate', async () => {
     const own = ['--advertise-client-urls=https://here.test:1', `--trusted-ca-file=${ca}`];
     const shown = [`--cert-file=${files['shown.cert']}`, `--key-file=${files['shown.key']}`];
     const called = [`--client-cert-file=${files['called.cert']}`, `--client-key-file=${files['called.key']}`];

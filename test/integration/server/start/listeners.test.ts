@@ -47,8 +47,8 @@ async function takenPort(): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-describe('the ports of a configuration', () => {
-  it('are taken for each of its lists', async () => {
+describe('reservePorts', () => {
+  it('binds the peer, client, HTTP, metrics and console URLs', async () => {
     const url = 'http://127.0.0.1:0';
     const lists = [
       'listenPeerUrls',
@@ -66,7 +66,7 @@ describe('the ports of a configuration', () => {
     expect(undo).toHaveLength(5);
   });
 
-  it('let as many clients wait as the descriptors allow', async () => {
+  it('limits waiting connections according to the file descriptor limit', async () => {
     const config = configOf({ listenClientUrls: ['http://127.0.0.1:0'], listenMetricsUrls: ['http://127.0.0.1:0'] });
     const [port] = (await reservePorts(config, silentLog, undo, { maxFds: () => 40 } as ProcessMetricsSource)).client;
     let closed = 0;
@@ -84,7 +84,7 @@ describe('the ports of a configuration', () => {
     expect(waited).toBe(20);
   });
 
-  it('keep no place for clients that gave up, and lose nothing of those that wait', async () => {
+  it('frees the slots of disconnected clients and keeps the data of waiting ones', async () => {
     const [port] = (await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0'] }), silentLog, undo))
       .client as [ReservedPort];
     const [gone, waiting] = [connect(port.number, '127.0.0.1'), connect(port.number, '127.0.0.1')];
@@ -97,7 +97,7 @@ describe('the ports of a configuration', () => {
     waiting.destroy();
   });
 
-  it('count together with those of other members in the process, which need descriptors for their files', async () => {
+  it('reserves file descriptors for each additional member in the process', async () => {
     const figures = { maxFds: () => 400 } as ProcessMetricsSource;
     const reserve = async (steps: CleanupStack): Promise<ReservedPort> =>
       (await reservePorts(configOf({ listenClientUrls: ['http://127.0.0.1:0'] }), silentLog, steps, figures))
@@ -110,14 +110,14 @@ describe('the ports of a configuration', () => {
     expect(shared.open).toBe(0);
   });
 
-  it('one that is in use is told, and those taken before are given back', async () => {
+  it('fails with EADDRINUSE and registers cleanup for ports already bound', async () => {
     const taken = await takenPort();
     const config = configOf({ listenClientUrls: ['http://127.0.0.1:0', `http://127.0.0.1:${taken}`] });
     await expect(reservePorts(config, silentLog, undo)).rejects.toMatchObject({ code: 'EADDRINUSE' });
     expect(undo).toHaveLength(1);
   });
 
-  it('the same address for TLS and plain text is one port', async () => {
+  it('binds one port when http and https URLs have the same address', async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
@@ -139,7 +139,7 @@ describe('the ports of a configuration', () => {
   });
 });
 
-describe('the ports for peers', () => {
+describe('peer port connection limit', () => {
   /** Opens `count` connections to each of two ports in turn. @returns how many of them each port answers */
   async function answered(
     descriptors: number,
@@ -175,11 +175,11 @@ describe('the ports for peers', () => {
     return counts;
   }
 
-  it('leave descriptors to the log, but each takes 64 connections', async () => {
+  it('shrinks when file descriptors are scarce, but not below 64 per port', async () => {
     expect(await answered(288, 90)).toEqual([80, 64]);
   });
 
-  it('count together with the clients that wait for the member to be ready', async () => {
+  it('counts client connections that wait for the member to be ready', async () => {
     const fill = (port: number): Promise<void> =>
       new Promise((resolve) => {
         for (let i = 0; i < 81; i++)
@@ -190,12 +190,12 @@ describe('the ports for peers', () => {
     expect(await answered(288, 90, fill)).toEqual([64, 64]);
   });
 
-  it('take more where descriptors are plenty', async () => {
+  it('admits all connections when file descriptors are plentiful', async () => {
     expect(await answered(1 << 20, 90)).toEqual([90, 90]);
   });
 });
 
-it('certificates are opened only where something is served by TLS', async () => {
+it('openClientTls and openPeerTls load certificates only when TLS is in use', async () => {
   const plain = 'http://127.0.0.1:1';
   expect(
     await openClientTls(configOf({ listenClientUrls: [plain], listenMetricsUrls: [plain] }), silentLog),
@@ -210,15 +210,15 @@ it('certificates are opened only where something is served by TLS', async () => 
     await expect(openPeerTls(configOf({ peerTls: { ...base.peerTls, ...given } }), silentLog)).rejects.toThrow();
 });
 
-describe('what clients may ask for', () => {
+describe('wireLimitsFromConfig', () => {
   const limits = (...args: readonly string[]): ReturnType<typeof wireLimitsFromConfig> =>
     wireLimitsFromConfig(parsedConfig(args));
 
-  it('is 512 KiB more than a request may have, for all that is around it', () => {
+  it('allows messages 512 KiB larger than --max-request-bytes', () => {
     expect(limits('--max-request-bytes=1000')).toMatchObject({ recvMessageBytesMax: 525_288 });
   });
 
-  it('are streams without number for etcd, and a bounded number of them here until somebody asks for another', () => {
+  it('bounds concurrent streams by default and follows --max-concurrent-streams', () => {
     const { concurrentStreamsMax, streamsMax } = defaultWireLimits;
     expect(limits()).toMatchObject({ concurrentStreamsMax, streamsMax });
     expect(limits('--max-concurrent-streams=0')).toMatchObject({ concurrentStreamsMax, streamsMax });
@@ -232,11 +232,14 @@ describe('what clients may ask for', () => {
     [['--grpc-keepalive-interval=1ms', '--grpc-keepalive-timeout=2ms'], 1, 2],
     // Off.
     [['--grpc-keepalive-interval=0', '--grpc-keepalive-timeout=0'], Infinity, Infinity],
-  ])('pings with %j: one every %d ms, answered within %d', (args, keepaliveIntervalMs, keepaliveTimeoutMs) => {
-    expect(limits(...args)).toMatchObject({ keepaliveIntervalMs, keepaliveTimeoutMs });
-  });
+  ])(
+    'maps flags %j to a keepalive interval of %d ms and a timeout of %d ms',
+    (args, keepaliveIntervalMs, keepaliveTimeoutMs) => {
+      expect(limits(...args)).toMatchObject({ keepaliveIntervalMs, keepaliveTimeoutMs });
+    },
+  );
 
-  it('is bounded by the descriptors that the process has', () => {
+  it('limits connections according to the file descriptor limit', () => {
     const figures = { maxFds: () => 1024 } as ProcessMetricsSource;
     expect(wireLimitsFromConfig(parsedConfig(), figures).connectionsMax).toBe(874);
     expect(limits().connectionsMax).toBe(defaultWireLimits.connectionsMax);

@@ -95,28 +95,28 @@ class Machine {
   }
 }
 
-it('names --wal-dir when the WAL of a database that etcd has changed is missing', async () => {
+it('start-up suggests --wal-dir when the WAL of a database that etcd changed is missing', async () => {
   const machine = new Machine();
   await machine.runAsEtcd(12);
   expect(await machine.tryStart({ args: ['--wal-dir=other'] })).toEqual(withReason('walMissing', '--wal-dir'));
   await machine.run(1);
 });
 
-it.each(['EACCES', 'EIO'])('does not treat %s on the bbolt file as corruption', async (code) => {
+it.each(['EACCES', 'EIO'])('start-up does not treat %s on the bbolt file as corruption', async (code) => {
   const machine = new Machine();
   await machine.runAsEtcd(12);
   expect(await machine.tryStart({ unreadable: db, code })).toMatchObject({ code, path: db });
   await machine.run(1);
 });
 
-it('keeps a corrupt bbolt file when the store is outdated', async () => {
+it('start-up refuses a corrupt bbolt file when the store is outdated', async () => {
   const machine = new Machine();
   await machine.runAsEtcd(12);
   machine.unpack(new Map([[db, Buffer.alloc(16_384, 1)]]));
   expect(await machine.tryStart()).toMatchObject({ code: 'data-refused' });
 });
 
-it('starts from the copy of a stopped member that was unpacked over a defragmented store', async () => {
+it('a member starts from a data directory copy unpacked over a defragmented store', async () => {
   const machine = new Machine();
   await machine.run(2);
   const copy = machine.files();
@@ -126,7 +126,7 @@ it('starts from the copy of a stopped member that was unpacked over a defragment
   await machine.run(1);
 });
 
-it('refuses the WAL of another cluster, although its indexes and terms fit the store', async () => {
+it("start-up refuses another cluster's WAL even if its indexes and terms match the store", async () => {
   const machine = new Machine();
   await machine.run(0);
   const other = await machine.start('--data-dir=other', '--initial-cluster-token=other');

@@ -14,8 +14,8 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(dir, { recursive: true }));
 
-describe('a certificate of the member’s own', () => {
-  it('names the hosts of that side’s URLs, and believes any other', async () => {
+describe('--auto-tls and --peer-auto-tls', () => {
+  it('generate certificates for the listen hosts and skip server verification', async () => {
     const config = configOf([
       `--data-dir=${dir}`,
       '--auto-tls',
@@ -37,7 +37,7 @@ describe('a certificate of the member’s own', () => {
     }
   });
 
-  it('is not made where there are files, and those must be there', async () => {
+  it('generate nothing when certificate files are given, and fail if those are missing', async () => {
     const both = ['--auto-tls', '--peer-auto-tls', `--data-dir=${dir}`];
     const files = [
       '--cert-file=/none.pem',
@@ -60,7 +60,7 @@ describe('a certificate of the member’s own', () => {
     expect(existsSync(`${dir}/fixtures`)).toBe(false);
   });
 
-  it('is told when it cannot be made; a listener’s fault is told where etcd has it', async () => {
+  it("report generation and loading failures with etcd's messages", async () => {
     const config = configOf([`--data-dir=${dir}`, '--auto-tls', '--peer-auto-tls', '--self-signed-cert-validity=0']);
     const why = 'selfSignedCertValidity is invalid,it should be greater than 0';
     await expect(loadClientTlsFiles(config, silentLog)).rejects.toMatchObject({

@@ -62,7 +62,7 @@ async function build(
   return Object.fromEntries(m.disk.list(dir).map((n) => [n, readFile(m, `${dir}/${n}`)]));
 }
 
-describe('a torn tail', () => {
+describe('opening a WAL with a torn tail', () => {
   let bytes: Uint8Array;
   let offsets: number[];
   beforeAll(async () => {
@@ -74,7 +74,7 @@ describe('a torn tail', () => {
     offsets = offsetsOf(bytes);
   });
 
-  test('the file ends at any byte of the last record', async () => {
+  test('repairs a file truncated at any byte of the last record', async () => {
     const start = offsets[offsets.length - 2] as number;
     const end = offsets[offsets.length - 1] as number;
     for (let cut = start; cut < end; cut++) {
@@ -98,7 +98,7 @@ describe('a torn tail', () => {
     }
   });
 
-  test('a disk without room for a copy of it', async () => {
+  test('repairs it with a warning when there is no space for a backup copy', async () => {
     // As the write leaves it that filled the disk.
     const m = withSegments({ [firstName]: bytes.slice(0, (offsets[offsets.length - 1] as number) - 100) });
     m.disk.faults.freeBytes = 0;
@@ -110,7 +110,7 @@ describe('a torn tail', () => {
     await closed(m, opened.wal);
   });
 
-  test('any whole sectors of the last record are zero', () => {
+  test('drops the last record when any of its sectors are zeroed', () => {
     const start = offsets[offsets.length - 2] as number;
     const end = offsets[offsets.length - 1] as number;
     const sectors: number[] = [];
@@ -126,7 +126,7 @@ describe('a torn tail', () => {
     }
   });
 
-  test('a damaged last record without a zero sector is refused', () => {
+  test('rejects a corrupt last record that has no zeroed sector', () => {
     const start = offsets[offsets.length - 2] as number;
     const bad = bytes.slice();
     bad[start + 200] = 1;
@@ -136,7 +136,7 @@ describe('a torn tail', () => {
     expect((error as WalError).location).toEqual({ path: first, offset: start, record: offsets.length - 2 });
   });
 
-  test('a torn record before the last segment is refused', async () => {
+  test('rejects a torn record in a segment other than the last', async () => {
     const files = await build(async (m, wal) => {
       for (let i = 1; i <= 20; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc(600, i))], state(1, i - 1));
     }, 4096);
@@ -158,7 +158,7 @@ describe('a torn tail', () => {
     expect((open(withSegments({ ...files, [names[1] as string]: whole }, 4096)) as WalError).code).toBe('corrupt');
   });
 
-  test('a tail below the commit index is refused (rule F-6)', async () => {
+  test('rejects a log that ends below its commit index (rule F-6)', async () => {
     const files = await build(async (m, wal) => {
       await saved(m, wal, entries(1, 4), state(1, 2));
       await saved(m, wal, entries(5, 5, 1, 1500), state(1, 2));
@@ -185,7 +185,7 @@ describe('a torn tail', () => {
     expect((error as WalError).code).toBe('ends-early');
   });
 
-  test('a length that was lost with its sector does not lose the record behind it', async () => {
+  test('recovers a record whose length field was lost with the preceding sector', async () => {
     // Enough entries of many sizes that some frames begin in the last 8 bytes of a sector.
     const files = await build(async (m, wal) => {
       for (let i = 1; i <= 200; i++) await saved(m, wal, [entry(i, 1, Buffer.alloc((i * 7) % 60, 5))]);
@@ -205,7 +205,7 @@ describe('a torn tail', () => {
     }
   });
 
-  test('leftovers of a lost write behind the end are wiped', async () => {
+  test('zeroes the remains of an incomplete write after the last record', async () => {
     // Two records under way at a crash; the sector with the first's length was lost, the rest was not.
     const torn = bytes.slice();
     const end = offsets[offsets.length - 1] as number;
@@ -222,8 +222,8 @@ describe('a torn tail', () => {
   });
 });
 
-describe('rot', () => {
-  test('every flipped bit of a small log: refused, or the same content', async () => {
+describe('opening a WAL with bit rot', () => {
+  test('fails or returns the original content for every single-bit flip', async () => {
     const files = await build(async (m, wal) => {
       await saved(m, wal, [{ Type: 1, Term: 1, Index: 1, Data: Buffer.from('join') }], state(1, 1));
       await saved(m, wal, entries(2, 4, 2), state(2, 3));
@@ -263,7 +263,7 @@ describe('rot', () => {
     expect(same).toBeLessThan(refused / 5);
   });
 
-  test('S-015: no length field makes for a huge allocation or a crash', async () => {
+  test('S-015: rejects corrupt and huge length fields with a WalError', async () => {
     const files = await build((m, wal) => saved(m, wal, entries(1, 6), state(1, 6)));
     const bytes = files[firstName] as Uint8Array;
     for (const offset of offsetsOf(bytes).slice(0, -1)) {
@@ -276,7 +276,7 @@ describe('rot', () => {
     }
   });
 
-  test('random damage never gives other content', async () => {
+  test('fails or returns the original content after random corruption', async () => {
     const random = new SeededRandom(11);
     const files = await build(async (m, wal) => {
       for (let i = 1; i <= 12; i++)

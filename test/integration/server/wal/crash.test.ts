@@ -157,35 +157,38 @@ function crashAt(m: Machine, ledger: Ledger, random: SeededRandom, k: number, st
   return crashed;
 }
 
-describe('a crash at every disk operation', () => {
-  test.each(['nothing', 'all', 'random'] as const)('keeping %s of what was not synced', (crashKeeps) => {
-    const seeds = crashKeeps === 'random' ? 6 : 2;
-    let crashes = 0;
-    for (let seed = 1; seed <= seeds; seed++) {
-      for (let k = 1; ; k++) {
-        const m = machine({ seed: seed * 1000 + k, segmentBytes, faults: { crashKeeps } });
-        const ledger = newLedger();
-        try {
-          const more = crashAt(m, ledger, new SeededRandom(seed), k, 24);
-          // A second life, of other content, with a crash of its own, then a last look.
-          crashAt(m, ledger, new SeededRandom(seed + 77), 1 + ((k * 7) % 40), 8);
-          epochOf.set(m, m.disk.epoch);
-          open(m, ledger);
-          expect(m.fatal).toEqual([]);
-          if (!more) break;
-          crashes++;
-        } catch (error) {
-          throw new Error(
-            `seed ${seed}, operation ${k}: ${error instanceof WalError ? error.message : String(error)}`,
-            { cause: error },
-          );
+describe('WAL crash recovery', () => {
+  test.each(['nothing', 'all', 'random'] as const)(
+    'keeps acknowledged entries after a crash at any disk operation (unsynced kept: %s)',
+    (crashKeeps) => {
+      const seeds = crashKeeps === 'random' ? 6 : 2;
+      let crashes = 0;
+      for (let seed = 1; seed <= seeds; seed++) {
+        for (let k = 1; ; k++) {
+          const m = machine({ seed: seed * 1000 + k, segmentBytes, faults: { crashKeeps } });
+          const ledger = newLedger();
+          try {
+            const more = crashAt(m, ledger, new SeededRandom(seed), k, 24);
+            // A second life, of other content, with a crash of its own, then a last look.
+            crashAt(m, ledger, new SeededRandom(seed + 77), 1 + ((k * 7) % 40), 8);
+            epochOf.set(m, m.disk.epoch);
+            open(m, ledger);
+            expect(m.fatal).toEqual([]);
+            if (!more) break;
+            crashes++;
+          } catch (error) {
+            throw new Error(
+              `seed ${seed}, operation ${k}: ${error instanceof WalError ? error.message : String(error)}`,
+              { cause: error },
+            );
+          }
         }
       }
-    }
-    expect(crashes).toBeGreaterThan(seeds * 50);
-  });
+      expect(crashes).toBeGreaterThan(seeds * 50);
+    },
+  );
 
-  test('many lives in a row on one disk', () => {
+  test('keeps acknowledged entries across repeated crashes on one disk', () => {
     for (let seed = 1; seed <= 40; seed++) {
       const m = machine({ seed, segmentBytes });
       const ledger = newLedger();
@@ -198,7 +201,7 @@ describe('a crash at every disk operation', () => {
     }
   });
 
-  test('the checker notices a disk that lies about syncs', () => {
+  test("the test's checker detects data loss on a disk that ignores syncs", () => {
     let noticed = 0;
     for (let seed = 1; seed <= 20; seed++) {
       const m = machine({ seed, segmentBytes, faults: { crashKeeps: 'nothing' } });
@@ -217,38 +220,35 @@ describe('a crash at every disk operation', () => {
   });
 });
 
-describe('errors of the disk', () => {
-  test.each(['writeError', 'syncError'] as const)(
-    '%s at any operation: the log stops, and nothing acknowledged is lost',
-    (fault) => {
-      let failed = 0;
-      for (let seed = 1; seed <= 120; seed++) {
-        const m = machine({ seed, segmentBytes });
-        const ledger = newLedger();
-        epochOf.set(m, m.disk.epoch);
-        open(m, ledger);
-        m.disk.settle();
-        m.disk.crash();
-        epochOf.set(m, m.disk.epoch);
-        m.disk.faults[fault] = 0.05;
-        try {
-          live(m, ledger, new SeededRandom(seed), 24);
-        } catch (error) {
-          // Opening is synchronous and throws.
-          expect((error as { code: string }).code).toBe('EIO');
-        }
-        m.disk.faults[fault] = 0;
-        failed += m.fatal.length;
-        expect(m.fatal.length).toBeLessThanOrEqual(1);
-        m.disk.crash();
-        epochOf.set(m, m.disk.epoch);
-        open(m, ledger);
+describe('WAL on a failing disk', () => {
+  test.each(['writeError', 'syncError'] as const)('stops at a random %s and loses no acknowledged entry', (fault) => {
+    let failed = 0;
+    for (let seed = 1; seed <= 120; seed++) {
+      const m = machine({ seed, segmentBytes });
+      const ledger = newLedger();
+      epochOf.set(m, m.disk.epoch);
+      open(m, ledger);
+      m.disk.settle();
+      m.disk.crash();
+      epochOf.set(m, m.disk.epoch);
+      m.disk.faults[fault] = 0.05;
+      try {
+        live(m, ledger, new SeededRandom(seed), 24);
+      } catch (error) {
+        // Opening is synchronous and throws.
+        expect((error as { code: string }).code).toBe('EIO');
       }
-      expect(failed).toBeGreaterThan(40);
-    },
-  );
+      m.disk.faults[fault] = 0;
+      failed += m.fatal.length;
+      expect(m.fatal.length).toBeLessThanOrEqual(1);
+      m.disk.crash();
+      epochOf.set(m, m.disk.epoch);
+      open(m, ledger);
+    }
+    expect(failed).toBeGreaterThan(40);
+  });
 
-  test('after a failed sync the next start, on the same running machine, trusts nothing that the disk may lack', () => {
+  test('loses no acknowledged entry after a failed sync, a restart and a power loss', () => {
     let failed = 0;
     let restarts = 0;
     for (let seed = 1; seed <= 200; seed++) {

@@ -87,8 +87,8 @@ function expectSameFrames(dir: string): void {
   }
 }
 
-describe('recorded', () => {
-  test('a log of etcd 3.7.1 is read', () => {
+describe('WAL compatibility with files recorded from etcd 3.7.1', () => {
+  test('reads the entries, HardState and snapshot records', () => {
     const replay = readWal(disk, `${recorded}/wal`, noSnapshot);
     expect(replay.lastIndex).toBe(19);
     expect(replay.hardState).toMatchObject({ term: 2, commit: 19 });
@@ -104,9 +104,9 @@ describe('recorded', () => {
     ]);
   });
 
-  test('our frames of the same records are the same bytes', () => expectSameFrames(`${recorded}/wal`));
+  test('re-encodes the records to identical bytes', () => expectSameFrames(`${recorded}/wal`));
 
-  test('its snapshot file is read, and ours of the same snapshot is the same bytes', () => {
+  test('reads the snapshot file and re-encodes it to identical bytes', () => {
     const snapshotter = new Snapshotter({ disk, dir: `${recorded}/snap`, log: silentLog });
     const snapshot = snapshotter.load(snapshotter.names()[0]!);
     expect(snapshot?.metadata).toMatchObject({ index: 11, term: 2 });
@@ -115,7 +115,7 @@ describe('recorded', () => {
     expect(Buffer.from(encodeSnapshotFile(snapshot as NonNullable<typeof snapshot>)).equals(bytes)).toBe(true);
   });
 
-  test('recovery goes on from it', async () => {
+  test('recovers from the newest snapshot and appends to the log', async () => {
     cpSync(recorded, join(top, 'recorded'), { recursive: true });
     const snapshotter = new Snapshotter({ disk, dir: join(top, 'recorded/snap'), log: silentLog });
     const r = openWalAtNewestSnapshot(optionsFor(join(top, 'recorded/wal')), snapshotter);
@@ -137,7 +137,7 @@ describe('recorded', () => {
 });
 
 if (existsSync(etcd)) {
-  describe('with a running etcd', () => {
+  describe('WAL compatibility with a running etcd', () => {
     let clientUrl: string;
     let peerUrl: string;
     const data = (): string => join(top, 'data');
@@ -148,7 +148,7 @@ if (existsSync(etcd)) {
     });
 
     test(
-      'its log with a cut is read; it goes on from what we appended, and from a log that we wrote',
+      "reads etcd's multi-segment WAL, and etcd starts from WALs that tsetcd extended or wrote",
       { timeout: 300_000 },
       async () => {
         let member = await start();

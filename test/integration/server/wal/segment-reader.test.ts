@@ -26,7 +26,7 @@ function outcomeOf(bytes: number, at: number | undefined, isLast = true): unknow
   return reader.next();
 }
 
-it('a record that is longer than its file was torn, unless it says another length itself', () => {
+it("WalSegmentReader treats a record past the file's end as torn only if its lengths agree", () => {
   const bytes = 2 ** 28 + 5;
   const outcome = (data: number): unknown => {
     const m = machine();
@@ -49,24 +49,27 @@ it('a record that is longer than its file was torn, unless it says another lengt
   expect(outcome(bytes + 1)).toEqual(withReason('walFrameTooLong'));
 });
 
-describe('zeros behind the last record', () => {
-  it.each([4096, megabyte, 2 * megabyte + 5000])('are the end of the data, in a file of %d bytes', (bytes) => {
-    expect(outcomeOf(bytes, undefined)).toBe('end');
-    expect(outcomeOf(bytes, undefined, false)).toBe('end');
-  });
+describe('WalSegmentReader after the last record', () => {
+  it.each([4096, megabyte, 2 * megabyte + 5000])(
+    'treats zeros as the end of the data in a file of %d bytes',
+    (bytes) => {
+      expect(outcomeOf(bytes, undefined)).toBe('end');
+      expect(outcomeOf(bytes, undefined, false)).toBe('end');
+    },
+  );
 
   it.each([
     [4096, 4095],
     [megabyte, megabyte - 1],
     [2 * megabyte + 5000, megabyte + 100],
     [2 * megabyte + 5000, 2 * megabyte + 4999],
-  ])('are a torn write, in a file of %d bytes with something at %d', (bytes, at) => {
+  ])('reports a torn write in a file of %d bytes with a non-zero byte at %d', (bytes, at) => {
     expect(outcomeOf(bytes, at)).toBe('torn');
     // Only the last segment may have one.
     expect(() => outcomeOf(bytes, at, false)).toThrow(withReason('walZerosBeforeEnd'));
   });
 
-  it('end where less than a frame is left', () => {
+  it('distinguishes a clean end from a torn write when less than a frame remains', () => {
     const whole = outcomeOf(4096, undefined);
     expect(whole).toBe('end');
     const m = machine();
@@ -84,7 +87,7 @@ describe('zeros behind the last record', () => {
   });
 });
 
-it('long records behind the first megabyte are checked to their last byte', () => {
+it('WalSegmentReader checksums large records beyond the first MiB up to their last byte', () => {
   const w = new WalRecordWriter(2 * megabyte);
   const ends: number[] = [];
   w.crcRecord();
@@ -109,7 +112,7 @@ it('long records behind the first megabyte are checked to their last byte', () =
 });
 
 it.each([undefined, 600, 4096, megabyte + 511, 8 * megabyte + 99])(
-  'in a sparse file, an unsynced byte at %s is found',
+  'WalSegmentReader reports a sparse file as torn only with a stray byte (offset: %s)',
   (at) => {
     const folder = scratch();
     const file = new RealDisk().open(`${folder.dir}/segment`, { write: true, create: true });

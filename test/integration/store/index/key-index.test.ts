@@ -15,9 +15,9 @@ function makeIndex(cacheBytes = 1 << 20): { index: KeyIndex; store: IndexPageSto
 const none = Buffer.alloc(0);
 const all = { key: none, end: none };
 
-describe('key index', () => {
+describe('KeyIndex', () => {
   for (const shape of ['random', 'ascending', 'descending', 'shared prefixes', 'long'] as const)
-    it(`inserts and removes: ${shape}`, () => {
+    it(`matches a model through inserts and removals (keys: ${shape})`, () => {
       const random = new SeededRandom(11);
       const { index, store } = makeIndex(64 * 4096);
       const model = new Map<string, number[]>();
@@ -98,7 +98,7 @@ describe('key index', () => {
       expect(store.livePages).toBe(3);
     });
 
-  it('keys of 1, 1,000, 100,000 and 1,500,000 bytes', () => {
+  it('stores and deletes keys of 1, 1,000, 100,000 and 1,500,000 bytes', () => {
     const { index } = makeIndex(4 << 20);
     const keys = [1, 1000, 100_000, 1_500_000].flatMap((n) => [
       Buffer.alloc(n, 'k'),
@@ -124,7 +124,7 @@ describe('key index', () => {
     expect(index.leaseKeys(7n)).toEqual([]);
   });
 
-  it('100,000 leases', () => {
+  it('tracks the keys attached to 100,000 leases', () => {
     const { index } = makeIndex(64 << 20);
     const n = 100_000;
     for (let i = 0; i < n; i++) {
@@ -142,7 +142,7 @@ describe('key index', () => {
     index.verify();
   });
 
-  it('a cursor goes on after changes between its steps, one by one and many at once', () => {
+  it("keeps a cursor's results stable when the index changes between its steps", () => {
     const random = new SeededRandom(5);
     const { index } = makeIndex();
     let main = 1;
@@ -174,7 +174,7 @@ describe('key index', () => {
     }
   });
 
-  it('steps over many newer versions of one key', () => {
+  it('skips thousands of newer versions of a key when reading an old revision', () => {
     const { index } = makeIndex();
     let main = 1;
     for (const key of ['a', 'b', 'c']) index.append(Buffer.from(key), ++main, 0, false, 1, main, 40, 0n);
@@ -191,7 +191,7 @@ describe('key index', () => {
     index.verify();
   });
 
-  it('small buckets: long values, slices, replacement of a stretch', () => {
+  it('stores long values in metadata buckets, and reads and replaces ranges of them', () => {
     const { index } = makeIndex();
     const value = (i: number): Buffer => Buffer.alloc(i * 37, i & 255);
     for (let i = 0; i < 300; i++) index.set(i % 9, Buffer.from(`k${i}`), value(i));
@@ -212,7 +212,7 @@ describe('key index', () => {
     index.verify();
   });
 
-  it('small buckets: a stretch becomes what its image says, whatever was there', () => {
+  it("replaces a metadata bucket's range with an image regardless of its previous content", () => {
     const { index } = makeIndex();
     const random = new SeededRandom(11);
     const bucket = 5;

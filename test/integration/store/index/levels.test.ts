@@ -312,10 +312,10 @@ class Trial {
   }
 }
 
-describe('an index that is much larger than its cache', () => {
+describe('a KeyIndex much larger than its cache', () => {
   it.each([
-    ['is divided when keys come in random order', (i: number) => Math.imul(i, 2654435761) >>> 0, true],
-    ['stays whole when they come in order', (i: number) => i, false],
+    ['splits into sorted runs when keys arrive in random order', (i: number) => Math.imul(i, 2654435761) >>> 0, true],
+    ['stays a single tree when keys arrive in order', (i: number) => i, false],
   ] as const)('%s', (_name, keyAt, hasRuns) => {
     const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 64 * 4096 });
     const index = new KeyIndex(store, empty);
@@ -327,7 +327,7 @@ describe('an index that is much larger than its cache', () => {
   });
 });
 
-it('merges runs often enough that there are few', () => {
+it('KeyIndex merges sorted runs so that fewer than 10 exist on average', () => {
   const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 2000 * 4096 });
   const runBytes = 2000;
   const index = new KeyIndex(store, empty, runBytes);
@@ -351,7 +351,7 @@ it('merges runs often enough that there are few', () => {
   expect(sum / (keys / 100)).toBeLessThan(10);
 });
 
-it('the pages that writes change do not grow with the runs that are merged', () => {
+it('KeyIndex keeps the number of dirty pages bounded while merging large runs', () => {
   const store = IndexPageStore.create({
     disk: new MemoryDisk({ defer: (fn) => fn() }),
     path,
@@ -383,7 +383,7 @@ it('the pages that writes change do not grow with the runs that are merged', () 
   expect(dirtyMax).toBeLessThan(80);
 });
 
-it('the filter for a tree of deleted keys has few parts', () => {
+it('KeyIndex does not partition the key filter of a run of deleted keys', () => {
   const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 2000 * 4096 });
   const index = new KeyIndex(store, empty, 400_000);
   for (let i = 1; i <= 10_000; i++) {
@@ -397,8 +397,8 @@ it('the filter for a tree of deleted keys has few parts', () => {
   index.verify();
 });
 
-describe('a cursor that may pause', () => {
-  it.each([undefined, 20_000])('passes over many keys in several calls, runs of %s bytes', (runBytes) => {
+describe('a pausable KeyIndex cursor', () => {
+  it.each([undefined, 20_000])('pauses several times while skipping many keys (runBytes: %s)', (runBytes) => {
     const store = IndexPageStore.create({ disk: new MemoryDisk({ defer: (fn) => fn() }), path, cacheBytes: 1 << 22 });
     const index = new KeyIndex(store, empty, runBytes);
     const nameAt = (i: number): string => String(i).padStart(5, '0');
@@ -432,30 +432,33 @@ describe('a cursor that may pause', () => {
   });
 });
 
-describe('random versions in runs', () => {
+describe('KeyIndex with many sorted runs', () => {
   const seeds = Number(process.env['LEVELS_SEEDS'] ?? 6);
-  it.each(Array.from({ length: seeds }, (_, i) => i + 1))('seed %d', (seed) => {
-    const options = {
-      keys: [8, 60, 400][seed % 3] as number,
-      names: (['plain', 'nested', 'alike', 'long'] as const)[seed % 4] as KeyNames,
-      runBytes: [300, 1500, 6000][(seed >> 1) % 3] as number,
-      cachePages: 100,
-    };
-    const trial = new Trial(seed, options);
-    const { random } = trial;
-    for (let round = 0; round < 40; round++) {
-      for (let i = random.u32() % 120; i > 0; i--) trial.change();
-      if (random.u32() % 2 === 0) trial.read();
-      if (random.u32() % 2 === 0) trial.checkpoint();
-      if (round % 8 === 7) trial.compare();
-      if (round % 20 === 15) trial.rebuild();
-    }
-    expect(trial.runsMax).toBeGreaterThan(3);
-    expect(trial.store.layout).toBe(indexPageLayout.runs);
-    trial.clear();
-  });
+  it.each(Array.from({ length: seeds }, (_, i) => i + 1))(
+    'matches a model through random changes, checkpoints and rebuilds (seed %d)',
+    (seed) => {
+      const options = {
+        keys: [8, 60, 400][seed % 3] as number,
+        names: (['plain', 'nested', 'alike', 'long'] as const)[seed % 4] as KeyNames,
+        runBytes: [300, 1500, 6000][(seed >> 1) % 3] as number,
+        cachePages: 100,
+      };
+      const trial = new Trial(seed, options);
+      const { random } = trial;
+      for (let round = 0; round < 40; round++) {
+        for (let i = random.u32() % 120; i > 0; i--) trial.change();
+        if (random.u32() % 2 === 0) trial.read();
+        if (random.u32() % 2 === 0) trial.checkpoint();
+        if (round % 8 === 7) trial.compare();
+        if (round % 20 === 15) trial.rebuild();
+      }
+      expect(trial.runsMax).toBeGreaterThan(3);
+      expect(trial.store.layout).toBe(indexPageLayout.runs);
+      trial.clear();
+    },
+  );
 
-  it('over many pages', () => {
+  it('matches a model when the runs span many pages', () => {
     const trial = new Trial(1, { keys: 6000, runBytes: 12_000, cachePages: 150 });
     for (let round = 0; round < 30; round++) {
       for (let i = 0; i < 300 + (round % 7) * 10; i++) trial.change();

@@ -15,8 +15,8 @@ function makeIndex(): { index: KeyIndex; store: IndexPageStore } {
   return { index: new KeyIndex(store, empty), store };
 }
 
-describe('bytes of the index for each version', () => {
-  it.each([401, 500, 4081, 12_000, 200_000])('of one key of %d bytes', (keyBytes) => {
+describe('KeyIndex size per version of a long key', () => {
+  it.each([401, 500, 4081, 12_000, 200_000])('stays under 160 bytes for one key of %d bytes', (keyBytes) => {
     const { index, store } = makeIndex();
     const key = Buffer.alloc(keyBytes, 'k');
     index.append(key, 2, 0, false, 1, 2, 40, 0n);
@@ -27,7 +27,7 @@ describe('bytes of the index for each version', () => {
     index.verify();
   });
 
-  it.each([401, 500, 4081, 12_000])('of 50 keys of %d bytes in turns', (keyBytes) => {
+  it.each([401, 500, 4081, 12_000])('stays under 220 bytes for 50 interleaved keys of %d bytes', (keyBytes) => {
     const { index, store } = makeIndex();
     const random = new SeededRandom(keyBytes);
     const keys = Array.from({ length: 50 }, (_, i) => Buffer.from(String(i).padStart(keyBytes, 'k')));
@@ -40,7 +40,7 @@ describe('bytes of the index for each version', () => {
     index.verify();
   });
 
-  it('when the index is built in the order of keys', () => {
+  it('stays under 160 bytes when the index is bulk-loaded in key order', () => {
     const { index, store } = makeIndex();
     const versions = 3000;
     for (const name of ['a', 'b']) {
@@ -52,7 +52,7 @@ describe('bytes of the index for each version', () => {
   });
 });
 
-it('the layout goes up with the first version that shares a long key', () => {
+it('KeyIndex upgrades its page layout when two versions first share a key over 400 bytes', () => {
   const { index, store } = makeIndex();
   for (const n of [1, 400, 401, 9000]) index.append(Buffer.alloc(n, 'k'), n + 1, 0, false, 1, 0, 40, 3n);
   for (let i = 0; i < 100; i++) index.append(Buffer.alloc(400, 'k'), 1000 + i, 0, false, 1, 0, 40, 3n);
@@ -116,78 +116,81 @@ function drawKeys(random: SeededRandom): string[] {
   return [...names];
 }
 
-describe('random versions of keys of 1 to 12,000 bytes, kills in any order, checkpoints and crashes', () => {
-  it.each(Array.from({ length: 8 }, (_, i) => i + 1))('seed %d', (seed) => {
-    // With every other seed, the index has several key trees.
-    const runBytes = seed % 2 === 0 ? 3000 : undefined;
-    const random = new SeededRandom(seed);
-    const disk = new MemoryDisk({ defer: (fn) => fn() });
-    const cacheBytes = 100 * indexPageBytes;
-    let store = IndexPageStore.create({ disk, path, cacheBytes });
-    let index = new KeyIndex(store, empty, runBytes);
-    const names = drawKeys(random);
-    let model: Model = new Map();
-    let main = 1;
-    let durable: { table: IndexPageTable; roots: IndexRoots; model: Model } | undefined;
-    const change = (): void => {
-      const name = names[random.u32() % (random.u32() % 2 === 0 ? 3 : names.length)]!;
-      const key = Buffer.from(name, 'latin1');
-      const versions = model.get(name) ?? [];
-      const dice = random.u32() % 100;
-      if (dice < 65) {
-        main++;
-        const tombstone = versions.length > 0 && random.u32() % 8 === 0;
-        const lease = tombstone ? 0n : BigInt(random.u32() % 4);
-        index.append(key, main, 0, tombstone, 1, main, 40, lease);
-        model.set(name, [...versions, { main, tombstone, lease }]);
-      } else if (dice < 90 && versions.length > 1) {
-        const at = random.u32() % (versions.length - 1);
-        expect(index.kill(key, { main: versions[at]!.main, sub: 0 })).toHaveLength(1);
-        model.set(name, versions.toSpliced(at, 1));
-      } else if (dice < 94 && versions.at(-1)?.tombstone === true) {
-        // The death of a newest tombstone takes all that is older along.
-        expect(index.kill(key, { main: versions.at(-1)!.main, sub: 0 })).toHaveLength(versions.length);
-        model.set(name, []);
-      } else if (versions.length > 0) {
-        // As a replay of the log does it: any version, the newest included.
-        const at = random.u32() % 2 === 0 ? versions.length - 1 : random.u32() % versions.length;
-        expect(index.forget(key, { main: versions[at]!.main, sub: 0 })?.main).toBe(versions[at]!.main);
-        model.set(name, versions.toSpliced(at, 1));
+describe('KeyIndex with keys of 1 to 12,000 bytes', () => {
+  it.each(Array.from({ length: 8 }, (_, i) => i + 1))(
+    'matches a model through random writes, removals, checkpoints and crashes (seed %d)',
+    (seed) => {
+      // With every other seed, the index has several key trees.
+      const runBytes = seed % 2 === 0 ? 3000 : undefined;
+      const random = new SeededRandom(seed);
+      const disk = new MemoryDisk({ defer: (fn) => fn() });
+      const cacheBytes = 100 * indexPageBytes;
+      let store = IndexPageStore.create({ disk, path, cacheBytes });
+      let index = new KeyIndex(store, empty, runBytes);
+      const names = drawKeys(random);
+      let model: Model = new Map();
+      let main = 1;
+      let durable: { table: IndexPageTable; roots: IndexRoots; model: Model } | undefined;
+      const change = (): void => {
+        const name = names[random.u32() % (random.u32() % 2 === 0 ? 3 : names.length)]!;
+        const key = Buffer.from(name, 'latin1');
+        const versions = model.get(name) ?? [];
+        const dice = random.u32() % 100;
+        if (dice < 65) {
+          main++;
+          const tombstone = versions.length > 0 && random.u32() % 8 === 0;
+          const lease = tombstone ? 0n : BigInt(random.u32() % 4);
+          index.append(key, main, 0, tombstone, 1, main, 40, lease);
+          model.set(name, [...versions, { main, tombstone, lease }]);
+        } else if (dice < 90 && versions.length > 1) {
+          const at = random.u32() % (versions.length - 1);
+          expect(index.kill(key, { main: versions[at]!.main, sub: 0 })).toHaveLength(1);
+          model.set(name, versions.toSpliced(at, 1));
+        } else if (dice < 94 && versions.at(-1)?.tombstone === true) {
+          // The death of a newest tombstone takes all that is older along.
+          expect(index.kill(key, { main: versions.at(-1)!.main, sub: 0 })).toHaveLength(versions.length);
+          model.set(name, []);
+        } else if (versions.length > 0) {
+          // As a replay of the log does it: any version, the newest included.
+          const at = random.u32() % 2 === 0 ? versions.length - 1 : random.u32() % versions.length;
+          expect(index.forget(key, { main: versions[at]!.main, sub: 0 })?.main).toBe(versions[at]!.main);
+          model.set(name, versions.toSpliced(at, 1));
+        }
+      };
+      for (let round = 0; round < 20; round++) {
+        for (let i = random.u32() % 250; i > 0; i--) change();
+        const then = { roots: index.roots, model: new Map(model) };
+        store.beginCheckpoint();
+        const completes = random.u32() % 4 > 0;
+        for (let more = true; more;) {
+          more = store.stepCheckpoint(1 + (random.u32() % 30));
+          for (let i = random.u32() % 10; i > 0; i--) change();
+          const { ops, buffers } = store.takeCheckpointOps();
+          for (const op of ops) if (op.kind === 'write') op.file.write(op.bytes, op.position);
+          store.giveBack(buffers);
+          if (!completes && random.u32() % 4 === 0) break;
+        }
+        if (completes) {
+          durable = { table: store.checkpointTable(), ...then };
+          store.endCheckpoint();
+          for (let i = random.u32() % 100; i > 0; i--) change();
+        } else if (durable === undefined || random.u32() % 2 === 0) store.abandonCheckpoint(false);
+        if (store.checkpointing || (durable !== undefined && random.u32() % 4 === 0)) {
+          // The process ends here: what the last durable checkpoint refers to is still there.
+          store.close();
+          store = IndexPageStore.open({ disk, path, cacheBytes, table: durable!.table });
+          index = new KeyIndex(store, durable!.roots, runBytes);
+          model = new Map(durable!.model);
+        }
+        if (round % 3 === 0) compare(index, store, model);
       }
-    };
-    for (let round = 0; round < 20; round++) {
-      for (let i = random.u32() % 250; i > 0; i--) change();
-      const then = { roots: index.roots, model: new Map(model) };
-      store.beginCheckpoint();
-      const completes = random.u32() % 4 > 0;
-      for (let more = true; more;) {
-        more = store.stepCheckpoint(1 + (random.u32() % 30));
-        for (let i = random.u32() % 10; i > 0; i--) change();
-        const { ops, buffers } = store.takeCheckpointOps();
-        for (const op of ops) if (op.kind === 'write') op.file.write(op.bytes, op.position);
-        store.giveBack(buffers);
-        if (!completes && random.u32() % 4 === 0) break;
-      }
-      if (completes) {
-        durable = { table: store.checkpointTable(), ...then };
-        store.endCheckpoint();
-        for (let i = random.u32() % 100; i > 0; i--) change();
-      } else if (durable === undefined || random.u32() % 2 === 0) store.abandonCheckpoint(false);
-      if (store.checkpointing || (durable !== undefined && random.u32() % 4 === 0)) {
-        // The process ends here: what the last durable checkpoint refers to is still there.
-        store.close();
-        store = IndexPageStore.open({ disk, path, cacheBytes, table: durable!.table });
-        index = new KeyIndex(store, durable!.roots, runBytes);
-        model = new Map(durable!.model);
-      }
-      if (round % 3 === 0) compare(index, store, model);
-    }
-    compare(index, store, model);
-    for (const [name, versions] of model)
-      for (const v of versions)
-        expect(index.forget(Buffer.from(name, 'latin1'), { main: v.main, sub: 0 })?.main).toBe(v.main);
-    // Three roots are left.
-    expect(store.livePages).toBe(3);
-    index.verify();
-  });
+      compare(index, store, model);
+      for (const [name, versions] of model)
+        for (const v of versions)
+          expect(index.forget(Buffer.from(name, 'latin1'), { main: v.main, sub: 0 })?.main).toBe(v.main);
+      // Three roots are left.
+      expect(store.livePages).toBe(3);
+      index.verify();
+    },
+  );
 });

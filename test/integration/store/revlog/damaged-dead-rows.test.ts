@@ -97,10 +97,10 @@ const tombstoneFlips = Array.from({ length: tombstoneBytesCount }, (_, at) =>
 ).flat();
 
 describe.each([
-  ['as it was written', false],
+  ['that was never rewritten', false],
   ['that was rewritten', true],
-])('in a segment %s', { timeout: 60_000 }, (_name, isRewritten) => {
-  it('a tombstone with a wrong byte deletes its key in a new index', async () => {
+])('LogBackend with corruption in a segment %s', { timeout: 60_000 }, (_name, isRewritten) => {
+  it('keeps a key deleted when the index is rebuilt from its corrupt tombstone', async () => {
     for (const [at, mask] of tombstoneFlips) {
       const store = await Store.make(isRewritten);
       // Without a later commit, damage looks like a torn tail.
@@ -118,7 +118,7 @@ describe.each([
     }
   });
 
-  it('a damaged tombstone that a compaction has removed stays removed after a crash', async () => {
+  it('keeps a key deleted after its corrupt tombstone is compacted and the store crashes', async () => {
     const changes = [
       ...tombstoneFlips.map(([at, mask]) => flip(at, mask)),
       (b: Buffer) => void b.fill(0, 8, tombstoneBytesCount),
@@ -134,7 +134,7 @@ describe.each([
     }
   });
 
-  it('a wrong length that leads to a later row hides no rows', async () => {
+  it('loses no rows when a corrupt length field points at a later row', async () => {
     const store = await Store.make(isRewritten);
     store.damage(20, flip(4, 2 * putBytes));
     const backend = store.start();
@@ -143,7 +143,7 @@ describe.each([
     for (const main of left) backend.read(backend.latest(keyOf(main)) as NonNullable<ReturnType<LogBackend['latest']>>);
   });
 
-  it('a defragmentation drops a damaged row that is dead', async () => {
+  it('drops a corrupt row on defragmentation once it is compacted', async () => {
     for (const [at, mask] of tombstoneFlips) {
       const store = await Store.make(isRewritten);
       store.damage(40, flip(at, mask));
@@ -158,7 +158,7 @@ describe.each([
     }
   });
 
-  it('a defragmentation fails while a damaged row is needed, and drops it afterwards', async () => {
+  it('fails defragmentation while a corrupt row is live, and succeeds after compaction', async () => {
     const store = await Store.make(isRewritten);
     store.damage(40, flip(35, 1));
     const backend = store.start();
@@ -170,7 +170,7 @@ describe.each([
     expect(store.scan()).toEqual(left);
   });
 
-  it('a defragmentation drops no row that a damaged dead one seems to contain', async () => {
+  it("fails defragmentation rather than drop rows covered by a dead row's corrupt length", async () => {
     const store = await Store.make(isRewritten);
     store.damage(20, (b) => void b.fill(0, 0, 4).writeUInt32LE(3 * putBytes, 4));
     const backend = store.start();

@@ -91,42 +91,46 @@ function loseIndex(disk: MemoryDisk): void {
 
 const all = Array.from({ length: last - 1 }, (_, i) => i + 2);
 
-describe('a damaged row', () => {
-  it('is left out and named, wherever its damage lies; the others are all there', { timeout: 60_000 }, async () => {
-    const { clock, disk, places } = await make();
-    expect(places.size).toBe(last - 1);
-    const firstOfSegment = all.find((main) => places.get(main)?.path !== places.get(2)?.path) as number;
-    const backend = open(disk, clock, { verify: false, segmentBytes: 400_000 });
-    const random = new SeededRandom(1);
-    for (const main of [
-      2,
-      firstOfSegment,
-      97,
-      194,
-      last,
-      ...Array.from({ length: 60 }, () => 2 + (random.u32() % (last - 1))),
-    ]) {
-      const { path, offset, size } = places.get(main) as { path: string; offset: number; size: number };
-      // In the value, in the length, in the type, in the checksum.
-      for (const at of [size - 1, 4, 5, 8, 0]) {
-        flip(disk, path, offset + at, 1);
-        const errors: StoreCorruptError[] = [];
-        const found = mainsOf(backend.scan(0, Infinity, { onCorrupt: (error) => errors.push(error) }));
-        expect(found, `row ${main}, byte ${at}`).toEqual(all.filter((m) => m !== main));
-        expect(errors).toHaveLength(1);
-        expect(errors[0]).toMatchObject({ path, offset });
-        if (at !== 8)
-          expect(errors[0]).toMatchObject({
-            revision: { main, sub: 0 },
-            key: Uint8Array.from(Buffer.from(`key/${main}`)),
-          });
-        flip(disk, path, offset + at, 1);
+describe('LogBackend with a corrupt row', () => {
+  it(
+    'skips and reports only that row in a scan with onCorrupt, whichever byte is corrupt',
+    { timeout: 60_000 },
+    async () => {
+      const { clock, disk, places } = await make();
+      expect(places.size).toBe(last - 1);
+      const firstOfSegment = all.find((main) => places.get(main)?.path !== places.get(2)?.path) as number;
+      const backend = open(disk, clock, { verify: false, segmentBytes: 400_000 });
+      const random = new SeededRandom(1);
+      for (const main of [
+        2,
+        firstOfSegment,
+        97,
+        194,
+        last,
+        ...Array.from({ length: 60 }, () => 2 + (random.u32() % (last - 1))),
+      ]) {
+        const { path, offset, size } = places.get(main) as { path: string; offset: number; size: number };
+        // In the value, in the length, in the type, in the checksum.
+        for (const at of [size - 1, 4, 5, 8, 0]) {
+          flip(disk, path, offset + at, 1);
+          const errors: StoreCorruptError[] = [];
+          const found = mainsOf(backend.scan(0, Infinity, { onCorrupt: (error) => errors.push(error) }));
+          expect(found, `row ${main}, byte ${at}`).toEqual(all.filter((m) => m !== main));
+          expect(errors).toHaveLength(1);
+          expect(errors[0]).toMatchObject({ path, offset });
+          if (at !== 8)
+            expect(errors[0]).toMatchObject({
+              revision: { main, sub: 0 },
+              key: Uint8Array.from(Buffer.from(`key/${main}`)),
+            });
+          flip(disk, path, offset + at, 1);
+        }
       }
-    }
-    backend.abandon();
-  });
+      backend.abandon();
+    },
+  );
 
-  it('throws without that, is measured by nobody, and matters only where it lies', async () => {
+  it('throws from a scan without onCorrupt only if the range includes the row', async () => {
     const { clock, disk, places } = await make();
     const damaged = [100, 101, 300].map((main) => places.get(main) as { path: string; offset: number; size: number });
     for (const { path, offset, size } of damaged) flip(disk, path, offset + size - 3, 0);
@@ -148,7 +152,7 @@ describe('a damaged row', () => {
     backend.abandon();
   });
 
-  it('may be killed, and its segment is left alone', async () => {
+  it('can remove the row, after which scans report no corruption', async () => {
     const { clock, disk, places } = await make();
     const { path, offset, size } = places.get(20) as { path: string; offset: number; size: number };
     flip(disk, path, offset + size - 1, 0);
@@ -176,8 +180,8 @@ describe('a damaged row', () => {
   });
 });
 
-it.each(['as it was written', 'in a rewritten segment'])(
-  'a damaged row that died keeps no store from opening, %s',
+it.each(['in its original segment', 'in a rewritten segment'])(
+  'LogBackend opens with a corrupt row that is no longer live, %s',
   async (where) => {
     const { clock, disk, places } = await make();
     const options = { verify: false, segmentBytes: 400_000, checkpointBytes: 1 << 30 };
@@ -222,10 +226,10 @@ it.each(['as it was written', 'in a rewritten segment'])(
   },
 );
 
-describe('a log that is read because its index is gone', () => {
+describe('LogBackend index rebuild with toleratesCorruption', () => {
   const options = { verify: false, segmentBytes: 400_000 };
 
-  it('opens beside damaged rows when it may, with all versions in their places', async () => {
+  it('indexes every version and fails only reads of the corrupt rows', async () => {
     const { clock, disk, places } = await make();
     // In a finished segment, and the newest but one of the last.
     const damaged = [97, last - 1];
@@ -249,7 +253,7 @@ describe('a log that is read because its index is gone', () => {
   });
 
   it.each([1, 2, 3, 4, 5, 6])(
-    'loses what lay in a damaged place and nothing else, seed %d',
+    'loses only the rows in a randomly corrupted region (seed %d)',
     { timeout: 120_000 },
     async (seed) => {
       const random = new SeededRandom(seed);
@@ -322,7 +326,7 @@ describe('a log that is read because its index is gone', () => {
   );
 });
 
-describe('a damaged place that held other things than rows', () => {
+describe('LogBackend with a corrupt metadata record', () => {
   const options = { verify: false, segmentBytes: 1 << 20 };
 
   /** @returns the log's only segment, and where a text lies in it */
@@ -349,23 +353,20 @@ describe('a damaged place that held other things than rows', () => {
   it.each([
     ['lease', 'entry30.'],
     ['auth', 'entry50.'],
-  ] as const)(
-    'costs the entry of %s that lay there, and the store says which bucket lacks something',
-    async (bucket, entry) => {
-      const { clock, disk, path, find } = await with100Leases();
-      flip(disk, path, find(entry) + 2, 0);
-      loseIndex(disk);
-      expect(() => open(disk, clock, options)).toThrow(StoreCorruptError);
-      const backend = open(disk, clock, { ...options, toleratesCorruption: true });
-      expect(backend.entries('lease').length + backend.entries('auth').length).toBe(99);
-      expect(backend.get(bucket, Buffer.from(entry))).toBeUndefined();
-      expect(backend.corruptAtOpen).toHaveLength(1);
-      expect(backend.incompleteAtOpen).toEqual([bucket]);
-      backend.abandon();
-    },
-  );
+  ] as const)('loses only that %s entry and reports its bucket as incomplete', async (bucket, entry) => {
+    const { clock, disk, path, find } = await with100Leases();
+    flip(disk, path, find(entry) + 2, 0);
+    loseIndex(disk);
+    expect(() => open(disk, clock, options)).toThrow(StoreCorruptError);
+    const backend = open(disk, clock, { ...options, toleratesCorruption: true });
+    expect(backend.entries('lease').length + backend.entries('auth').length).toBe(99);
+    expect(backend.get(bucket, Buffer.from(entry))).toBeUndefined();
+    expect(backend.corruptAtOpen).toHaveLength(1);
+    expect(backend.incompleteAtOpen).toEqual([bucket]);
+    backend.abandon();
+  });
 
-  it('may be the last commit, with its index: the WAL has what it ended, and the bytes are kept', async () => {
+  it('falls back to an earlier commit if the last is corrupt, and keeps a .broken copy', async () => {
     const { clock, disk, path, find } = await with100Leases();
     const commit = read(disk, path).lastIndexOf('TSCOMMIT');
     expect(commit).toBeGreaterThan(find('entry99.'));
@@ -379,10 +380,10 @@ describe('a damaged place that held other things than rows', () => {
   });
 });
 
-describe('a bad sector', () => {
+describe('LogBackend with an unreadable sector', () => {
   const page = 4096;
 
-  it('costs the rows that lie in it, and no others', async () => {
+  it('loses only the rows in that sector', async () => {
     const { clock, disk, places } = await make();
     const { path, offset } = places.get(50) as { path: string; offset: number };
     const bad = Math.floor(offset / page) * page;
@@ -407,7 +408,7 @@ describe('a bad sector', () => {
     backend.abandon();
   });
 
-  it('at the end of the log is never taken for a torn tail', async () => {
+  it('fails to open instead of truncating when the sector is at the end of the log', async () => {
     const { clock, disk, places } = await make();
     const { path, offset } = places.get(last) as { path: string; offset: number };
     const bytes = disk.stat(path)?.bytes;
@@ -425,8 +426,8 @@ describe('a bad sector', () => {
   });
 });
 
-describe('a reader', () => {
-  it('may take as long as it reads, and is given up when it does not', async () => {
+describe('LogBackend.view', () => {
+  it('stays valid for hours while it is read, and expires when idle', async () => {
     const { clock, disk } = await make();
     const backend = open(disk, clock, { segmentBytes: 400_000 });
     const slow = backend.view();
@@ -452,7 +453,7 @@ describe('a reader', () => {
   });
 });
 
-it('a damaged length of a key does not make a new key of what follows the row', async () => {
+it('an index rebuild does not invent a key from a row with a corrupt key length', async () => {
   const { clock, disk, places } = await make();
   // The value of this row has one byte.
   const { path, offset } = places.get(73) as { path: string; offset: number };

@@ -98,21 +98,23 @@ async function run(
   await settle(clock, backend.close());
 }
 
-describe('backend against a model', () => {
+describe('LogBackend under random operations and crashes', () => {
   for (let seed = 1; seed <= 12; seed++)
-    it(`short keys, seed ${seed}`, () => run(seed, 1500, { keys: 300, valueBytes: 200 }));
+    it(`matches a model with short keys (seed ${seed})`, () => run(seed, 1500, { keys: 300, valueBytes: 200 }));
   for (let seed = 1; seed <= 4; seed++)
-    it(`few keys, many versions, seed ${seed}`, () => run(100 + seed, 1500, { keys: 5, valueBytes: 100 }));
+    it(`matches a model with few keys and many versions (seed ${seed})`, () =>
+      run(100 + seed, 1500, { keys: 5, valueBytes: 100 }));
   for (let seed = 1; seed <= 4; seed++)
-    it(`keys up to 9,000 bytes, seed ${seed}`, () =>
+    it(`matches a model with keys of up to 9,000 bytes (seed ${seed})`, () =>
       run(200 + seed, 600, { keys: 60, valueBytes: 300, longKeys: true }));
   for (let seed = 1; seed <= 4; seed++)
-    it(`an index of several trees, seed ${seed}`, () =>
+    it(`matches a model with an index of several trees (seed ${seed})`, () =>
       run(400 + seed, 1000, {
         keys: [5, 300][seed % 2] as number,
         valueBytes: 60,
         longKeys: seed === 4,
         indexRunBytes: 700,
       }));
-  it('many keys in a small cache', () => run(300, 2500, { keys: 3000, valueBytes: 60, cacheBytes: 64 * 4096 }));
+  it('matches a model with many keys and a small cache', () =>
+    run(300, 2500, { keys: 3000, valueBytes: 60, cacheBytes: 64 * 4096 }));
 });

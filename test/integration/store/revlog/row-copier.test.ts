@@ -18,11 +18,11 @@ function enter(at: number, main: number, tombstone: boolean, kv: Uint8Array): nu
   return size;
 }
 
-it('the module is made from its text', () => {
+it('the generated WebAssembly module is up to date with its .wat source', () => {
   execFileSync(process.execPath, [join(top, 'scripts/generate/wasm.mjs'), '--check']);
 });
 
-it('copies rows of every length from every offset', () => {
+it('WasmRowCopier matches the TypeScript copy for rows of many lengths and offsets', () => {
   const expected = new RangeRowCollector();
   const copied = new RangeRowCollector();
   const lengths = [
@@ -50,7 +50,7 @@ it('copies rows of every length from every offset', () => {
   expect(Buffer.compare(Buffer.concat(copied.take()), Buffer.concat(expected.take()))).toBe(0);
 });
 
-it('refuses a record with any flipped bit, of another revision or of another length', () => {
+it('WasmRowCopier rejects a record with a flipped bit, a wrong revision or a wrong length', () => {
   const into = new RangeRowCollector();
   const kv = Buffer.from('0123456789abcdefghijklmnopqrstuvwxyz');
   const size = enter(100, 70_000_000_001, false, kv);

@@ -64,27 +64,30 @@ function check(backend: LogBackend): void {
   expect(seen).toBe(rows - 2);
 }
 
-it.each([2, 2 ** 21 - 3, 2 ** 21 + 5, 2 ** 31 - 2, 2 ** 32 - 40])('from segment %d on', async (first) => {
-  const clock = new FakeClock();
-  const disk = storeThatBeginsAt(first, clock);
-  // Segments of 4 KiB: the rows lie in several of them.
-  const sizes = { segmentBytes: 4096 };
-  let backend = open(disk, clock, sizes);
-  for (let i = 2; i < rows; i++) {
-    backend.append({ main: i, sub: 0, tombstone: false, key: key(i), kv: row(i), lease: 0n });
-    backend.setConsistentIndex(i, 1);
-    while (clock.step(0));
-  }
-  check(backend);
-  await settle(clock, backend.close());
-  clock.clear();
-  expect(disk.list(dir).filter((n) => n.endsWith('.seg')).length).toBeGreaterThan(4);
-  backend = open(disk, clock, sizes);
-  check(backend);
-  await settle(clock, backend.close());
-  clock.clear();
-  disk.unlink(`${dir}/index.ckpt`);
-  backend = open(disk, clock, sizes);
-  check(backend);
-  backend.abandon();
-});
+it.each([2, 2 ** 21 - 3, 2 ** 21 + 5, 2 ** 31 - 2, 2 ** 32 - 40])(
+  'LogBackend reads every row correctly when segment numbers start at %d',
+  async (first) => {
+    const clock = new FakeClock();
+    const disk = storeThatBeginsAt(first, clock);
+    // Segments of 4 KiB: the rows lie in several of them.
+    const sizes = { segmentBytes: 4096 };
+    let backend = open(disk, clock, sizes);
+    for (let i = 2; i < rows; i++) {
+      backend.append({ main: i, sub: 0, tombstone: false, key: key(i), kv: row(i), lease: 0n });
+      backend.setConsistentIndex(i, 1);
+      while (clock.step(0));
+    }
+    check(backend);
+    await settle(clock, backend.close());
+    clock.clear();
+    expect(disk.list(dir).filter((n) => n.endsWith('.seg')).length).toBeGreaterThan(4);
+    backend = open(disk, clock, sizes);
+    check(backend);
+    await settle(clock, backend.close());
+    clock.clear();
+    disk.unlink(`${dir}/index.ckpt`);
+    backend = open(disk, clock, sizes);
+    check(backend);
+    backend.abandon();
+  },
+);

@@ -59,22 +59,25 @@ const looks = (count: number): void => {
   for (let i = 0; i < count; i++) clock.step();
 };
 
-it.each([100, 300_000])('a piece of %i bytes that was taken begins the minute anew', async (bytes) => {
-  send();
-  counted();
-  await until('the first question', () => give !== undefined);
-  looks(3);
-  const first = give;
-  give = undefined;
-  first?.(Buffer.alloc(bytes));
-  await until('the next question', () => give !== undefined);
-  looks(4);
-  expect([clock.now, outcomes]).toEqual([105_000, []]);
-  looks(1);
-  expect(outcomes).toEqual(['i/o timeout']);
-});
+it.each([100, 300_000])(
+  'sendSnapshot restarts its 60 s stall timeout after sending a chunk of %i bytes',
+  async (bytes) => {
+    send();
+    counted();
+    await until('the first question', () => give !== undefined);
+    looks(3);
+    const first = give;
+    give = undefined;
+    first?.(Buffer.alloc(bytes));
+    await until('the next question', () => give !== undefined);
+    looks(4);
+    expect([clock.now, outcomes]).toEqual([105_000, []]);
+    looks(1);
+    expect(outcomes).toEqual(['i/o timeout']);
+  },
+);
 
-it('the minute begins when the rows are counted', async () => {
+it('sendSnapshot starts its stall timeout only once the database size is computed', async () => {
   // More than the connection takes before it is there.
   send({ snapshot: { data: Buffer.alloc(200_000), metadata: { index: 5, term: 2, confState: undefined } } });
   looks(8);
@@ -84,7 +87,7 @@ it('the minute begins when the rows are counted', async () => {
   expect([clock.now, outcomes]).toEqual([180_000, []]);
 });
 
-it('of a refusal a kibibyte is read, as text', async () => {
+it('sendSnapshot reads about 1 KiB of an error response as UTF-8', async () => {
   answer = (response) => {
     response.writeHead(500);
     for (const part of [Buffer.of(0xc3), Buffer.of(0xbc), 'a'.repeat(1022), 'b', 'c']) response.write(part);

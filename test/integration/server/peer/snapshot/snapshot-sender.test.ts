@@ -79,7 +79,7 @@ function send(failsAt = Infinity, counted = Promise.resolve(database.length)): P
 }
 const over = (): Promise<unknown> => until('the end', () => outcomes.length > 0);
 
-it('is the message behind its length, then the file', async () => {
+it('sendSnapshot sends the length-prefixed raft message, then the database', async () => {
   send();
   await over();
   const encoded = MessageCodec.encode(message);
@@ -94,7 +94,7 @@ it('is the message behind its length, then the file', async () => {
   expect([closed, clock.step()]).toEqual([1, false]);
 });
 
-it('is refused with a status and a reason, which says nothing against the URL', async () => {
+it("sendSnapshot reports a rejection's status and text without switching the peer URL", async () => {
   answer = (_request, response) => void response.writeHead(500).end('no room');
   const { url } = client;
   send();
@@ -103,7 +103,7 @@ it('is refused with a status and a reason, which says nothing against the URL', 
   expect([closed, client.url]).toEqual([1, url]);
 });
 
-it('leaves its connection to the next one when it was taken, and ends it when it was not', async () => {
+it('sendSnapshot reuses the connection after success and closes it after a rejection', async () => {
   for (let i = 1; i <= 2; i++) {
     send();
     await until('the end', () => outcomes.length === i);
@@ -115,7 +115,7 @@ it('leaves its connection to the next one when it was taken, and ends it when it
   await until('the connection to end', () => connections.size === 0);
 });
 
-it('is given up when the peer does not answer for a minute, and the next URL is tried', async () => {
+it('sendSnapshot times out after a minute without a response and switches the peer URL', async () => {
   answer = () => undefined;
   const { url } = client;
   send();
@@ -127,7 +127,7 @@ it('is given up when the peer does not answer for a minute, and the next URL is 
   expect([closed, client.url === url]).toEqual([1, false]);
 });
 
-it('an answer without an end counts after five seconds', async () => {
+it('sendSnapshot reports the status of an unfinished response after 5 s', async () => {
   answer = (_request, response) => void response.writeHead(500).write('half');
   send();
   await until('it to arrive', () => received.length === 1);
@@ -140,16 +140,20 @@ it('an answer without an end counts after five seconds', async () => {
 
 it.each<[string, () => unknown, string]>([
   ['cancelled', () => send().cancel(), 'canceled'],
-  ['cut off', () => ((answer = (request) => void request.socket.destroy()), send()), 'socket hang up'],
-  ['found to be damaged', () => send(200_000), 'a damaged row'],
-])('that is %s is over, once', async (_, begin, error) => {
+  [
+    'interrupted by a disconnect',
+    () => ((answer = (request) => void request.socket.destroy()), send()),
+    'socket hang up',
+  ],
+  ['corrupt', () => send(200_000), 'a damaged row'],
+])('sendSnapshot reports one error and closes the database when the snapshot is %s', async (_, begin, error) => {
   begin();
   await over();
   expect(outcomes).toMatchObject([{ error, answer: undefined }]);
   expect([closed, clock.step()]).toEqual([1, false]);
 });
 
-it('takes as long to be counted as it needs', async () => {
+it('sendSnapshot does not time out while the database size is being computed', async () => {
   let counted: (bytes: number) => void = () => undefined;
   send(Infinity, new Promise((resolve) => (counted = resolve)));
   for (let i = 0; i < 8; i++) clock.step();
@@ -159,7 +163,7 @@ it('takes as long to be counted as it needs', async () => {
   expect(outcomes).toMatchObject([{ error: undefined, answer: { status: 204 } }]);
 });
 
-it('that is cancelled while it is counted is not begun', async () => {
+it('sendSnapshot opens no connection if cancelled while the size is being computed', async () => {
   let counted: (bytes: number) => void = () => undefined;
   const sending = send(Infinity, new Promise((resolve) => (counted = resolve)));
   sending.cancel();
@@ -168,7 +172,7 @@ it('that is cancelled while it is counted is not begun', async () => {
   expect([opened, lent, closed, outcomes.length]).toEqual([0, 0, 1, 1]);
 });
 
-it('to no URL at all fails, and not before it was begun', async () => {
+it('sendSnapshot fails asynchronously for an invalid URL', async () => {
   client.setUrls(['http://a b']);
   send();
   expect(outcomes).toEqual([]);

@@ -7,7 +7,7 @@ import { uploadToPeer, type UploadBodyWriter } from '../../../../../src/server/p
 import { FakeClock } from '../../../../support/fake-clock.ts';
 import { until } from '../../../../support/wait.mjs';
 
-it('a body that waits for the peer goes on when the upload ends, and can close its file', async () => {
+it('cancelling uploadToPeer lets a body that is blocked by backpressure clean up', async () => {
   const server = createServer((request) => void request.on('error', () => undefined));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const urls = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`];

@@ -65,7 +65,7 @@ class Call {
   }
 }
 
-describe('answers in parts', { timeout: 60_000 }, () => {
+describe('a chunked Range response', { timeout: 60_000 }, () => {
   let services: Services;
   beforeEach(async () => {
     services = new Services();
@@ -95,7 +95,7 @@ describe('answers in parts', { timeout: 60_000 }, () => {
     return () => done;
   }
 
-  it('are as long as announced and hold every row', async () => {
+  it('has the announced length and contains every key', async () => {
     const call = ask(everything);
     await until(() => call.over);
     const { answer } = call;
@@ -109,7 +109,7 @@ describe('answers in parts', { timeout: 60_000 }, () => {
     await until(compacted());
   });
 
-  it.each([1, 3000, 4000, rows - 1, rows, rows + 1])('keep a limit of %d', async (limit) => {
+  it.each([1, 3000, 4000, rows - 1, rows, rows + 1])('honours a limit of %d', async (limit) => {
     const call = ask({ ...everything, limit });
     await until(() => call.over);
     const { answer } = call;
@@ -120,7 +120,7 @@ describe('answers in parts', { timeout: 60_000 }, () => {
     expect([answer.count, answer.more]).toEqual([rows, limit < rows]);
   });
 
-  it('are read no faster than the client takes them, as they were at first', async () => {
+  it('is paced by the client and does not include later writes', async () => {
     const call = await parked();
     let most = 0;
     for (let turn = 0; !call.over; turn++) {
@@ -138,7 +138,7 @@ describe('answers in parts', { timeout: 60_000 }, () => {
     expect(call.answer.kvs.length).toBe(rows);
   });
 
-  it('do not hold up a compaction because a client is slow', async () => {
+  it('does not block a compaction when the client is slow', async () => {
     const call = await parked();
     const values = call.bytes;
     for (let i = 0; i < 50; i++) await services.put(`k${String(rows - 1 - i).padStart(5, '0')}`, 'written since');
@@ -149,7 +149,7 @@ describe('answers in parts', { timeout: 60_000 }, () => {
     expect(call.answer.kvs.some((kv) => utf8Text(kv.value) === 'written since')).toBe(false);
   });
 
-  it('let go of everything when they are cancelled', async () => {
+  it('stops sending and releases its resources when cancelled', async () => {
     const call = await parked();
     expect(call.connectionLoad.largeReads).toBe(1);
     const before = call.bytes;
@@ -161,7 +161,7 @@ describe('answers in parts', { timeout: 60_000 }, () => {
     expect(call.bytes).toBe(before);
   });
 
-  it('break off when a snapshot replaces what they read', async () => {
+  it('fails with Unavailable when a snapshot replaces the store', async () => {
     const call = await parked();
     services.member.kv.restore();
     call.onDrain?.();
@@ -171,7 +171,7 @@ describe('answers in parts', { timeout: 60_000 }, () => {
     expect(call.connectionLoad.largeReads).toBe(0);
   });
 
-  it('that are too large leave nothing behind', async () => {
+  it('sends nothing and releases its resources when it exceeds the size limit', async () => {
     const call = ask(everything, true, 1_500_000);
     await until(() => call.announced > 0);
     expect(call.sent).toEqual([]);

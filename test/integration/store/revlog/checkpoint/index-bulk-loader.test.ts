@@ -73,10 +73,10 @@ function makeRows(shape: keyof typeof shapes, seed: number): KeyIndexEntry[] {
   return rows;
 }
 
-describe('index load', () => {
+describe('IndexBulkLoader', () => {
   for (const batchBytes of [1, 700, 30_000, undefined])
     for (const shape of Object.keys(shapes) as (keyof typeof shapes)[])
-      it(`parts of ${batchBytes ?? 'the usual'} bytes, keys: ${shape}`, () => {
+      it(`builds the same index as appending (batches of ${batchBytes ?? 'the usual'} bytes, keys: ${shape})`, () => {
         const disk = new MemoryDisk(clock);
         const [one, many] = [makeIndex(), makeIndex()];
         const load = new IndexBulkLoader(many, { disk, dir: '', ...(batchBytes === undefined ? {} : { batchBytes }) });
@@ -98,7 +98,7 @@ describe('index load', () => {
       });
 
   it.each([500, undefined])(
-    'leaves out dead rows, and the newest one that is left takes their place (parts of %s bytes)',
+    'omits dead rows and makes the newest remaining version current (batchBytes: %s)',
     (batchBytes) => {
       const [some, all] = [makeIndex(), makeIndex()];
       const rows = makeRows('any bytes', 5);
@@ -119,7 +119,7 @@ describe('index load', () => {
     },
   );
 
-  it('goes on in memory when the disk is full', () => {
+  it('continues in memory when the disk is full', () => {
     const disk = new FaultyDisk(clock);
     let refused = 0;
     disk.fault = (op, path) => (op === 'write' && path.endsWith('.tmp') && refused++ % 2 === 0 ? 'ENOSPC' : undefined);
@@ -135,7 +135,7 @@ describe('index load', () => {
     expect(disk.list('/')).toEqual([]);
   });
 
-  it('does not take a temporary file for right that has changed', () => {
+  it('rejects a corrupt temporary sort file and removes its files', () => {
     const disk = new MemoryDisk(clock);
     const load = new IndexBulkLoader(makeIndex(), { disk, dir: '', batchBytes: 9000 });
     for (const row of makeRows('ascending', 3)) load.add(row);

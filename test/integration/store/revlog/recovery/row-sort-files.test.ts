@@ -6,7 +6,7 @@ import { scratch } from '../../../../support/member.ts';
 
 const place = scratch();
 
-it('closes the files that it hands over, and leaves them on the disk', () => {
+it('IndexEntrySorter closes the sorted files that it returns and leaves them on disk', () => {
   const disk = new RealDisk();
   const open = vi.spyOn(disk, 'open');
   const sort = new IndexEntrySorter({ disk, dir: place.dir, batchBytes: 1000 });
