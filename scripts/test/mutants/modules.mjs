@@ -80,7 +80,7 @@ export const modules = {
   'server/peer': {
     near: ['server/peer'],
     wide: ['security', 'system/security'],
-    built: ['system/robustness/cluster', 'system/processes/joining'],
+    built: ['system/robustness/cluster', 'system/processes/removed-while-joining'],
   },
   'server/services': {
     near: ['server/services'],
@@ -95,7 +95,7 @@ export const modules = {
   'server/bootstrap': {
     near: ['server/bootstrap'],
     wide: ['server/offline', 'server/consensus'],
-    built: ['system/processes/joining', 'system/processes/discovery'],
+    built: ['system/processes/removed-while-joining', 'system/processes/discovery'],
   },
   'server/maintenance': {
     near: ['server/maintenance'],
@@ -109,7 +109,11 @@ export const modules = {
   },
   'server/proxy': { near: ['server/proxy'], wide: [], built: ['system/processes/proxy-flags'] },
   'server/observe': { near: ['server/observe'], wide: ['server/services'], built: ['system/processes/tracing'] },
-  'server/times': { near: ['server/times'], wide: ['server/services'], built: ['system/processes/times-in-accidents'] },
+  'server/times': {
+    near: ['server/times'],
+    wide: ['server/services'],
+    built: ['system/processes/revision-times-under-faults'],
+  },
   server: {
     near: ['server/server', 'server/embed', 'server/listening', 'server/start'],
     wide: ['server/consensus', 'security/rules'],

@@ -2,7 +2,7 @@
  * `get --at` in real clusters: members are paused, killed, cut off and reached late, while others write.
  * Each answer to the question which revision there was at a time must be right. The full form:
  *
- *     TSETCD_TIMES_SECONDS=1800 TSETCD_TIMES_SEED=7 npx vitest run test/system/processes/times-in-accidents.test.ts
+ *     TSETCD_TIMES_SECONDS=1800 TSETCD_TIMES_SEED=7 npx vitest run test/system/processes/revision-times-under-faults.test.ts
  */
 import { expect, it } from 'vitest';
 import { type Kind, ProcessCluster } from '../../support/cluster.ts';
