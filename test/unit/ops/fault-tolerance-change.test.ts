@@ -10,57 +10,63 @@ const members = (text: string): QuorumParticipant[] =>
 
 it.each([
   [
-    'a voter more',
+    'adding a voter',
     '+',
     '+-',
     '0 of 1 voters may fail now, nothing can be written afterwards: too few of 2 voters take part',
     true,
   ],
-  ['a voter more, beside a learner', '+l', '+l-', 'nothing can be written', true],
-  ['a voter more', '++', '++-', '0 of 2 voters may fail now, 0 of 3 afterwards', false],
-  ['a voter more', '+++', '+++-', '1 of 3 voters may fail now, 0 of 4 afterwards', true],
-  ['a voter more', '+++++', '+++++-', '2 of 5 voters may fail now, 1 of 6 afterwards', true],
+  ['adding a voter beside a learner', '+l', '+l-', 'nothing can be written', true],
+  ['adding a voter', '++', '++-', '0 of 2 voters may fail now, 0 of 3 afterwards', false],
+  ['adding a voter', '+++', '+++-', '1 of 3 voters may fail now, 0 of 4 afterwards', true],
+  ['adding a voter', '+++++', '+++++-', '2 of 5 voters may fail now, 1 of 6 afterwards', true],
   [
-    'a voter more, one is away',
+    'adding a voter while one is down',
     '++-',
     '++--',
     'nothing can be written afterwards: too few of 4 voters take part',
     true,
   ],
-  ['the dead one goes', '++-', '++', '0 of 3 voters may fail now, 0 of 2 afterwards', false],
-  ['one that serves goes', '+++', '++', '1 of 3 voters may fail now, 0 of 2 afterwards', true],
-  ['the wrong one goes', '++-', '+-', 'nothing can be written afterwards: too few of 2 voters take part', true],
-  ['a learner gets its vote', '++l', '+++', '0 of 2 voters may fail now, 1 of 3 afterwards', false],
+  ['removing the failed voter', '++-', '++', '0 of 3 voters may fail now, 0 of 2 afterwards', false],
+  ['removing a healthy voter', '+++', '++', '1 of 3 voters may fail now, 0 of 2 afterwards', true],
   [
-    'a second voter',
+    'removing a healthy voter while one is down',
+    '++-',
+    '+-',
+    'nothing can be written afterwards: too few of 2 voters take part',
+    true,
+  ],
+  ['promoting a learner', '++l', '+++', '0 of 2 voters may fail now, 1 of 3 afterwards', false],
+  [
+    'promoting a second voter',
     '+l',
     '++',
     '0 of 1 voters may fail now, 0 of 2 afterwards, and both are then needed for writes',
     true,
   ],
   [
-    'two cannot be asked, of which one must take part',
+    'adding a voter while two have unknown health',
     '+??',
     '+??-',
     '0 of 3 voters may fail now, nothing can be written afterwards',
     true,
   ],
-  ['one that refuses this client is replaced', '+?-', '+-+', '0 of 3 voters may fail now, 0 of 3 afterwards', false],
-  ['a stranger to the cluster', '+++', '+++', '1 of 3 voters may fail now, 1 of 3 afterwards', false],
-])('%s: %s → %s', (_, before, after, text, isWorse) => {
+  ['replacing a voter of unknown health', '+?-', '+-+', '0 of 3 voters may fail now, 0 of 3 afterwards', false],
+  ['an unchanged member list', '+++', '+++', '1 of 3 voters may fail now, 1 of 3 afterwards', false],
+])('computeFaultToleranceChange reports the effect of %s (%s → %s)', (_, before, after, text, isWorse) => {
   const change = computeFaultToleranceChange(members(before), members(after));
   expect(change.text).toContain(text);
   expect(change.isWorse).toBe(isWorse);
 });
 
 it.each([
-  ['none', 4, [], []],
-  ['only the old one', 4, [1], []],
-  ['the others', 4, [2, 3], [2, 3]],
-  ['one of two others', 4, [3], [3]],
-  ['one of four others, which costs nothing', 6, [5], []],
-  ['two of four others', 6, [4, 5], [4, 5]],
-])('a new member that is connected with all but %s', (_, size, apart, missed) => {
+  ['reports nothing for a fully connected new member', 4, [], []],
+  ['ignores a missing link to the replaced member', 4, [1], []],
+  ['reports both peers if neither is connected', 4, [2, 3], [2, 3]],
+  ['reports one disconnected peer out of two', 4, [3], [3]],
+  ['tolerates one disconnected peer out of four', 6, [5], []],
+  ['reports two disconnected peers out of four', 6, [4, 5], [4, 5]],
+])('peersMissingFromSuccessor %s', (_, size, apart, missed) => {
   const apartFrom = (id: number): bigint[] => (id === size ? apart : apart.includes(id) ? [size] : []).map(BigInt);
   const present = Array.from({ length: size }, (_, i) => {
     return { id: BigInt(i + 1), learner: i + 1 === size, takesPart: true, apartFrom: apartFrom(i + 1) };

@@ -22,7 +22,7 @@ test.each([
   [2, 3, true],
   [3, 3, true],
 ])(
-  'with %i entries applied and %i committed, the second of them a change, a member campaigns: %s',
+  'an unapplied committed ConfChange at 2 blocks a campaign (applied %i, commit %i, campaigns: %s)',
   (applied, commit, may) => {
     const initial = initialWith([entry(1, 1), change(2), entry(3, 1)], applied, commit);
     const { node } = new OneMember(voters(1, 2), { initial });
@@ -31,7 +31,7 @@ test.each([
   },
 );
 
-test('a committed change is found behind any number of bytes', () => {
+test('an unapplied ConfChange blocks a campaign even if megabytes of entries precede it', () => {
   const large = entry(1, 1, new Uint8Array(1 << 20));
   const { node } = new OneMember(voters(1, 2), {
     initial: initialWith([large, { ...large, Index: 2 }, change(3)], 0, 3),
@@ -41,9 +41,9 @@ test('a committed change is found behind any number of bytes', () => {
 });
 
 test.each([
-  ['that the leader asks to campaign does so', true],
-  ['that would campaign by itself does not', false],
-])('a member %s when it has applied the changes that are committed', (_, asked) => {
+  ['starts after the apply if the leader requested it', true],
+  ['is not resumed if the member started it itself', false],
+])('a campaign blocked by an unapplied ConfChange %s', (_, asked) => {
   const member = new OneMember(voters(1, 2, 3), {
     preVote: true,
     initial: initialWith([entry(1, 1), change(2)], 0, 2),
@@ -61,13 +61,13 @@ test.each([
   expect(member.run()).toEqual(asked ? [`1→2 ${request}`, `1→3 ${request}`] : []);
 });
 
-test('a member campaigns when its timeout is over, and again after another', () => {
+test('a member without a leader campaigns after every election timeout', () => {
   const member = new OneMember(voters(1, 2, 3), { preVote: true, random: steadyRandom(13) });
   const requests = ['1→2 MsgPreVote term=1 log=0@0', '1→3 MsgPreVote term=1 log=0@0'];
   for (let i = 0; i < 3; i++) expect([member.tick(12).run(), member.tick(1).run()]).toEqual([[], requests]);
 });
 
-test('both halves of a joint configuration are asked, learners are not, and never ask', () => {
+test('a campaign polls both halves of a joint configuration; learners neither vote nor campaign', () => {
   const member = new OneMember(confStateWith({ voters: [1n, 2n], votersOutgoing: [1n, 3n], learners: [4n] }));
   member.node.campaign();
   expect(member.run()).toEqual(['1→2 MsgVote term=1 log=0@0', '1→3 MsgVote term=1 log=0@0']);
@@ -76,7 +76,7 @@ test('both halves of a joint configuration are asked, learners are not, and neve
   }
 });
 
-test('answers count in the campaign for which they were given', () => {
+test('a candidate counts only vote responses that belong to its current campaign', () => {
   const member = new OneMember(voters(1, 2, 3), { preVote: true, initial: initialWith([], 0, 0) });
   member.node.campaign();
   expect(member.run()).toEqual(['1→2 MsgPreVote term=2 log=0@0', '1→3 MsgPreVote term=2 log=0@0']);
@@ -90,7 +90,7 @@ test('answers count in the campaign for which they were given', () => {
   expect(member.node.state).toBe(StateType.Leader);
 });
 
-test('each campaign asks anew: who refused the last one may grant this one', () => {
+test('a new campaign discards the rejections of the previous one', () => {
   const member = new OneMember(voters(1, 2, 3), { preVote: true, initial: initialWith([], 0, 0) });
   const campaign = (): void => {
     member.node.campaign();
@@ -104,7 +104,7 @@ test('each campaign asks anew: who refused the last one may grant this one', () 
   expect([member.node.state, member.node.term]).toEqual([StateType.Candidate, 2]);
 });
 
-test('an own vote counts when it is durable, in its term', () => {
+test('a candidate counts its own vote only once it is durable for the current term', () => {
   const { node } = new OneMember(voters(1));
   node.campaign();
   const first = node.ready().token;
@@ -117,7 +117,7 @@ test('an own vote counts when it is durable, in its term', () => {
   expect([node.state, node.term]).toEqual([StateType.Leader, 2]);
 });
 
-test('a leader that is told to campaign goes on leading', () => {
+test('a leader ignores a request to campaign', () => {
   const member = leaderOf(voters(1, 2, 3));
   member.node.campaign();
   expect([member.run(), member.node.state, member.node.term]).toEqual([[], StateType.Leader, 1]);

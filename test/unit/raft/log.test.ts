@@ -21,13 +21,13 @@ function logOf(
 
 const indexes = (list: readonly Entry[]): number[] => list.map((e) => e.Index);
 
-test('knows terms of what it holds and of the snapshot before it', () => {
+test('RaftLog.termAt returns the terms of stored entries and of the snapshot index', () => {
   const log = logOf(5, [2, 2, 3], { snapshotTerm: 1 });
   expect([3, 4, 5, 6, 7, 8].map((i) => log.termAt(i))).toEqual([undefined, 1, 2, 2, 3, undefined]);
   expect([log.firstIndex, log.lastIndex, log.lastTerm]).toEqual([5, 7, 3]);
 });
 
-test('judges whether another log is up to date', () => {
+test('RaftLog.isUpToDate compares by last term, then by last index', () => {
   const log = logOf(1, [1, 2, 2]);
   expect(log.isUpToDate(2, 3)).toBe(true);
   expect(log.isUpToDate(2, 2)).toBe(false);
@@ -35,7 +35,7 @@ test('judges whether another log is up to date', () => {
   expect(log.isUpToDate(1, 99)).toBe(false);
 });
 
-test('slices by bytes, always at least one entry', () => {
+test('RaftLog.slice respects the byte limit but returns at least one entry', () => {
   const log = new RaftLog({
     entries: [1, 2, 3, 4].map((i) => entry(i, 1, new Uint8Array(84))),
     snapshotIndex: 0,
@@ -51,7 +51,7 @@ test('slices by bytes, always at least one entry', () => {
   expect(log.slice(3, 3, 100)).toEqual([]);
 });
 
-test('merges: keeps what agrees, replaces what conflicts, goes on behind the end', () => {
+test('RaftLog.merge keeps matching entries, replaces conflicting ones and appends new ones', () => {
   const log = logOf(1, [1, 1, 2, 2]);
   log.merge(entries(2, 1, 2));
   expect(log.lastIndex).toBe(4);
@@ -62,7 +62,7 @@ test('merges: keeps what agrees, replaces what conflicts, goes on behind the end
   expect(() => log.merge(entries(9, 3))).toThrow('without a gap');
 });
 
-test('a committed entry is never replaced', () => {
+test('RaftLog refuses to replace a committed entry or to commit past its last index', () => {
   const log = logOf(1, [1, 1, 1], { committed: 2 });
   expect(() => log.merge(entries(2, 5))).toThrow('never replaced');
   expect(() => log.commitTo(4)).toThrow('only what is in the log');
@@ -75,15 +75,15 @@ test.each([
   [7, 9, 7, 5],
   [2, 0, 0, 0],
   [0, 1, 0, 0],
-])('searches (%i, %i)', (index, term, at, atTerm) => {
+])('RaftLog.lastWithTermUpTo finds the last entry with index ≤ %i and term ≤ %i', (index, term, at, atTerm) => {
   expect(logOf(1, [1, 1, 1, 2, 2, 2, 5]).lastWithTermUpTo(index, term)).toEqual({ index: at, term: atTerm });
 });
 
-test('the search ends where the log begins', () => {
+test('RaftLog.lastWithTermUpTo stops searching at the compacted part of the log', () => {
   expect(logOf(5, [4, 4], { snapshotTerm: 4 }).lastWithTermUpTo(6, 2)).toEqual({ index: 3, term: 0 });
 });
 
-test('hands out to apply what is committed and durable, once, and counts bytes until applied', () => {
+test('RaftLog.takeCommitted returns each entry once, when it is committed and durable', () => {
   const log = logOf(1, [1]);
   log.push(0, 1, new Uint8Array(0));
   log.commitTo(2);
@@ -101,7 +101,7 @@ test('hands out to apply what is committed and durable, once, and counts bytes u
   expect(log.applied).toBe(2);
 });
 
-test('compacts up to what is applied', () => {
+test('RaftLog.compactTo discards applied entries and refuses unapplied ones', () => {
   const log = logOf(1, [1, 1, 2, 2], { committed: 3, applied: 3 });
   expect(() => log.compactTo(4)).toThrow('only what is applied');
   log.compactTo(3);
@@ -109,7 +109,7 @@ test('compacts up to what is applied', () => {
   expect([log.firstIndex, log.termAt(3), log.termAt(2), log.lastIndex]).toEqual([4, 2, undefined, 4]);
 });
 
-test('a snapshot replaces the log; entries behind it wait for it', () => {
+test('RaftLog holds back entries after a received snapshot until the snapshot is durable', () => {
   const log = logOf(1, [1, 1, 1], { committed: 1, applied: 1 });
   const snapshot: Snapshot = { data: new Uint8Array(0), metadata: { index: 10, term: 3, confState: voters(1) } };
   log.push(0, 1, new Uint8Array(0));
@@ -127,7 +127,7 @@ test('a snapshot replaces the log; entries behind it wait for it', () => {
   expect(indexes(log.takeCommitted(99))).toEqual([11]);
 });
 
-test('a log behind a snapshot is sliced, cut and written from where it begins', () => {
+test('RaftLog slices, truncates and writes the right entries when it starts after a snapshot', () => {
   const log = logOf(5, [1, 1, 2], { committed: 6, applied: 6 });
   const slices = [
     [1, 7],
@@ -147,7 +147,7 @@ test('a log behind a snapshot is sliced, cut and written from where it begins', 
   expect(indexes(log.unwritten())).toEqual([8]);
 });
 
-test('finds changes of the configuration, both borders included', () => {
+test('RaftLog.firstChange finds the first ConfChange in an inclusive index range', () => {
   const log = new RaftLog({
     entries: [1, 2, 2, 3].map((term, i) => entry(i + 5, term, new Uint8Array(1 << i), [0, 1, 0, 2][i])),
     snapshotIndex: 4,
@@ -170,28 +170,25 @@ test.each([
   // 20 bytes an entry: what is full at the border, and what is let through with a byte to spare.
   [40, [[1, 2], [], [3, 4], []]],
   [41, [[1, 2], [3], [4], [5]]],
-])(
-  'with %i bytes at most in the hands of the state machine, room is made by whole batches',
-  (maxCommittedBytes, expected) => {
-    const log = new RaftLog({
-      entries: [1, 2, 3, 4, 5].map((i) => entry(i, 1, new Uint8Array(4))),
-      snapshotIndex: 0,
-      snapshotTerm: 0,
-      committed: 5,
-      applied: 0,
-      maxCommittedBytes,
-    });
-    const taken = [log.takeCommitted(99), log.takeCommitted(99)];
-    expect(log.hasCommitted(99)).toBe(false);
-    log.appliedTo(1);
-    expect(log.hasCommitted(99)).toBe(false);
-    log.appliedTo(2);
-    taken.push(log.takeCommitted(99), log.takeCommitted(99));
-    expect(taken.map(indexes)).toEqual(expected);
-  },
-);
+])('RaftLog pauses at a limit of %i unapplied bytes until a full batch is applied', (maxCommittedBytes, expected) => {
+  const log = new RaftLog({
+    entries: [1, 2, 3, 4, 5].map((i) => entry(i, 1, new Uint8Array(4))),
+    snapshotIndex: 0,
+    snapshotTerm: 0,
+    committed: 5,
+    applied: 0,
+    maxCommittedBytes,
+  });
+  const taken = [log.takeCommitted(99), log.takeCommitted(99)];
+  expect(log.hasCommitted(99)).toBe(false);
+  log.appliedTo(1);
+  expect(log.hasCommitted(99)).toBe(false);
+  log.appliedTo(2);
+  taken.push(log.takeCommitted(99), log.takeCommitted(99));
+  expect(taken.map(indexes)).toEqual(expected);
+});
 
-test('the commit index never goes back; the one that a restart would find goes with the writes', () => {
+test('RaftLog never lowers the commit index, and advances durableCommit as writes complete', () => {
   const log = logOf(1, [1, 1, 1, 1], { committed: 1, applied: 1 });
   log.commitTo(2);
   log.commitTo(1);
@@ -213,7 +210,7 @@ test('the commit index never goes back; the one that a restart would find goes w
   ]);
 });
 
-test('of two received snapshots the newer one is written as well, and waited for', () => {
+test('RaftLog writes and waits for a second snapshot that arrives while one is pending', () => {
   const log = logOf(1, [1]);
   const snapshots = [10, 20].map((index): Snapshot => ({
     data: new Uint8Array(0),
@@ -244,7 +241,7 @@ test('of two received snapshots the newer one is written as well, and waited for
   expect(indexes(log.takeCommitted(99))).toEqual([21]);
 });
 
-test('the durable border equals a model of the disk over any schedule of writes and conflicts', () => {
+test('RaftLog.stable matches a disk model under random writes and conflicts', () => {
   const random = new SeededRandom(21);
   for (let round = 0; round < 300; round++) {
     const log = logOf(1, []);

@@ -21,7 +21,7 @@ const namesOf = (is: (type: number) => boolean): string[] =>
     .filter(([, type]) => is(type))
     .map(([name]) => name);
 
-test('each kind of message is for the network, for the member itself, an answer, or passed on', () => {
+test('message types are classified as peer, local, response or forwarded', () => {
   expect(namesOf((type) => !isPeerMessageType(type))).toEqual(['MsgHup', 'MsgForgetLeader']);
   expect([-1, 0.5, 1.5, 24, NaN].filter((type) => isPeerMessageType(type))).toEqual([]);
   expect(namesOf(isLocalMessage)).toEqual([
@@ -46,7 +46,7 @@ test('each kind of message is for the network, for the member itself, an answer,
   expect([messageTypeName(3), messageTypeName(99)]).toEqual(['MsgApp', '99']);
 });
 
-test('each number of a message is one that can be counted with', () => {
+test('isWellFormedMessage rejects negative, fractional and oversized terms and indexes', () => {
   const sound = (over: Partial<Message>): boolean => isWellFormedMessage(message(T.MsgHeartbeat, 2, 1, over));
   for (const field of ['term', 'logTerm', 'index', 'commit', 'rejectHint'] as const) {
     expect([0, termOrIndexMax].map((value) => sound({ [field]: value }))).toEqual([true, true]);
@@ -55,21 +55,21 @@ test('each number of a message is one that can be counted with', () => {
 });
 
 test.each<[string, Partial<Message>, boolean]>([
-  ['whose terms go up to its own', { entries: entries(5, 1, 2, 2, 3) }, true],
-  ['without entries', {}, true],
-  ['that begins too late', { entries: entries(6, 1) }, false],
-  ['with a gap', { entries: [entry(5, 1), entry(7, 1)] }, false],
-  ['whose terms begin too low', { entries: entries(5, 0) }, false],
-  ['whose terms go down', { entries: entries(5, 2, 1) }, false],
-  ['of a later term than its sender', { entries: entries(5, 4) }, false],
-  ['with half a term', { entries: entries(5, 1.5) }, false],
-  ['behind an entry of its own term', { logTerm: 3 }, true],
-  ['behind an entry of a later term', { logTerm: 4 }, false],
-])('a MsgApp %s', (_, over, sound) => {
+  ['accepts a MsgApp whose entry terms rise to the message term', { entries: entries(5, 1, 2, 2, 3) }, true],
+  ['accepts a MsgApp without entries', {}, true],
+  ['rejects a MsgApp whose first entry does not follow its index', { entries: entries(6, 1) }, false],
+  ['rejects a MsgApp with a gap between entries', { entries: [entry(5, 1), entry(7, 1)] }, false],
+  ['rejects a MsgApp with an entry term below logTerm', { entries: entries(5, 0) }, false],
+  ['rejects a MsgApp with decreasing entry terms', { entries: entries(5, 2, 1) }, false],
+  ['rejects a MsgApp with an entry term above the message term', { entries: entries(5, 4) }, false],
+  ['rejects a MsgApp with a fractional entry term', { entries: entries(5, 1.5) }, false],
+  ['accepts a MsgApp whose logTerm equals its term', { logTerm: 3 }, true],
+  ['rejects a MsgApp whose logTerm exceeds its term', { logTerm: 4 }, false],
+])('isWellFormedMessage %s', (_, over, sound) => {
   expect(isWellFormedMessage(message(T.MsgApp, 2, 1, { term: 3, index: 4, logTerm: 1, ...over }))).toBe(sound);
 });
 
-test('a snapshot has a place in a log, no later than its sender’s term', () => {
+test('isWellFormedMessage requires a snapshot with a valid index and no future term', () => {
   const sound = (snapshot: Snapshot | undefined): boolean =>
     isWellFormedMessage(message(T.MsgSnap, 2, 1, { term: 3, snapshot }));
   const at = (index: number, term: number): Snapshot => ({
@@ -89,7 +89,7 @@ test('a snapshot has a place in a log, no later than its sender’s term', () =>
   expect(bad.filter(sound)).toEqual([]);
 });
 
-test('a campaign that the leader asked for is known by etcd’s word for it', () => {
+test('isLeaderTransferContext recognizes exactly the bytes "CampaignTransfer"', () => {
   expect(bytesToLatin1(leaderTransferContext)).toBe('CampaignTransfer');
   expect(isLeaderTransferContext(leaderTransferContext.slice())).toBe(true);
   const others = [
@@ -101,7 +101,7 @@ test('a campaign that the leader asked for is known by etcd’s word for it', ()
   expect(others.filter(isLeaderTransferContext)).toEqual([]);
 });
 
-test('what entries carry is their data', () => {
+test('entriesPayloadBytes sums the data lengths of the entries', () => {
   expect(entriesPayloadBytes([])).toBe(0);
   expect(entriesPayloadBytes([3, 0, 4].map((length, i) => entry(i + 1, 1, new Uint8Array(length))))).toBe(7);
 });

@@ -22,7 +22,7 @@ function follower(quietCommits?: boolean): { node: RawNode; take: (over: Partial
 }
 const two = [entry(1, 1), entry(2, 1)];
 
-it('the leader learns nothing from a second answer, and gets none', () => {
+it('a follower with quiet commits does not acknowledge a MsgApp that only raises the commit', () => {
   const { node, take } = follower(true);
   expect(take({ entries: two })).toEqual([2]);
   expect(take({ index: 2, logTerm: 1, commit: 1 })).toEqual([]);
@@ -32,14 +32,14 @@ it('the leader learns nothing from a second answer, and gets none', () => {
   expect(take({ index: 2, logTerm: 1, commit: 2 })).toEqual([2]);
 });
 
-it('a leader that was told less, or nothing in its term, is answered', () => {
+it('a follower with quiet commits still acknowledges a different index or a new term', () => {
   const { take } = follower(true);
   expect(take({ entries: two })).toEqual([2]);
   expect(take({ index: 1, logTerm: 1, commit: 1 })).toEqual([1]);
   expect(take({ term: 2, index: 2, logTerm: 1, commit: 2 })).toEqual([2]);
 });
 
-it('by default each is answered, as etcd does', () => {
+it('by default a follower acknowledges a commit-only MsgApp, as etcd does', () => {
   const { take } = follower();
   expect(take({ entries: two })).toEqual([2]);
   expect(take({ index: 2, logTerm: 1, commit: 1 })).toEqual([2]);

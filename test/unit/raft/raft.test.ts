@@ -9,7 +9,7 @@ import { confStateWith, entries, voters } from './support.ts';
 
 const empty = new Uint8Array(0);
 
-test('a new term forgets all that belonged to the last one, a new leader in the same term keeps the vote', () => {
+test('Raft resets per-term state in a new term, but keeps its vote within the same term', () => {
   const hardState = { term: 1, vote: 1n, commit: 0 };
   const r = new Raft(
     configOf(voters(1, 2, 3), { random: steadyRandom(13), initial: { hardState, entries: entries(1, 1, 1) } }),
@@ -69,25 +69,50 @@ test.each([
   [false, false, false],
   [true, false, true],
   [false, true, true],
-])('with CheckQuorum %s and pre-vote %s an old leader is told of the term: %s', (checkQuorum, preVote, told) => {
-  const member = new OneMember(voters(1, 2, 3), { checkQuorum, preVote, initial: inTerm5 });
-  const types = [T.MsgApp, T.MsgHeartbeat, T.MsgVote, T.MsgAppResp, T.MsgHeartbeatResp, T.MsgTimeoutNow, T.MsgPreVote];
-  for (const type of types) expect(member.step(type, 2, { term: 4 })).toBe('dropped');
-  const news = '1→2 MsgAppResp term=5';
-  // Who asks for a pre-vote is told in any case.
-  expect(member.run()).toEqual([...(told ? [news, news] : []), '1→2 MsgPreVoteResp term=5 REJECT']);
-});
+])(
+  'CheckQuorum (%s) and PreVote (%s) decide whether a stale leader is sent the term (%s)',
+  (checkQuorum, preVote, told) => {
+    const member = new OneMember(voters(1, 2, 3), { checkQuorum, preVote, initial: inTerm5 });
+    const types = [
+      T.MsgApp,
+      T.MsgHeartbeat,
+      T.MsgVote,
+      T.MsgAppResp,
+      T.MsgHeartbeatResp,
+      T.MsgTimeoutNow,
+      T.MsgPreVote,
+    ];
+    for (const type of types) expect(member.step(type, 2, { term: 4 })).toBe('dropped');
+    const news = '1→2 MsgAppResp term=5';
+    // Who asks for a pre-vote is told in any case.
+    expect(member.run()).toEqual([...(told ? [news, news] : []), '1→2 MsgPreVoteResp term=5 REJECT']);
+  },
+);
 
 test.each<[string, { vote?: bigint; follows?: boolean }, number, Partial<Message>, string, bigint]>([
-  ['a vote is given', {}, T.MsgVote, {}, 'MsgVoteResp term=5', 2n],
-  ['it is given again to the same', { vote: 2n, follows: true }, T.MsgVote, {}, 'MsgVoteResp term=5', 2n],
-  ['not to a second', { vote: 3n }, T.MsgVote, {}, 'MsgVoteResp term=5 REJECT', 3n],
-  ['not in a term that has a leader', { follows: true }, T.MsgVote, {}, 'MsgVoteResp term=5 REJECT', 0n],
-  ['not to one with a shorter log', {}, T.MsgVote, { index: 1 }, 'MsgVoteResp term=5 REJECT', 0n],
-  ['not to one with an older log', {}, T.MsgVote, { index: 9, logTerm: 4 }, 'MsgVoteResp term=5 REJECT', 0n],
-  ['a later term has a vote of its own', { vote: 3n, follows: true }, T.MsgVote, { term: 6 }, 'MsgVoteResp term=6', 2n],
+  ['grants its vote to an up-to-date candidate', {}, T.MsgVote, {}, 'MsgVoteResp term=5', 2n],
+  ['grants its vote again to the same candidate', { vote: 2n, follows: true }, T.MsgVote, {}, 'MsgVoteResp term=5', 2n],
+  ['rejects a second candidate in the same term', { vote: 3n }, T.MsgVote, {}, 'MsgVoteResp term=5 REJECT', 3n],
   [
-    'a later term is entered without a vote as well',
+    'rejects a candidate in a term that has a leader',
+    { follows: true },
+    T.MsgVote,
+    {},
+    'MsgVoteResp term=5 REJECT',
+    0n,
+  ],
+  ['rejects a candidate with a shorter log', {}, T.MsgVote, { index: 1 }, 'MsgVoteResp term=5 REJECT', 0n],
+  [
+    'rejects a candidate with an older last term',
+    {},
+    T.MsgVote,
+    { index: 9, logTerm: 4 },
+    'MsgVoteResp term=5 REJECT',
+    0n,
+  ],
+  ['votes again in a higher term', { vote: 3n, follows: true }, T.MsgVote, { term: 6 }, 'MsgVoteResp term=6', 2n],
+  [
+    'adopts a higher term even when it rejects the candidate',
     { vote: 3n },
     T.MsgVote,
     { term: 6, index: 1 },
@@ -95,7 +120,7 @@ test.each<[string, { vote?: bigint; follows?: boolean }, number, Partial<Message
     0n,
   ],
   [
-    'a pre-vote for the next term costs nothing',
+    'grants a pre-vote for the next term without changing its vote',
     { vote: 3n, follows: true },
     T.MsgPreVote,
     { term: 6 },
@@ -103,16 +128,23 @@ test.each<[string, { vote?: bigint; follows?: boolean }, number, Partial<Message
     3n,
   ],
   [
-    'a pre-vote is refused in the own term',
+    'replies with its own term when it rejects a pre-vote',
     {},
     T.MsgPreVote,
     { term: 6, index: 1 },
     'MsgPreVoteResp term=5 REJECT',
     0n,
   ],
-  ['a pre-vote for this term is as good as a vote', {}, T.MsgPreVote, {}, 'MsgPreVoteResp term=5', 0n],
-  ['a pre-vote for a term whose vote is given', { vote: 3n }, T.MsgPreVote, {}, 'MsgPreVoteResp term=5 REJECT', 3n],
-])('%s', (_, { vote = 0n, follows = false }, type, over, answer, voteAfter) => {
+  ['grants a pre-vote for the current term if it has not voted', {}, T.MsgPreVote, {}, 'MsgPreVoteResp term=5', 0n],
+  [
+    'rejects a pre-vote for a term in which it has voted',
+    { vote: 3n },
+    T.MsgPreVote,
+    {},
+    'MsgPreVoteResp term=5 REJECT',
+    3n,
+  ],
+])('a follower %s', (_, { vote = 0n, follows = false }, type, over, answer, voteAfter) => {
   const member = new OneMember(voters(1, 2, 3), { initial: { ...inTerm5, hardState: { term: 5, vote, commit: 0 } } });
   if (follows) member.step(T.MsgHeartbeat, 3);
   member.run();
@@ -121,11 +153,11 @@ test.each<[string, { vote?: bigint; follows?: boolean }, number, Partial<Message
 });
 
 test.each<[string, boolean, number, Uint8Array, number]>([
-  ['that hears a leader', true, 9, empty, 5],
-  ['that has not heard it for an election timeout', true, 10, empty, 9],
-  ['that the leader itself sent the candidate to', true, 0, leaderTransferContext, 9],
-  ['without CheckQuorum', false, 0, empty, 9],
-])('a candidate of a later term meets a member %s', (_, checkQuorum, ticks, context, term) => {
+  ['dropped while the leader is active', true, 9, empty, 5],
+  ['handled after an election timeout without the leader', true, 10, empty, 9],
+  ['handled during a leadership transfer', true, 0, leaderTransferContext, 9],
+  ['handled without CheckQuorum', false, 0, empty, 9],
+])('a vote request with a higher term is %s', (_, checkQuorum, ticks, context, term) => {
   const member = new OneMember(voters(1, 2, 3), { checkQuorum, initial: inTerm5 });
   member.step(T.MsgHeartbeat, 3);
   member.tick(ticks).run();
@@ -134,27 +166,27 @@ test.each<[string, boolean, number, Uint8Array, number]>([
 });
 
 test.each<[string, number, Partial<Message>, number, bigint]>([
-  ['an append', T.MsgApp, {}, 9, 2n],
-  ['a heartbeat', T.MsgHeartbeat, {}, 9, 2n],
-  ['an answer', T.MsgAppResp, {}, 9, 0n],
-  ['a refused pre-vote', T.MsgPreVoteResp, { reject: true }, 9, 0n],
+  ['in a MsgApp adopts the term and the leader', T.MsgApp, {}, 9, 2n],
+  ['in a heartbeat adopts the term and the leader', T.MsgHeartbeat, {}, 9, 2n],
+  ['in a MsgAppResp adopts the term and clears its leader', T.MsgAppResp, {}, 9, 0n],
+  ['in a rejected pre-vote adopts the term and clears its leader', T.MsgPreVoteResp, { reject: true }, 9, 0n],
   // It names the term that was asked about.
-  ['a pre-vote', T.MsgPreVoteResp, {}, 5, 3n],
-])('%s of a later term brings that term, and its leader if it is from one', (_, type, over, term, lead) => {
+  ['in a granted pre-vote keeps its term and leader', T.MsgPreVoteResp, {}, 5, 3n],
+])('a follower that receives a higher term %s', (_, type, over, term, lead) => {
   const member = new OneMember(voters(1, 2, 3), { initial: inTerm5 });
   member.step(T.MsgHeartbeat, 3);
   member.step(type, 2, { term: 9, ...over });
   expect([member.node.term, member.node.lead]).toEqual([term, lead]);
 });
 
-test('a leader sends heartbeats at their interval', () => {
+test('a leader sends heartbeats every heartbeatTicks ticks', () => {
   const member = leaderOf(voters(1, 2, 3), { heartbeatTicks: 2, electionTicks: 5 });
   const sent = Array.from({ length: 7 }, () => member.tick(1).run());
   const heartbeats = ['1→2 MsgHeartbeat term=1 commit=1', '1→3 MsgHeartbeat term=1 commit=1'];
   expect(sent).toEqual([[], heartbeats, [], heartbeats, [], heartbeats, []]);
 });
 
-test('a leader without a quorum goes after an election timeout in which it heard too few, not before', () => {
+test('with CheckQuorum, a leader steps down after a full election timeout without a quorum', () => {
   const member = leaderOf(voters(1, 2, 3), { checkQuorum: true, heartbeatTicks: 9 });
   const role = (): StateType => member.node.state;
   // The answers of its election count for the first one.
@@ -169,7 +201,7 @@ test('a leader without a quorum goes after an election timeout in which it heard
   expect([role(), member.node.lead]).toEqual([StateType.Follower, 0n]);
 });
 
-test('a follower forgets its leader when that one is removed, and only then', () => {
+test('a follower clears its leader only for a ConfChange that removes that leader', () => {
   const r = new Raft(configOf(voters(1, 2, 3)));
   const apply = (type: number, nodeId: bigint): bigint => {
     r.applyConfChange({ id: 0n, type, nodeId, context: empty });
@@ -185,7 +217,7 @@ test('a follower forgets its leader when that one is removed, and only then', ()
   expect([apply(ConfChangeType.ConfChangeAddNode, 3n), apply(ConfChangeType.ConfChangeAddNode, 9n)]).toEqual([9n, 9n]);
 });
 
-test('a committed change that cannot be made changes nothing', () => {
+test('Raft.applyConfChange leaves the configuration unchanged for an invalid change', () => {
   const r = new Raft(configOf(voters(1, 2)));
   const { config } = r.tracker;
   const leave = { transition: 0, changes: [], context: empty };
@@ -197,13 +229,13 @@ test('a committed change that cannot be made changes nothing', () => {
 });
 
 test.each<[string, number, number, ConfState | undefined, boolean, number, number]>([
-  ['at the commit index is old', 2, 1, voters(1, 2), false, 2, 3],
-  ['whose entry is in the log moves the commit index', 3, 1, voters(1, 2), false, 3, 3],
-  ['whose entry is another one replaces the log', 3, 2, voters(1, 2), true, 3, 3],
+  ['at the commit index is ignored', 2, 1, voters(1, 2), false, 2, 3],
+  ['that matches a log entry only advances the commit index', 3, 1, voters(1, 2), false, 3, 3],
+  ['that conflicts with a log entry replaces the log', 3, 2, voters(1, 2), true, 3, 3],
   ['ahead of the log replaces it', 9, 2, voters(1, 2), true, 9, 9],
-  ['with this member as a learner is good', 9, 2, confStateWith({ voters: [2n], learners: [1n] }), true, 9, 9],
+  ['with this member as a learner is accepted', 9, 2, confStateWith({ voters: [2n], learners: [1n] }), true, 9, 9],
   [
-    'with this member as a voter that goes is good',
+    'with this member as an outgoing voter is accepted',
     9,
     2,
     confStateWith({ voters: [2n], votersOutgoing: [1n] }),
@@ -213,8 +245,8 @@ test.each<[string, number, number, ConfState | undefined, boolean, number, numbe
   ],
   ['without this member is ignored', 9, 2, voters(2, 3), false, 2, 3],
   ['without members is ignored', 9, 2, undefined, false, 2, 3],
-  ['with members that cannot be is ignored', 9, 2, confStateWith({ voters: [1n], learners: [1n] }), false, 2, 3],
-])('a snapshot %s', (_, index, term, confState, taken, committed, lastIndex) => {
+  ['with an invalid ConfState is ignored', 9, 2, confStateWith({ voters: [1n], learners: [1n] }), false, 2, 3],
+])('a received snapshot %s', (_, index, term, confState, taken, committed, lastIndex) => {
   const hardState = { term: 2, vote: 0n, commit: 2 };
   const r = new Raft(configOf(voters(1, 2, 3), { initial: { hardState, entries: entries(1, 1, 1, 1) } }));
   expect(r.restoreSnapshot({ data: empty, metadata: { index, term, confState } }, index, term)).toBe(taken);
@@ -229,16 +261,16 @@ test.each<[string, number, number, ConfState | undefined, boolean, number, numbe
 });
 
 test.each<[string, Partial<Message>, string]>([
-  ['from a member', {}, 'ok'],
-  ['to another one', { to: 2n }, 'dropped'],
-  ['without a sender', { from: 0n }, 'dropped'],
-  ['from itself', { from: 1n }, 'dropped'],
-  ['without a term', { term: 0 }, 'dropped'],
-  ['that makes no sense', { commit: -1 }, 'dropped'],
-  ['from one that it does not know yet', { from: 9n }, 'ok'],
-  ['for itself alone', { type: T.MsgHup }, 'local-message'],
-  ['of no kind', { type: 99 }, 'dropped'],
-  ['that answers, from one that it does not know', { type: T.MsgHeartbeatResp, from: 9n }, 'peer-not-found'],
-])('a member is given a message %s', (_, over, result) => {
+  ['accepts a heartbeat from a member', {}, 'ok'],
+  ['drops a message addressed to another member', { to: 2n }, 'dropped'],
+  ['drops a message without a sender', { from: 0n }, 'dropped'],
+  ['drops a message from itself', { from: 1n }, 'dropped'],
+  ['drops a heartbeat without a term', { term: 0 }, 'dropped'],
+  ['drops a message with a negative commit index', { commit: -1 }, 'dropped'],
+  ['accepts a heartbeat from an unknown member', { from: 9n }, 'ok'],
+  ['rejects a local message type', { type: T.MsgHup }, 'local-message'],
+  ['drops an unknown message type', { type: 99 }, 'dropped'],
+  ['rejects a response from an unknown member', { type: T.MsgHeartbeatResp, from: 9n }, 'peer-not-found'],
+])('RawNode.step %s', (_, over, result) => {
   expect(new OneMember(voters(1, 2), { initial: inTerm5 }).step(T.MsgHeartbeat, 2, over)).toBe(result);
 });

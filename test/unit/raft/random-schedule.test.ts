@@ -16,30 +16,34 @@ function optionsOf(seed: number): Options {
   };
 }
 
-test(`safety and recovery, seeds ${firstSeed} to ${lastSeed}`, { timeout: 600_000 }, () => {
-  let committed = 0;
-  let reads = 0;
-  let elections = 0;
-  let stranded = 0;
-  for (let seed = firstSeed; seed <= lastSeed; seed++) {
-    const cluster = new RandomCluster(seed, optionsOf(seed));
-    try {
-      for (let i = 0; i < steps; i++) cluster.step();
-      if (!cluster.heal()) stranded++;
-    } catch (error) {
-      throw new Error(`seed ${seed}: ${String(error)}`, { cause: error });
+test(
+  `a cluster stays safe and recovers under random schedules (seeds ${firstSeed} to ${lastSeed})`,
+  { timeout: 600_000 },
+  () => {
+    let committed = 0;
+    let reads = 0;
+    let elections = 0;
+    let stranded = 0;
+    for (let seed = firstSeed; seed <= lastSeed; seed++) {
+      const cluster = new RandomCluster(seed, optionsOf(seed));
+      try {
+        for (let i = 0; i < steps; i++) cluster.step();
+        if (!cluster.heal()) stranded++;
+      } catch (error) {
+        throw new Error(`seed ${seed}: ${String(error)}`, { cause: error });
+      }
+      committed += cluster.committed;
+      reads += cluster.answeredReads;
+      elections += cluster.elections;
     }
-    committed += cluster.committed;
-    reads += cluster.answeredReads;
-    elections += cluster.elections;
-  }
-  const seeds = lastSeed - firstSeed + 1;
-  // The schedules must get somewhere for the checks to mean something.
-  expect(committed).toBeGreaterThan(50 * seeds);
-  expect(reads).toBeGreaterThan(seeds);
-  expect(elections).toBeGreaterThan(seeds);
-  expect(stranded).toBeLessThanOrEqual(seeds / 50);
-  console.log(
-    `${seeds} schedules: ${committed} entries committed, ${reads} reads answered, ${elections} terms led, ${stranded} stranded by a removed leader`,
-  );
-});
+    const seeds = lastSeed - firstSeed + 1;
+    // The schedules must get somewhere for the checks to mean something.
+    expect(committed).toBeGreaterThan(50 * seeds);
+    expect(reads).toBeGreaterThan(seeds);
+    expect(elections).toBeGreaterThan(seeds);
+    expect(stranded).toBeLessThanOrEqual(seeds / 50);
+    console.log(
+      `${seeds} schedules: ${committed} entries committed, ${reads} reads answered, ${elections} terms led, ${stranded} stranded by a removed leader`,
+    );
+  },
+);

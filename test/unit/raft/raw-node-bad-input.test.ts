@@ -55,7 +55,7 @@ function randomMessage(): Message {
   });
 }
 
-test('S-045: random messages, in every role', () => {
+test('S-045: RawNode does not throw on random messages in any role', () => {
   for (let round = 0; round < 400; round++) {
     const flag = (bit: number): boolean => ((round >> bit) & 1) === 1;
     const node = new RawNode(
@@ -119,14 +119,14 @@ test('S-045: random messages, in every role', () => {
   }
 });
 
-test('a local message, an unknown sender and a wrong receiver are told apart', () => {
+test('RawNode.step distinguishes a local message, an unknown sender and a wrong recipient', () => {
   const node = new RawNode(raftConfig(1, voters(1, 2)));
   expect(node.step(message(0, 2, 1))).toBe('local-message');
   expect(node.step(message(4, 9, 1, { term: 1 }))).toBe('peer-not-found');
   expect(node.step(message(3, 2, 7, { term: 1 }))).toBe('dropped');
 });
 
-test('a proposal with an unreadable change or an unknown type changes no configuration', () => {
+test('a proposal with a malformed ConfChange or unknown entry type changes no configuration', () => {
   const node = new RawNode(raftConfig(1, voters(1)));
   node.campaign();
   node.appendDone(node.ready().token);
@@ -139,7 +139,7 @@ test('a proposal with an unreadable change or an unknown type changes no configu
   expect(node.step(message(2, 2, 1))).toBe('dropped');
 });
 
-test('refuses a log with a gap, or a configuration that cannot be', () => {
+test('RawNode refuses to start with a gap in the log or an invalid ConfState', () => {
   const start = (over: object) => () =>
     new RawNode(raftConfig(1, voters(1), { initial: { ...raftConfig(1, voters(1)).initial, ...over } }));
   expect(start({ entries: [entry(1, 1), entry(3, 1)] })).toThrow(RaftStateError);
@@ -147,7 +147,7 @@ test('refuses a log with a gap, or a configuration that cannot be', () => {
   expect(start({ confState: confStateWith({ voters: [1n], learners: [1n] }) })).toThrow(RaftStateError);
 });
 
-test('an acknowledgement of a Ready that was never taken is a bug of the caller', () => {
+test('RawNode.appendDone throws for a Ready that was never issued', () => {
   const node = new RawNode(raftConfig(1, voters(1)));
   expect(() => node.appendDone(1)).toThrow('only Readys that were taken');
 });

@@ -81,7 +81,7 @@ test.each<[string, () => OneMember, object]>([
     { hardState: { term: 1, vote: 1n, commit: 3 } },
   ],
   [
-    'an answer that waits for the disk',
+    'a response that waits for the WAL',
     () => {
       const member = follower();
       member.step(T.MsgApp, 2);
@@ -90,7 +90,7 @@ test.each<[string, () => OneMember, object]>([
     { messagesAfterAppend: ['1→2 MsgAppResp term=1'] },
   ],
   [
-    'a read',
+    'a read state',
     () => {
       const member = leaderOf(voters(1));
       member.node.readIndex(a);
@@ -99,7 +99,7 @@ test.each<[string, () => OneMember, object]>([
     { readStates: [{ index: 1, context: a }] },
   ],
   [
-    'a term',
+    'a new term',
     () => {
       const member = new OneMember(voters(1, 2, 3));
       member.step(T.MsgAppResp, 2, { term: 5 });
@@ -108,7 +108,7 @@ test.each<[string, () => OneMember, object]>([
     { hardState: { term: 5, vote: 0n, commit: 0 }, mustSync: true },
   ],
   [
-    'a leader that is gone',
+    'the loss of the leader',
     () => {
       const member = follower();
       member.node.forgetLeader();
@@ -117,7 +117,7 @@ test.each<[string, () => OneMember, object]>([
     { softState: { lead: 0n, state: StateType.Follower } },
   ],
   [
-    'a campaign that is over',
+    'a lost pre-vote',
     () => {
       const member = new OneMember(voters(1, 2, 3), {
         preVote: true,
@@ -130,7 +130,7 @@ test.each<[string, () => OneMember, object]>([
     },
     { softState: { lead: 0n, state: StateType.Follower } },
   ],
-])('there is a Ready for %s alone, once', (_, make, expected) => {
+])('RawNode emits exactly one Ready when the only update is %s', (_, make, expected) => {
   const { node } = make();
   expect(node.hasReady()).toBe(true);
   expect(contentOf(node.ready())).toEqual({ ...nothing, ...expected });
@@ -138,7 +138,7 @@ test.each<[string, () => OneMember, object]>([
   expect(contentOf(node.ready())).toEqual(nothing);
 });
 
-test('the commit index of a change is synced, that of other entries is not', () => {
+test('a Ready sets mustSync for a new commit index only if it commits a ConfChange', () => {
   const member = follower();
   member.step(T.MsgApp, 2, {
     entries: [entry(1, 1), entry(2, 1, new Uint8Array(0), 1), entry(3, 1), entry(4, 1, new Uint8Array(0), 2)],
@@ -158,7 +158,7 @@ test('the commit index of a change is synced, that of other entries is not', () 
   ]);
 });
 
-test('only a leader tells how far the others are, itself included', () => {
+test('RawNode.status reports the progress of all members on a leader, and none on a follower', () => {
   const leader = leaderOf(voters(1, 2));
   const progress: ProgressStatus = {
     match: 1,
@@ -176,7 +176,7 @@ test('only a leader tells how far the others are, itself included', () => {
   expect(follower().node.status().progress.size).toBe(0);
 });
 
-test('a report of what became of messages moves those that it is about, and never the leader itself', () => {
+test('reportUnreachable and reportSnapshot change only the progress of the affected follower', () => {
   const { node } = leaderOf(voters(1, 2, 3));
   node.propose(a);
   const states = (): unknown[] => [...node.status().progress.values()].map((p) => `${p.state} ${p.match}/${p.next}`);
@@ -189,7 +189,7 @@ test('a report of what became of messages moves those that it is about, and neve
   expect(states().slice(1)).toEqual(['probe 1/2', 'replicate 1/3']);
 });
 
-test('nothing is proposed in an empty batch', () => {
+test('RawNode.proposeBatch drops an empty batch', () => {
   const members = [leaderOf(voters(1)), follower()];
   expect(members.map(({ node }) => [node.proposeBatch([]), node.hasReady()])).toEqual([
     ['dropped', false],
@@ -197,7 +197,7 @@ test('nothing is proposed in an empty batch', () => {
   ]);
 });
 
-test('a leader does not forget itself', () => {
+test('RawNode.forgetLeader has no effect on a leader', () => {
   const { node } = leaderOf(voters(1, 2, 3));
   node.forgetLeader();
   expect([node.lead, node.hasReady()]).toEqual([1n, false]);

@@ -25,7 +25,7 @@ function leader(over: Partial<RaftConfig> = {}): RawNode {
   return node;
 }
 
-test('becomes leader alone, its vote durable first', () => {
+test('a single member becomes leader only after its vote is durable', () => {
   const node = new RawNode(config());
   node.campaign();
   expect(node.state).toBe(StateType.Candidate);
@@ -37,7 +37,7 @@ test('becomes leader alone, its vote durable first', () => {
   expect(node.state).toBe(StateType.Leader);
 });
 
-test('commits and hands out only what its own log holds durably', () => {
+test('a single member commits entries only after they are durable', () => {
   const node = leader();
   expect(node.proposeBatch([new Uint8Array([1]), new Uint8Array([2])])).toBe('ok');
   const first = node.ready();
@@ -61,7 +61,7 @@ test('commits and hands out only what its own log holds durably', () => {
   expect(node.ready().committedEntries.map((e) => e.Index)).toEqual([4]);
 });
 
-test('bootstraps from committed configuration entries, with or without the voters known before', () => {
+test('a single member bootstraps from committed ConfChange entries, with or without known voters', () => {
   for (const known of [[], [1n]]) {
     const node = new RawNode(
       config({
@@ -100,7 +100,7 @@ test('bootstraps from committed configuration entries, with or without the voter
   }
 });
 
-test('answers reads at once after the first commit of the term, and holds them back before it', () => {
+test('a single member defers ReadIndex until the first commit of its term, then answers at once', () => {
   const node = new RawNode(config());
   node.campaign();
   node.appendDone(node.ready().token);
@@ -113,7 +113,7 @@ test('answers reads at once after the first commit of the term, and holds them b
   expect(node.ready().readStates).toEqual([{ index: 1, context: new Uint8Array([8]) }]);
 });
 
-test('frees its log up to the compacted index', () => {
+test('RawNode.compactLog discards entries up to the given index', () => {
   const node = leader();
   node.proposeBatch(Array.from({ length: 10 }, () => empty));
   node.appendDone(node.ready().token);
@@ -126,7 +126,7 @@ test('frees its log up to the compacted index', () => {
   expect(node.entriesBetween(1, 12, Infinity).map((e) => e.Index)).toEqual([9, 10, 11]);
 });
 
-test('lets through committed entries within the byte limit only', () => {
+test('RawNode limits unapplied committed entries to maxCommittedBytes', () => {
   const node = leader({ maxCommittedBytes: 250 });
   node.proposeBatch(Array.from({ length: 10 }, () => new Uint8Array(100)));
   node.appendDone(node.ready().token);

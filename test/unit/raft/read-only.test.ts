@@ -3,7 +3,7 @@ import { ReadIndexQueue, pendingReadIndexMax } from '../../../src/raft/read-only
 
 const context = (n: number): Uint8Array => new Uint8Array([n]);
 
-test('confirms up to the number that was answered, oldest first', () => {
+test('ReadIndexQueue confirms reads up to the acknowledged sequence number, oldest first', () => {
   const reads = new ReadIndexQueue();
   expect(reads.context()).toBeUndefined();
   for (let i = 1; i <= 3; i++) reads.add({ from: 1n, context: context(i) }, 10 + i);
@@ -17,7 +17,7 @@ test('confirms up to the number that was answered, oldest first', () => {
   expect(reads.confirm(Infinity).map((r) => r.index)).toEqual([13]);
 });
 
-test('ignores contexts that it never sent, and answers that come late', () => {
+test('ReadIndexQueue ignores unknown contexts and stale acknowledgements', () => {
   const reads = new ReadIndexQueue();
   reads.add({ from: 1n, context: context(1) }, 1);
   const first = reads.context() ?? new Uint8Array(0);
@@ -31,14 +31,14 @@ test('ignores contexts that it never sent, and answers that come late', () => {
   expect(reads.ackedSequence(2n, 1n)).toBe(2);
 });
 
-test('refuses more than its limit', () => {
+test('ReadIndexQueue rejects reads beyond pendingReadIndexMax', () => {
   const reads = new ReadIndexQueue();
   let taken = 0;
   while (taken <= pendingReadIndexMax && reads.add({ from: 1n, context: context(1) }, 1)) taken++;
   expect(taken).toBe(pendingReadIndexMax);
 });
 
-test('a new leadership counts anew, and knows of no answer', () => {
+test('ReadIndexQueue.clear resets the sequence number and all acknowledgements', () => {
   const reads = new ReadIndexQueue();
   for (let i = 0; i < 2; i++) reads.add({ from: 1n, context: context(i) }, 1);
   reads.answered(2n, reads.context() ?? new Uint8Array(0));

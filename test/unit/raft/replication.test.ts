@@ -29,11 +29,11 @@ const snapshotAt = (index: number): Snapshot => ({
 });
 
 test.each([
-  ['from which the log does not go on', 2, false],
-  ['that ends right before the log', 3, true],
-  ['at the commit index', 4, true],
-  ['of what is not committed', 5, false],
-])('a member whose next entry is gone is sent a snapshot, and none %s', (_, index, sent) => {
+  ['is not sent a snapshot that leaves a gap before the log', 2, false],
+  ['is sent a snapshot that ends right before the log', 3, true],
+  ['is sent a snapshot at the commit index', 4, true],
+  ['is not sent a snapshot beyond the commit index', 5, false],
+])('a follower that needs compacted entries %s', (_, index, sent) => {
   const leader = leaderWithShortLog();
   leader.step(T.MsgHeartbeatResp, 2);
   expect(leader.run()).toEqual([]);
@@ -46,22 +46,27 @@ test.each([
 
 test.each<[string, (leader: OneMember) => void, string[], string]>([
   [
-    'it has arrived',
+    'resumes when it acknowledges the snapshot',
     (l) => l.step(T.MsgAppResp, 2, { index: 4 }),
     ['1→2 MsgApp term=1 log=4@1 commit=4 [5@1 "a"]'],
     'replicate 4/6',
   ],
   [
-    'it has got the entries before our log from elsewhere',
+    'resumes when it reaches the leader’s log by other means',
     (l) => l.step(T.MsgAppResp, 2, { index: 3 }),
     ['1→2 MsgApp term=1 log=3@1 commit=4 [4@1 "a", 5@1 "a"]'],
     'replicate 3/6',
   ],
-  ['it is still behind our log', (l) => l.step(T.MsgAppResp, 2, { index: 2 }), [], 'snapshot 2/5'],
-  ['it only answers heartbeats', (l) => l.step(T.MsgHeartbeatResp, 2), [], 'snapshot 1/5'],
-  ['it was sent', (l) => l.node.reportSnapshot(2n, true), [], 'probe 1/5'],
-  ['it could not be sent', (l) => l.node.reportSnapshot(2n, false), [], 'probe 1/2'],
-])('a member that is sent a snapshot is sent nothing else until it can go on: %s', (_, then, sent, progress) => {
+  [
+    'stays paused while it is behind the leader’s log',
+    (l) => l.step(T.MsgAppResp, 2, { index: 2 }),
+    [],
+    'snapshot 2/5',
+  ],
+  ['stays paused on a heartbeat response', (l) => l.step(T.MsgHeartbeatResp, 2), [], 'snapshot 1/5'],
+  ['switches to probing after the snapshot index on success', (l) => l.node.reportSnapshot(2n, true), [], 'probe 1/5'],
+  ['switches to probing after the match index on failure', (l) => l.node.reportSnapshot(2n, false), [], 'probe 1/2'],
+])('replication to a follower with a pending snapshot %s', (_, then, sent, progress) => {
   const leader = leaderWithShortLog();
   leader.node.snapshotSource = () => snapshotAt(4);
   leader.step(T.MsgHeartbeatResp, 2);
@@ -71,11 +76,11 @@ test.each<[string, (leader: OneMember) => void, string[], string]>([
 });
 
 test.each<[string, ReturnType<typeof voters>, 'at once' | 'when it is durable']>([
-  ['the other one of two voters', voters(1, 2), 'when it is durable'],
-  ['one of three', voters(1, 2, 3), 'at once'],
-  ['the learner beside one voter', confStateWith({ voters: [1n], learners: [2n] }), 'at once'],
-  ['one of two in a joint configuration', confStateWith({ voters: [1n, 2n], votersOutgoing: [1n] }), 'at once'],
-])('%s gets the first entry of a term %s: it must not end up ahead of a leader that goes down', (_, state, when) => {
+  ['the other of two voters', voters(1, 2), 'when it is durable'],
+  ['one of three voters', voters(1, 2, 3), 'at once'],
+  ['the learner of a single voter', confStateWith({ voters: [1n], learners: [2n] }), 'at once'],
+  ['the other voter of a joint configuration', confStateWith({ voters: [1n, 2n], votersOutgoing: [1n] }), 'at once'],
+])('a new leader sends its first entry to %s %s', (_, state, when) => {
   const leader = new OneMember(state);
   const { node } = leader;
   node.campaign();
@@ -99,7 +104,7 @@ test.each<[string, ReturnType<typeof voters>, 'at once' | 'when it is durable']>
   expect(sent()).toEqual(['at once']);
 });
 
-test('a full flight that is acknowledged in part lets an empty append through, once', () => {
+test('a leader sends one empty MsgApp when a full inflight window is partly acknowledged', () => {
   const leader = leaderOf(voters(1, 2, 3), { maxInflightMsgs: 1 });
   const { node } = leader;
   node.proposeBatch([a, a]);
@@ -114,7 +119,7 @@ test('a full flight that is acknowledged in part lets an empty append through, o
   expect(sent).toEqual([[[2n, 3, 0]], []]);
 });
 
-test('a member is told of a commit index once, by an append or by a heartbeat', () => {
+test('a leader sends a follower each new commit index once, by MsgApp or heartbeat', () => {
   const leader = leaderOf(voters(1, 2, 3));
   leader.node.propose(a);
   leader.run();
@@ -130,7 +135,7 @@ test('a member is told of a commit index once, by an append or by a heartbeat', 
   expect(leader.tick(1).run()).toEqual(['1→2 MsgHeartbeat term=1 commit=3', '1→3 MsgHeartbeat term=1 commit=2']);
 });
 
-test('a new member hears of the log at once', () => {
+test('a leader probes a newly added member immediately', () => {
   const leader = leaderOf(voters(1, 2));
   leader.node.proposeConfChange({
     id: 0n,
@@ -146,7 +151,7 @@ test('a new member hears of the log at once', () => {
   expect(lines.filter((line) => line.startsWith('1→3'))).toEqual(['1→3 MsgApp term=1 log=1@1 commit=2 [2@1 v1(l3)]']);
 });
 
-test('a member whose log may end elsewhere is sent few entries until it has agreed', () => {
+test('a leader sends a probed follower a small batch until it acknowledges', () => {
   const leader = leaderOf(voters(1, 2, 3));
   const { node } = leader;
   const large = new Uint8Array(30_000);

@@ -15,11 +15,17 @@ function follower(settings: Settings = {}): OneMember {
 }
 
 test.each<[string, number, number, string, string[]]>([
-  ['a proposal goes to the leader', T.MsgProp, 3, 'ok', ['1→2 MsgProp ["a"]']],
-  ['a proposal goes back to the leader that sent it', T.MsgProp, 2, 'ok', ['1→2 MsgProp ["a"]']],
-  ['a read goes to the leader, which answers the one that asked', T.MsgReadIndex, 3, 'ok', ['3→2 MsgReadIndex ["a"]']],
-  ['a read does not go back', T.MsgReadIndex, 2, 'dropped', []],
-])('%s', (_, type, from, result, sent) => {
+  ['forwards a proposal to the leader', T.MsgProp, 3, 'ok', ['1→2 MsgProp ["a"]']],
+  ['returns a proposal to the leader that sent it', T.MsgProp, 2, 'ok', ['1→2 MsgProp ["a"]']],
+  [
+    'forwards a MsgReadIndex to the leader with its original sender',
+    T.MsgReadIndex,
+    3,
+    'ok',
+    ['3→2 MsgReadIndex ["a"]'],
+  ],
+  ['drops a MsgReadIndex from the leader', T.MsgReadIndex, 2, 'dropped', []],
+])('a follower %s', (_, type, from, result, sent) => {
   const member = follower();
   expect(member.step(type, from, { term: 0, entries: [request('a')] })).toBe(result);
   expect(member.run()).toEqual(sent);
@@ -28,14 +34,14 @@ test.each<[string, number, number, string, string[]]>([
   expect([member.step(type, from, { term: 0, entries: [request('a')] }), member.run()]).toEqual(['dropped', []]);
 });
 
-test('own requests are in the own name', () => {
+test('a follower forwards its own proposals and reads with itself as the sender', () => {
   const a = new Uint8Array([97]);
   const member = follower();
   expect([member.node.proposeBatch([a, a]), member.node.readIndex(a)]).toEqual(['ok', 'ok']);
   expect(member.run()).toEqual(['1→2 MsgProp ["a", "a"]', '1→2 MsgReadIndex ["a"]']);
 });
 
-test('an answer to a read names one', () => {
+test('a follower accepts a MsgReadIndexResp only with exactly one entry', () => {
   const member = follower();
   const answers = [[], [request('a'), request('b')], [request('a')]];
   expect(answers.map((list) => member.step(T.MsgReadIndexResp, 2, { index: 7, entries: list }))).toEqual([
@@ -47,26 +53,26 @@ test('an answer to a read names one', () => {
 });
 
 test.each<[string, Partial<Message>, string, number]>([
-  ['old news are answered with the commit index', { index: 0, entries: entries(1, 1, 1, 1, 1) }, 'index=2', 2],
-  ['what agrees is kept', { index: 2, logTerm: 1, entries: entries(3, 1) }, 'index=3', 2],
-  ['what conflicts is replaced', { index: 2, logTerm: 1, entries: entries(3, 3), commit: 9 }, 'index=3', 3],
-  ['only what was sent is committed', { index: 2, logTerm: 1, commit: 4 }, 'index=2', 2],
-  ['up to the sender’s commit index', { index: 4, logTerm: 2, commit: 3 }, 'index=4', 3],
-  ['a log that is too short refuses', { index: 6, logTerm: 3 }, 'index=6 REJECT hint=4@2', 2],
+  ['below its commit index replies with the commit index', { index: 0, entries: entries(1, 1, 1, 1, 1) }, 'index=2', 2],
+  ['keeps matching entries', { index: 2, logTerm: 1, entries: entries(3, 1) }, 'index=3', 2],
+  ['replaces conflicting entries', { index: 2, logTerm: 1, entries: entries(3, 3), commit: 9 }, 'index=3', 3],
+  ['commits no further than the message’s last index', { index: 2, logTerm: 1, commit: 4 }, 'index=2', 2],
+  ['commits up to the leader’s commit index', { index: 4, logTerm: 2, commit: 3 }, 'index=4', 3],
+  ['beyond its log rejects it with its last index as the hint', { index: 6, logTerm: 3 }, 'index=6 REJECT hint=4@2', 2],
   [
-    'one with another entry there refuses, and skips what is too new',
+    'with a conflicting logTerm rejects it with a hint that skips newer terms',
     { index: 4, logTerm: 1 },
     'index=4 REJECT hint=3@1',
     2,
   ],
-])('an append to a log of terms 1 1 1 2, two of them committed: %s', (_, over, answer, commit) => {
+])('a follower that receives a MsgApp %s', (_, over, answer, commit) => {
   const initial = { hardState: { term: 3, vote: 0n, commit: 2 }, entries: entries(1, 1, 1, 1, 2) };
   const member = new OneMember(voters(1, 2, 3), { initial });
   expect(member.step(T.MsgApp, 2, over)).toBe('ok');
   expect([member.run(), member.node.commit]).toEqual([[`1→2 MsgAppResp term=3 ${answer}`], commit]);
 });
 
-test('a heartbeat beyond the end of the log tells that entries are lost, one at its end commits it', () => {
+test('a follower reports log-lost only if a heartbeat commits past the end of its log', () => {
   const initial = { hardState: { term: 3, vote: 0n, commit: 2 }, entries: entries(1, 1, 1, 1) };
   const member = new OneMember(voters(1, 2, 3), { initial });
   const context = new Uint8Array([0, 0, 0, 0, 0, 0, 0, 9]);

@@ -14,7 +14,7 @@ const proposed = (...data: Uint8Array[]): Entry[] => data.map((one) => entry(0, 
 const passedOn = (leader: OneMember, type: number, entries: Entry[]): string =>
   leader.step(type, 2, { term: 0, entries });
 
-test('a refused change leaves an empty entry', () => {
+test('a leader replaces an invalid ConfChange with an empty entry', () => {
   const leader = leaderOf(voters(1, 2));
   const nobody: ConfChangeV2 = {
     transition: 0,
@@ -26,7 +26,7 @@ test('a refused change leaves an empty entry', () => {
   expect(leader.node.entriesBetween(2, 9, Infinity)).toEqual([entry(2, 1), entry(3, 1, bytes(11))]);
 });
 
-test('a change is refused until the one before it is applied', () => {
+test('a leader rejects a ConfChange until the previous one is applied', () => {
   const leader = leaderOf(voters(1, 2));
   const { node } = leader;
   const add = (nodeId: bigint): number => {
@@ -43,7 +43,7 @@ test('a change is refused until the one before it is applied', () => {
   expect([add(4n), add(5n)]).toEqual([1, 0]);
 });
 
-test('a read that is passed on holds one entry, and is answered with it', () => {
+test('a leader requires exactly one entry in a forwarded MsgReadIndex and echoes it', () => {
   const leader = leaderOf(confStateWith({ voters: [1n, 3n], learners: [2n] }));
   expect([[], proposed(text('a'), text('b'))].map((entries) => passedOn(leader, T.MsgReadIndex, entries))).toEqual([
     'dropped',
@@ -66,17 +66,25 @@ test('a read that is passed on holds one entry, and is answered with it', () => 
 });
 
 test.each([
-  ['three voters', voters(1, 2, 3), true],
-  ['four voters', voters(1, 2, 3, 4), false],
-  ['both halves of a joint configuration', confStateWith({ voters: [1n, 2n, 3n], votersOutgoing: [1n, 2n, 4n] }), true],
-  ['one half of a joint configuration', confStateWith({ voters: [1n, 2n, 3n], votersOutgoing: [1n, 3n, 4n] }), false],
-])('a read from a follower among %s needs heartbeats unless the two are a quorum', (_name, members, isQuorum) => {
+  ['without heartbeats among three voters', voters(1, 2, 3), true],
+  ['only after heartbeats among four voters', voters(1, 2, 3, 4), false],
+  [
+    'without heartbeats if the two are a quorum of both joint halves',
+    confStateWith({ voters: [1n, 2n, 3n], votersOutgoing: [1n, 2n, 4n] }),
+    true,
+  ],
+  [
+    'only after heartbeats if the two are a quorum of just one joint half',
+    confStateWith({ voters: [1n, 2n, 3n], votersOutgoing: [1n, 3n, 4n] }),
+    false,
+  ],
+])('a leader confirms a follower’s ReadIndex %s', (_name, members, isQuorum) => {
   const leader = leaderOf(members);
   passedOn(leader, T.MsgReadIndex, proposed(text('a')));
   expect(leader.run().includes('1→2 MsgReadIndexResp term=1 index=1 ["a"]')).toBe(isQuorum);
 });
 
-test('reads that come before the first commit of the term wait for it, so many and no more', () => {
+test('a leader queues up to pendingReadIndexMax reads until the first commit of its term', () => {
   const leader = new OneMember(voters(1, 2, 3));
   leader.node.campaign();
   leader.run();
@@ -94,7 +102,7 @@ test('reads that come before the first commit of the term wait for it, so many a
   expect([answers.length, new Set(answers)]).toEqual([pendingReadIndexMax, new Set(['a may be read at 1'])]);
 });
 
-test('an answer for entries that were never sent is none', () => {
+test('a leader drops a MsgAppResp for an index beyond its log', () => {
   const leader = leaderOf(voters(1, 2, 3));
   leader.node.propose(text('a'));
   leader.run();
@@ -113,7 +121,7 @@ test.each<[number, number, number, string[]]>([
   // A refusal of something else, which comes late.
   [4, 3, 2, []],
 ])(
-  'in a log of terms 1 1 2 2 4 an append behind %i is refused with the hint %i@%i: the next one is %j',
+  'a leader whose MsgApp after index %i is rejected with hint %i@%i next sends %j',
   (index, rejectHint, logTerm, next) => {
     const initial = { hardState: { term: 4, vote: 0n, commit: 0 }, entries: entries(1, 1, 1, 2, 2, 4) };
     const leader = new OneMember(voters(1, 2, 3), { initial });
@@ -127,7 +135,7 @@ test.each<[number, number, number, string[]]>([
 );
 
 test.each([T.MsgApp, T.MsgHeartbeat, T.MsgVoteResp, T.MsgPreVoteResp, T.MsgTimeoutNow])(
-  'a leader has no use for a message of type %i in its own term',
+  'a leader drops a message of type %i in its own term',
   (type) => {
     const leader = leaderOf(voters(1, 2, 3));
     expect([leader.step(type, 2), leader.run(), leader.node.state]).toEqual(['dropped', [], StateType.Leader]);
@@ -144,7 +152,7 @@ function ahead(ends: readonly number[], settings: Settings = {}): OneMember {
   return leader;
 }
 
-test('a leader that hears nobody any more asks the voter with most of the log to campaign', () => {
+test('a leader that loses its quorum sends MsgTimeoutNow to the most up-to-date voter', () => {
   const leader = ahead([2, 5, 4, 3, 9], { checkQuorum: true, heartbeatTicks: 9 });
   // What it heard so far counts until the first look.
   leader.tick(10).run();
@@ -152,7 +160,7 @@ test('a leader that hears nobody any more asks the voter with most of the log to
   expect(leader.node.state).toBe(StateType.Follower);
 });
 
-test('a leader that was removed takes nothing on; when nobody has all of its log it goes an election timeout later', () => {
+test('a removed leader with no caught-up peer drops proposals and steps down after a timeout', () => {
   const leader = leaderOf(voters(1, 2, 3));
   leader.tick(6);
   leader.node.proposeConfChange({ id: 0n, type: ConfChangeType.ConfChangeRemoveNode, nodeId: 1n, context: bytes(0) });
@@ -165,7 +173,7 @@ test('a leader that was removed takes nothing on; when nobody has all of its log
   expect(leader.tick(1).node.state).toBe(StateType.Follower);
 });
 
-test('a transfer of leadership has an election timeout from when it was asked for', () => {
+test('a leadership transfer is aborted one election timeout after it was first requested', () => {
   const leader = ahead([9, 2, 9, 9, 9]);
   const takes = (): string => leader.node.propose(text('b'));
   leader.tick(6).node.transferLeader(3n);
@@ -177,7 +185,7 @@ test('a transfer of leadership has an election timeout from when it was asked fo
   expect([takes(), leader.node.status().leadTransferee]).toEqual(['ok', 0n]);
 });
 
-test('the one that shall lead is asked to campaign when it has all of the log, and no other', () => {
+test('a leader sends MsgTimeoutNow only to the transferee, once it has caught up', () => {
   const leader = ahead([9, 2, 8, 9, 9]);
   const asked = (): string[] => leader.run().filter((line) => line.includes('MsgTimeoutNow'));
   leader.node.transferLeader(3n);
@@ -191,8 +199,8 @@ test('the one that shall lead is asked to campaign when it has all of the log, a
 test.each([
   ['itself', 1n],
   ['a learner', 6n],
-  ['a stranger', 9n],
-])('a leader does not hand over to %s', (_, to) => {
+  ['an unknown member', 9n],
+])('a leader does not transfer leadership to %s', (_, to) => {
   const leader = ahead([9, 9, 9, 9, 9]);
   leader.node.transferLeader(to);
   expect([leader.run(), leader.node.status().leadTransferee]).toEqual([[], 0n]);

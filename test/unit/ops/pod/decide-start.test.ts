@@ -52,7 +52,7 @@ describe('decideStart', () => {
     ['wait', 'bootstrap is true but it is alone', { bootstrap: 'true' }],
     [
       'wait',
-      'bootstrap is true but pod 0 is away during a scale-up',
+      'bootstrap is true but pod 0 is down during a scale-up',
       { bootstrap: 'true', ordinal: 1, others: [empty(2)] },
     ],
     ['wait', 'a pod beyond replicas does not answer', { replicas: 1, others: [silent(1)] }],

@@ -4,8 +4,8 @@ import { HeavyHitterCounter, HotKeyTracker } from '../../../../src/ops/top/hot-k
 const names = (hot: readonly { readonly name: Uint8Array }[]): string[] =>
   hot.map((h) => Buffer.from(h.name).toString());
 
-describe('hot keys', () => {
-  it('stay known in bounded memory, however many others there are', () => {
+describe('hot key tracking', () => {
+  it('HeavyHitterCounter finds a frequent key among 50,000 rare ones in bounded memory', () => {
     const frequent = new HeavyHitterCounter(100);
     let most = 0;
     for (let i = 0; i < 50_000; i++) {
@@ -20,7 +20,7 @@ describe('hot keys', () => {
     expect(first?.[1]).toBeLessThanOrEqual(10_000);
   });
 
-  it('are told with the folders that say most', () => {
+  it('HotKeyTracker reports the busiest keys and prefixes, and forgets them after two periods', () => {
     const hot = new HotKeyTracker(2);
     for (let i = 0; i < 100; i++) hot.changed(Buffer.from(`/registry/pods/default/pod-${i}`));
     for (let i = 0; i < 10; i++) hot.changed(Buffer.from(`jobs/${i}/state`));

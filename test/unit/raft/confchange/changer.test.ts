@@ -37,14 +37,14 @@ function result(state: ConfState, c: ConfChangeV2): ConfState | string {
 
 test.each<[string, ConfState, ConfChangeV2, Partial<ConfState>]>([
   ['adds a voter', voters(1), change(auto, [add, 2]), { voters: [1n, 2n] }],
-  ['adds it twice', voters(1, 2), change(auto, [add, 2]), { voters: [1n, 2n] }],
+  ['ignores adding an existing voter', voters(1, 2), change(auto, [add, 2]), { voters: [1n, 2n] }],
   ['adds a learner', voters(1), change(auto, [learner, 2]), { voters: [1n], learners: [2n] }],
-  ['promotes', confStateWith({ voters: [1n], learners: [2n] }), change(auto, [add, 2]), { voters: [1n, 2n] }],
-  ['demotes', voters(1, 2), change(auto, [learner, 2]), { voters: [1n], learners: [2n] }],
-  ['removes', voters(1, 2), change(auto, [remove, 2]), { voters: [1n] }],
+  ['promotes a learner', confStateWith({ voters: [1n], learners: [2n] }), change(auto, [add, 2]), { voters: [1n, 2n] }],
+  ['demotes a voter', voters(1, 2), change(auto, [learner, 2]), { voters: [1n], learners: [2n] }],
+  ['removes a voter', voters(1, 2), change(auto, [remove, 2]), { voters: [1n] }],
   ['removes a learner', confStateWith({ voters: [1n], learners: [2n] }), change(auto, [remove, 2]), { voters: [1n] }],
-  ['removes nobody', voters(1), change(auto, [remove, 9]), { voters: [1n] }],
-  ['updates nothing', voters(1), change(auto, [update, 1]), { voters: [1n] }],
+  ['ignores removing an unknown member', voters(1), change(auto, [remove, 9]), { voters: [1n] }],
+  ['keeps the configuration on a member update', voters(1), change(auto, [update, 1]), { voters: [1n] }],
   ['ignores a refused change', voters(1), change(auto, [add, 0]), { voters: [1n] }],
   [
     'ignores a refused change while joint',
@@ -52,63 +52,68 @@ test.each<[string, ConfState, ConfChangeV2, Partial<ConfState>]>([
     change(auto, [add, 0]),
     { voters: [1n], votersOutgoing: [2n] },
   ],
-  ['the first member', voters(), change(auto, [add, 1]), { voters: [1n] }],
+  ['adds the first member', voters(), change(auto, [add, 1]), { voters: [1n] }],
   [
-    'several changes are joint',
+    'enters a joint configuration for several changes',
     voters(1),
     change(auto, [add, 2], [add, 3]),
     { voters: [1n, 2n, 3n], votersOutgoing: [1n], autoLeave: true },
   ],
   [
-    'one change joint by name',
+    'enters a joint configuration with autoLeave for an implicit transition',
     voters(1, 2),
     change(implicit, [remove, 2]),
     { voters: [1n], votersOutgoing: [1n, 2n], autoLeave: true },
   ],
-  ['explicit', voters(1), change(explicit, [add, 2]), { voters: [1n, 2n], votersOutgoing: [1n] }],
   [
-    'a replaced voter',
+    'enters a joint configuration without autoLeave for an explicit transition',
+    voters(1),
+    change(explicit, [add, 2]),
+    { voters: [1n, 2n], votersOutgoing: [1n] },
+  ],
+  [
+    'replaces a voter through a joint configuration',
     voters(1, 2),
     change(auto, [add, 3], [remove, 1]),
     { voters: [2n, 3n], votersOutgoing: [1n, 2n], autoLeave: true },
   ],
   [
-    'a learner to be',
+    'stages a demoted voter in learnersNext',
     voters(1, 2),
     change(explicit, [learner, 2]),
     { voters: [1n], votersOutgoing: [1n, 2n], learnersNext: [2n] },
   ],
   [
-    'a learner to be, removed first',
+    'stages a voter that is removed and added as a learner in learnersNext',
     voters(1, 2),
     change(auto, [remove, 2], [learner, 2]),
     { voters: [1n], votersOutgoing: [1n, 2n], learnersNext: [2n], autoLeave: true },
   ],
   [
-    'a learner to be, taken back',
+    'keeps a voter that is demoted and added again',
     voters(1, 2),
     change(auto, [learner, 2], [add, 2]),
     { voters: [1n, 2n], votersOutgoing: [1n, 2n], autoLeave: true },
   ],
   [
-    'a learner to be, removed after all',
+    'drops a voter that is demoted and then removed',
     voters(1, 2),
     change(explicit, [learner, 2], [remove, 2]),
     { voters: [1n], votersOutgoing: [1n, 2n] },
   ],
   [
-    'leaves what would have been left by itself',
+    'clears autoLeave when leaving a joint configuration',
     confStateWith({ voters: [1n], votersOutgoing: [1n, 2n], autoLeave: true }),
     change(auto),
     { voters: [1n] },
   ],
   [
-    'leaves',
+    'turns learnersNext into learners when leaving a joint configuration',
     confStateWith({ voters: [1n], votersOutgoing: [1n, 2n], learnersNext: [2n], learners: [3n] }),
     change(auto),
     { voters: [1n], learners: [2n, 3n] },
   ],
-])('%s', (_name, state, c, expected) => {
+])('applyChangeToConfig %s', (_name, state, c, expected) => {
   expect(result(state, c)).toEqual(confStateWith(expected));
 });
 
@@ -122,11 +127,11 @@ test.each<[string, ConfState, ConfChangeV2]>([
   ['simpleChangeWhileJoint', confStateWith({ voters: [1n], votersOutgoing: [1n] }), change(auto, [add, 2])],
   ['jointWithoutVoters', voters(), change(auto, [add, 1], [add, 2])],
   ['unknownChangeType', voters(1), change(auto, [7, 1])],
-])('refuses: %s', (reason, state, c) => {
+])('applyChangeToConfig rejects an invalid change with reason %s', (reason, state, c) => {
   expect(result(state, c)).toBe(reason);
 });
 
-test('refuses a change that leaves an invalid configuration invalid', () => {
+test('applyChangeToConfig rejects a change that leaves an invalid configuration invalid', () => {
   const voterAndLearner = { ...config(voters(1, 2)), learners: new Set([2n]) };
   expect(applyChangeToConfig(voterAndLearner, change(auto, [add, 3]))).toMatchObject({
     config: undefined,
@@ -134,14 +139,14 @@ test('refuses a change that leaves an invalid configuration invalid', () => {
   });
 });
 
-test('names a type of change that it does not know', () => {
+test('applyChangeToConfig names an unknown change type in its error', () => {
   expect(applyChangeToConfig(config(voters(1)), change(auto, [7, 1])).refused).toEqual(mentioning(7));
 });
 
 test.each<[string, [number, number][], ConfState | undefined]>([
-  ['one voter more', [[add, 3]], voters(1, 2, 3)],
+  ['accepts adding one voter', [[add, 3]], voters(1, 2, 3)],
   [
-    'two more',
+    'rejects adding two voters',
     [
       [add, 3],
       [add, 4],
@@ -149,7 +154,7 @@ test.each<[string, [number, number][], ConfState | undefined]>([
     undefined,
   ],
   [
-    'one for another',
+    'rejects replacing a voter',
     [
       [add, 3],
       [remove, 2],
@@ -157,7 +162,7 @@ test.each<[string, [number, number][], ConfState | undefined]>([
     undefined,
   ],
   [
-    'one that goes again',
+    'accepts adding and removing the same voter',
     [
       [add, 3],
       [remove, 3],
@@ -165,14 +170,14 @@ test.each<[string, [number, number][], ConfState | undefined]>([
     voters(1, 2),
   ],
   [
-    'two learners',
+    'accepts adding two learners',
     [
       [learner, 3],
       [learner, 4],
     ],
     confStateWith({ voters: [1n, 2n], learners: [3n, 4n] }),
   ],
-])('a change without a joint configuration moves one voter at most: %s', (_, changes, expected) => {
+])('applySimpleConfChange %s', (_, changes, expected) => {
   const changed = applySimpleConfChange(config(voters(1, 2)), change(auto, ...changes).changes);
   expect(changed.config && configToConfState(changed.config)).toEqual(expected);
   expect(changed.refused === undefined ? undefined : changed.reason).toBe(
@@ -181,14 +186,14 @@ test.each<[string, [number, number][], ConfState | undefined]>([
 });
 
 test.each<[string, Partial<ConfState>]>([
-  ['learner and a voter', { voters: [1n], learners: [1n] }],
-  ['learner and outgoing voter', { voters: [1n], votersOutgoing: [2n], learners: [2n] }],
-  ['learner to be and no outgoing voter', { voters: [1n], votersOutgoing: [1n], learnersNext: [2n] }],
-  ['learner to be and incoming voter', { voters: [1n, 2n], votersOutgoing: [2n], learnersNext: [2n] }],
-  ['automatic leave and not joint', { voters: [1n], autoLeave: true }],
-  ['learners and no voters', { learners: [1n] }],
-  ['an outgoing half and no incoming one', { votersOutgoing: [1n] }],
-])('does not restore: %s', (_name, state) => {
+  ['a learner that is also a voter', { voters: [1n], learners: [1n] }],
+  ['a learner that is also an outgoing voter', { voters: [1n], votersOutgoing: [2n], learners: [2n] }],
+  ['a learnersNext member that is not an outgoing voter', { voters: [1n], votersOutgoing: [1n], learnersNext: [2n] }],
+  ['a learnersNext member that is an incoming voter', { voters: [1n, 2n], votersOutgoing: [2n], learnersNext: [2n] }],
+  ['autoLeave outside a joint configuration', { voters: [1n], autoLeave: true }],
+  ['learners without voters', { learners: [1n] }],
+  ['outgoing voters without incoming voters', { votersOutgoing: [1n] }],
+])('configFromConfState rejects %s', (_name, state) => {
   expect(configFromConfState(confStateWith(state)).config).toBeUndefined();
 });
 
@@ -202,7 +207,7 @@ function alwaysMeet(a: ReadonlySet<bigint>, b: ReadonlySet<bigint>): boolean {
   return inA + inB > common;
 }
 
-test('random changes: configurations stay sound, restore, and their quorums meet', () => {
+test('random changes keep configurations valid and restorable, with overlapping quorums', () => {
   const random = new SeededRandom(11);
   for (let round = 0; round < 200; round++) {
     let current = config(voters(1, 2, 3));

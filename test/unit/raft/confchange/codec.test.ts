@@ -18,7 +18,7 @@ function plain(change: ConfChangeV2 | undefined): unknown {
   return change && { ...change, context: Buffer.from(change.context).toString('hex') };
 }
 
-test('version 1', () => {
+test('ConfChange round-trips and encodes to the same bytes as the generated codec', () => {
   for (let i = 0; i < 100; i++) {
     const change: ConfChange = { id: id(), type: random.u32() % 4, nodeId: id(), context: context() };
     const bytes = encodeConfChange(change);
@@ -27,7 +27,7 @@ test('version 1', () => {
   }
 });
 
-test('version 2', () => {
+test('ConfChangeV2 round-trips and encodes to the same bytes as the generated codec', () => {
   for (let i = 0; i < 100; i++) {
     const changes = Array.from({ length: random.u32() % 5 }, () => ({ type: random.u32() % 4, nodeId: id() }));
     const change: ConfChangeV2 = { transition: random.u32() % 3, changes, context: context() };
@@ -37,12 +37,12 @@ test('version 2', () => {
   }
 });
 
-test('no bytes are a version 2 change without content', () => {
+test('decodeConfChangeEntry decodes empty data as an empty ConfChangeV2', () => {
   expect(decodeConfChangeEntry({ Type: 2, Data: new Uint8Array(0) })?.changes).toEqual([]);
   expect(decodeConfChangeEntry({ Type: 0, Data: new Uint8Array(0) })).toBeUndefined();
 });
 
-test('broken bytes are no change, and never an exception', () => {
+test('decodeConfChangeEntry does not throw on truncated or random bytes', () => {
   const whole = encodeConfChangeV2({ transition: 1, changes: [{ type: 1, nodeId: 300n }], context: new Uint8Array(5) });
   for (let cut = 1; cut < whole.length; cut++) decodeConfChangeEntry({ Type: 2, Data: whole.subarray(0, cut) });
   expect(decodeConfChangeEntry({ Type: 2, Data: whole.subarray(0, whole.length - 1) })).toBeUndefined();
@@ -52,20 +52,20 @@ test('broken bytes are no change, and never an exception', () => {
   for (let i = 0; i < 2000; i++) decodeConfChangeEntry({ Type: 1 + (i % 2), Data: random.bytes(random.u32() % 30) });
 });
 
-test('unknown fields are skipped', () => {
+test('decodeConfChangeEntry skips unknown fields', () => {
   const known = encodeConfChange({ id: 1n, type: 3, nodeId: 9n, context: new Uint8Array(0) });
   const more = new Uint8Array([...known, 200, 1, 5, 0x49, 1, 2, 3, 4, 5, 6, 7, 8, 0x4d, 1, 2, 3, 4, 0x52, 2, 1, 1]);
   expect(decodeConfChangeEntry({ Type: 1, Data: more })?.changes).toEqual([{ type: 3, nodeId: 9n }]);
 });
 
 test.each([
-  ['eight bytes', [0x49, 1, 2, 3, 4, 5, 6, 7]],
-  ['four bytes', [0x4d, 1, 2, 3]],
-  ['a length', [0x52, 3, 1, 1]],
-  ['a number', [200, 1, 128]],
-  ['a group', [0x4b]],
-  ['a kind that there is not', [0x4f]],
-])('an unknown field that ends too early is no change: %s', (_, bytes) => {
+  ['a truncated fixed64 value', [0x49, 1, 2, 3, 4, 5, 6, 7]],
+  ['a truncated fixed32 value', [0x4d, 1, 2, 3]],
+  ['a truncated length-delimited value', [0x52, 3, 1, 1]],
+  ['a truncated varint', [200, 1, 128]],
+  ['the group wire type', [0x4b]],
+  ['an invalid wire type', [0x4f]],
+])('decodeConfChangeEntry rejects an unknown field with %s', (_, bytes) => {
   const known = encodeConfChange({ id: 1n, type: 3, nodeId: 9n, context: new Uint8Array(0) });
   for (const Type of [1, 2])
     expect(

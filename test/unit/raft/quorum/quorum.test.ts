@@ -21,11 +21,11 @@ function voteByCounting(votes: readonly (boolean | undefined)[]): VoteResult {
   return (yes + open) * 2 > votes.length ? 'pending' : 'lost';
 }
 
-test('majorities need more than half', () => {
+test('majoritySize returns the smallest number above half of the voters', () => {
   expect([1, 2, 3, 4, 5, 6, 7].map(majoritySize)).toEqual([1, 2, 2, 3, 3, 4, 4]);
 });
 
-test('commit index of up to 20 voters equals counting', () => {
+test('majorityCommittedIndex matches a brute-force count for up to 20 voters', () => {
   const random = new SeededRandom(7);
   for (let round = 0; round < 800; round++) {
     const acked = Array.from({ length: random.u32() % 21 }, () => random.u32() % 6);
@@ -35,7 +35,7 @@ test('commit index of up to 20 voters equals counting', () => {
   }
 });
 
-test('all votes of up to seven voters equal counting', () => {
+test('majorityVoteResult matches a brute-force count for all votes of up to 7 voters', () => {
   for (let n = 0; n <= 7; n++) {
     for (let code = 0; code < 3 ** n; code++) {
       const votes = Array.from({ length: n }, (_, i) => [undefined, true, false][Math.floor(code / 3 ** i) % 3]);
@@ -45,7 +45,7 @@ test('all votes of up to seven voters equal counting', () => {
   }
 });
 
-test('a joint decision is both decisions', () => {
+test('a joint quorum needs both majorities to commit an index or win a vote', () => {
   const random = new SeededRandom(8);
   for (let round = 0; round < 800; round++) {
     const list = <T>(of: () => T): T[] => Array.from({ length: random.u32() % 8 }, of);

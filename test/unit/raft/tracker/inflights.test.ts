@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { Inflights } from '../../../../src/raft/tracker/inflights.ts';
 
-test('is full at its limit, and has room again after an acknowledgement', () => {
+test('Inflights is full at its limit and frees slots on acknowledgement', () => {
   const flight = new Inflights(2);
   flight.add(5);
   expect(flight.full).toBe(false);
@@ -15,7 +15,7 @@ test('is full at its limit, and has room again after an acknowledgement', () => 
   expect(flight.count).toBe(1);
 });
 
-test('equals a plain queue over any use', () => {
+test('Inflights matches a plain queue under random operations', () => {
   const random = new SeededRandom(3);
   for (let round = 0; round < 20; round++) {
     const flight = new Inflights(1 + (random.u32() % 40));
@@ -40,7 +40,7 @@ test('equals a plain queue over any use', () => {
   }
 });
 
-test('is full while 16 MiB are unacknowledged, however few the messages are', () => {
+test('Inflights is full at 16 MiB of unacknowledged data, even with few messages', () => {
   const flight = new Inflights(512);
   for (let index = 1; !flight.full; index++) flight.add(index, 1 << 20);
   expect(flight.count).toBe(16);

@@ -9,7 +9,7 @@ function progress(match: number, next: number): Progress {
   return p;
 }
 
-test('probing sends one message and waits', () => {
+test('Progress in probe state pauses after one message until it is answered', () => {
   const p = progress(3, 8);
   expect(p.isPaused).toBe(false);
   p.sent(2);
@@ -22,7 +22,7 @@ test('probing sends one message and waits', () => {
   expect(p.next).toBe(4);
 });
 
-test('the stream runs ahead until the flight is full', () => {
+test('Progress in replicate state advances next until the inflight window is full', () => {
   const p = progress(3, 4);
   p.becomeReplicate();
   p.sent(2);
@@ -36,7 +36,7 @@ test('the stream runs ahead until the flight is full', () => {
   expect(p.acknowledged(4)).toBe(false);
 });
 
-test('a refusal in the stream goes back to what is acknowledged, an old one is ignored', () => {
+test('Progress in replicate state resets next on a rejection and ignores stale rejections', () => {
   const p = progress(3, 4);
   p.becomeReplicate();
   p.sent(2);
@@ -45,7 +45,7 @@ test('a refusal in the stream goes back to what is acknowledged, an old one is i
   expect(p.next).toBe(4);
 });
 
-test('goes on behind a snapshot that may have arrived', () => {
+test('Progress resumes probing after the pending snapshot, or after match if there is none', () => {
   const p = progress(3, 4);
   p.becomeSnapshot(10);
   expect([p.isPaused, p.next, p.pendingSnapshot]).toEqual([true, 11, 10]);
@@ -57,7 +57,7 @@ test('goes on behind a snapshot that may have arrived', () => {
   expect(p.next).toBe(4);
 });
 
-test('tells a commit index once, and only what the member can use', () => {
+test('Progress.canRaiseCommit is true only for an unsent commit index that the follower can use', () => {
   const p = progress(3, 4);
   p.becomeReplicate();
   p.sentCommit = 2;
@@ -80,13 +80,13 @@ function known(p: Progress): object {
 }
 const nothing = { match: 0, sentCommit: 0, pendingSnapshot: 0, paused: false, recentActive: true, inFlight: 0 };
 
-test('a new member is probed, and counts as heard from', () => {
+test('a new Progress starts in probe state and counts as recently active', () => {
   expect([0, 1, 7].map((next) => known(new Progress(2n, next, true, inFlightMax)))).toEqual(
     [1, 1, 7].map((next) => ({ ...nothing, next, state: 'probe' })),
   );
 });
 
-test('a new term forgets all but the own log', () => {
+test('Progress.restart resets all state to the given match and next', () => {
   const p = progress(3, 4);
   p.becomeReplicate();
   p.sent(3);
@@ -99,7 +99,7 @@ test('a new term forgets all but the own log', () => {
   expect(known(p)).toEqual({ ...nothing, match: 11, next: 12, state: 'probe', recentActive: false });
 });
 
-test('between the three states only the end of the log is kept', () => {
+test('Progress keeps match and resets flow control on state transitions', () => {
   const p = progress(0, 1);
   p.sent(1);
   expect(p.acknowledged(4)).toBe(true);
@@ -134,7 +134,7 @@ test.each([
   [7, 5, 6],
   [7, 3, 4],
   [7, 1, 4],
-])('a probe refused behind %i with the hint %i goes on at %i', (rejected, hint, next) => {
+])('Progress handles a probe rejected at %i with hint %i by setting next to %i', (rejected, hint, next) => {
   const p = progress(3, 8);
   p.sentCommit = 6;
   p.sent(1);

@@ -20,7 +20,7 @@ function trackerOf(state: ConfState): ProgressTracker {
 /** Two halves that share a voter, one that is about to be a learner, and a learner. */
 const joint = confStateWith({ voters: [1n, 2n], votersOutgoing: [2n, 3n, 5n], learnersNext: [3n], learners: [4n] });
 
-test('knows the role of each member', () => {
+test('ProgressTracker distinguishes voters, learners and unknown members', () => {
   const tracker = trackerOf(joint);
   expect(tracker.members.map((m) => [m.id, m.isLearner, tracker.isVoter(m.id)])).toEqual([
     [1n, false, true],
@@ -38,18 +38,18 @@ test('knows the role of each member', () => {
 });
 
 test.each<[string, ConfState, boolean, boolean, boolean]>([
-  ['nobody', voters(), false, true, false],
+  ['an empty configuration', voters(), false, true, false],
   ['one voter', voters(1), true, true, false],
   ['one voter and a learner', confStateWith({ voters: [1n], learners: [2n] }), true, false, false],
   ['two voters', voters(1, 2), false, false, false],
   ['one voter in both halves', confStateWith({ voters: [1n], votersOutgoing: [1n] }), false, true, true],
   ['one voter that replaces another', confStateWith({ voters: [1n], votersOutgoing: [2n] }), false, false, true],
-])('%s: decides alone, is alone, is joint', (_, state, isSingleVoter, isLone, isJoint) => {
+])('ProgressTracker computes isSingleVoter, isLone and isJoint for %s', (_, state, isSingleVoter, isLone, isJoint) => {
   const tracker = trackerOf(state);
   expect([tracker.isSingleVoter, tracker.isLone, tracker.isJoint]).toEqual([isSingleVoter, isLone, isJoint]);
 });
 
-test('in another configuration members that stay are known as before, new ones are probed from the end of the log', () => {
+test('ProgressTracker keeps the progress of remaining members when the configuration changes', () => {
   const tracker = trackerOf(voters(1, 2, 3));
   const [, second] = tracker.members;
   second?.acknowledged(4);
@@ -64,7 +64,7 @@ test('in another configuration members that stay are known as before, new ones a
   expect([second?.isLearner, tracker.get(4n)]).toEqual([false, undefined]);
 });
 
-test('commits what a majority of each half has, whatever learners have', () => {
+test('ProgressTracker commits by a majority of both joint halves and ignores learners', () => {
   const tracker = trackerOf(joint);
   const match = [7, 6, 3, 99, 4];
   tracker.members.forEach((m, i) => (m.match = match[i] ?? 0));
@@ -77,7 +77,7 @@ test('commits what a majority of each half has, whatever learners have', () => {
   expect(tracker.committedIndex()).toBe(7);
 });
 
-test('counts the first answer of each voter', () => {
+test('ProgressTracker counts only the first vote of each voter', () => {
   const tracker = trackerOf(joint);
   const after = (id: bigint, granted: boolean): unknown[] => {
     tracker.recordVote(id, granted);
@@ -95,7 +95,7 @@ test('counts the first answer of each voter', () => {
   expect(after(1n, false)).toEqual([0, 1, 'lost']);
 });
 
-test('a quorum is active when a majority of each half was heard from', () => {
+test('isQuorumActive requires a recently active majority in both joint halves', () => {
   const tracker = trackerOf(joint);
   const active = (...ids: bigint[]): boolean => {
     for (const m of tracker.members) m.recentActive = ids.includes(m.id);

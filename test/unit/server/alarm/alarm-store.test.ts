@@ -6,7 +6,7 @@ const noSpace = 1;
 const corrupt = 2;
 
 describe('AlarmStore', () => {
-  it('raises and takes back by member and kind', () => {
+  it('activates and deactivates alarms by member and type', () => {
     const store = new AlarmStore(new ModelBackend());
     expect(store.isRaised(noSpace)).toBe(false);
     const raised = store.activate(7n, noSpace);
@@ -28,7 +28,7 @@ describe('AlarmStore', () => {
     expect(store.isRaised(corrupt)).toBe(true);
   });
 
-  it('lists them by kind, then by member, in whatever order they were raised', () => {
+  it('lists alarms sorted by type, then by member', () => {
     const backend = new ModelBackend();
     const store = new AlarmStore(backend);
     for (const [member, alarm] of [
@@ -45,7 +45,7 @@ describe('AlarmStore', () => {
     expect([0, 1, 2, 3].map(alarmName)).toEqual(['NONE', 'NOSPACE', 'CORRUPT', 'UNKNOWN']);
   });
 
-  it('keeps them in etcd’s form over a restart', () => {
+  it('persists alarms in etcd’s format across a restart', () => {
     const backend = new ModelBackend();
     new AlarmStore(backend).activate(0x667880157b8812c8n, noSpace);
     // Taken from a real etcd's file.

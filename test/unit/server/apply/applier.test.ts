@@ -24,14 +24,14 @@ function content(m: MiniMember): Record<string, string> {
   );
 }
 
-describe('put', () => {
-  it('answers with its revision and no body', () => {
+describe('Applier: Put', () => {
+  it('returns the new revision and an empty body', () => {
     const m = new MiniMember();
     expect(m.apply(put('a'))).toEqual({ error: undefined, rev: 2, body: [], whenCompacted: undefined });
     expect(m.kv.currentRev).toBe(2);
   });
 
-  it('gives the former row as it is stored', () => {
+  it('returns the previous key-value pair with prevKv', () => {
     const m = new MiniMember();
     m.apply(put('a', 'old'));
     const { body, rev } = m.apply(put('a', 'new', { prevKv: true }));
@@ -39,7 +39,7 @@ describe('put', () => {
     expect(PutResponse.decode(Buffer.concat(body)).prevKv).toMatchObject({ value: Buffer.from('old'), modRevision: 2 });
   });
 
-  it('with a missing lease has no effect', () => {
+  it('fails without changing the store if the lease does not exist', () => {
     const m = new MiniMember();
     expect(m.apply(put('a', 'v', { lease: 9n })).error).toBe(errors.leaseNotFound);
     const txn = {
@@ -51,15 +51,15 @@ describe('put', () => {
   });
 });
 
-describe('a txn that no member should have proposed', () => {
+describe('Applier: Txn that bypassed validation', () => {
   it.each([
     [
-      'delete, then a put that keeps the value',
+      'fails without effect if an ignoreValue put follows a delete of its key',
       { requestDeleteRange: { key: bytes('a'), rangeEnd: Buffer.of(0) } },
       [],
     ],
     [
-      'delete and put again in between',
+      'accepts an ignoreValue put if its key was deleted and put again',
       { requestDeleteRange: { key: bytes('k') } },
       [{ requestPut: { key: bytes('k'), value: bytes('x') } }],
     ],
@@ -79,7 +79,7 @@ describe('a txn that no member should have proposed', () => {
     }
   });
 
-  it('with an empty operation answers it with an empty one', () => {
+  it('returns an empty response for an empty operation', () => {
     const m = new MiniMember();
     const { body } = m.apply({ txn: { success: [{}, { requestPut: { key: bytes('a') } }] } });
     const { responses } = TxnResponse.decode(Buffer.concat(body));
@@ -88,8 +88,8 @@ describe('a txn that no member should have proposed', () => {
   });
 });
 
-describe('quota', () => {
-  it('S-032: costs as etcd reckons', () => {
+describe('backend quota', () => {
+  it('S-032: computes the cost of puts and txns as etcd does', () => {
     expect(putQuotaCost({ key: bytes('abc'), value: bytes('12345') } as never)).toBe(264);
     const p = { requestPut: { key: bytes('k'), value: bytes('v') } };
     const d = { requestDeleteRange: { key: bytes('k') } };
@@ -104,7 +104,7 @@ describe('quota', () => {
     ).toBe(516);
   });
 
-  it('takes 0 as the default and a negative one as none', () => {
+  it('treats 0 as the default and a negative value as unlimited', () => {
     expect(new BackendQuota(0, { sizeBytes: 0 }).limitBytes).toBe(defaultQuotaBytes);
     expect(new BackendQuota(-1, { sizeBytes: 1e15 }).available(1e15)).toBe(true);
     expect(new BackendQuota(1000, { sizeBytes: 700 }).available(300)).toBe(false);
@@ -112,7 +112,7 @@ describe('quota', () => {
     expect(new BackendQuota(1000, { sizeBytes: 5000 }).available(0)).toBe(true);
   });
 
-  it('S-115: lets the write happen at apply, and answers with the error', () => {
+  it('S-115: applies a committed write that exceeds the quota, but returns the no-space error', () => {
     const m = new MiniMember({ quotaBytes: 400 });
     expect(m.apply(put('a', 'x'.repeat(200))).error).toBe(errors.noSpace);
     expect(Object.keys(content(m))).toEqual(['a']);
@@ -125,8 +125,8 @@ describe('quota', () => {
   });
 });
 
-describe('leases', () => {
-  it('go with all their keys in one revision, in key order', () => {
+describe('Applier: leases', () => {
+  it('deletes all keys of a revoked lease in one revision, in key order', () => {
     const m = new MiniMember();
     const grant = m.apply({ leaseGrant: { ID: -5n, TTL: 1 } });
     expect(LeaseGrantResponse.decode(Buffer.concat(grant.body))).toMatchObject({ ID: -5n, TTL: 2 });
@@ -146,7 +146,7 @@ describe('leases', () => {
     expect(m.apply({ leaseRevoke: { ID: -5n } }).error).toBe(errors.leaseNotFound);
   });
 
-  it('are checkpointed in one entry', () => {
+  it('persists the remaining TTL from a checkpoint entry', () => {
     const m = new MiniMember();
     m.apply({ leaseGrant: { ID: 1n, TTL: 600 } });
     m.apply({
@@ -162,8 +162,8 @@ describe('leases', () => {
   });
 });
 
-describe('entries without effect', () => {
-  it('of unknown kinds, or with an unknown alarm action, are passed over', () => {
+describe('Applier: unknown requests', () => {
+  it('skips an unknown request type or alarm action without an error', () => {
     const m = new MiniMember();
     expect(m.apply({})).toMatchObject({ error: undefined, body: [] });
     expect(m.apply({ alarm: { action: 7, alarm: 1, memberID: 1n } })).toMatchObject({ error: undefined, body: [] });
@@ -172,8 +172,8 @@ describe('entries without effect', () => {
   });
 });
 
-describe('the cluster', () => {
-  it('takes its version, attributes and downgrade from the log', () => {
+describe('Applier: cluster metadata', () => {
+  it('applies the cluster version, member attributes and downgrade state', () => {
     const m = new MiniMember();
     m.cluster.add({ id: 9n, peerUrls: ['http://a:1'], isLearner: false, name: '', clientUrls: [] });
     m.apply({ clusterVersionSet: { ver: '3.7.0' } });
@@ -187,8 +187,8 @@ describe('the cluster', () => {
   });
 });
 
-describe('compaction', () => {
-  it('tells when its physical part is done', () => {
+describe('Applier: compaction', () => {
+  it('calls back when the physical compaction has finished', () => {
     const m = new MiniMember();
     for (let i = 0; i < 50; i++) m.apply(put('a', String(i)));
     const { whenCompacted, error } = m.apply({ compaction: { revision: 40, physical: true } });

@@ -24,16 +24,16 @@ it.each<[string, RaftRequest]>([
   ['compaction', { compaction: { revision: 2 } }],
   ['lease grant', { leaseGrant: { ID: 6n, TTL: 60 } }],
   ['lease revoke', { leaseRevoke: { ID: 5n } }],
-])('refuses a %s', (_, request) => {
+])('Applier rejects a %s under a CORRUPT alarm', (_, request) => {
   const m = unwell();
   expect(m.apply(request).error).toEqual(errors.corrupt);
   expect([m.kv.currentRev, m.kv.compactRev, m.lessor.has(5n), m.lessor.has(6n)]).toEqual([2, -1, true, false]);
 });
 
 it.each<[string, RaftRequest]>([
-  ['a look at the alarms', { alarm: { action: GET, memberID: 0n, alarm: AlarmType.NONE } }],
-  ['the end of the alarm', { alarm: { action: DEACTIVATE, memberID: 1n, alarm: AlarmType.CORRUPT } }],
+  ['listing alarms', { alarm: { action: GET, memberID: 0n, alarm: AlarmType.NONE } }],
+  ['deactivating the alarm', { alarm: { action: DEACTIVATE, memberID: 1n, alarm: AlarmType.CORRUPT } }],
   ['a lease checkpoint', { leaseCheckpoint: { checkpoints: [{ ID: 5n, remainingTTL: 30 }] } }],
-])('takes %s', (_, request) => {
+])('Applier accepts %s under a CORRUPT alarm', (_, request) => {
   expect(unwell().apply(request).error).toBeUndefined();
 });

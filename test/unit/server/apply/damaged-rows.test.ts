@@ -10,13 +10,13 @@ const key = Buffer.from('k');
 const decoded = (r: RaftRequest): InternalRaftRequest => InternalRaftRequest.decode(InternalRaftRequest.encode(r));
 
 it.each<[string, RaftRequest]>([
-  ['a put that gives the former row', { put: { key, prevKv: true } }],
-  ['a put that keeps the value', { put: { key, ignoreValue: true } }],
-  ['a delete that gives the former rows', { deleteRange: { key, prevKv: true } }],
+  ['a put with prevKv', { put: { key, prevKv: true } }],
+  ['a put with ignoreValue', { put: { key, ignoreValue: true } }],
+  ['a delete with prevKv', { deleteRange: { key, prevKv: true } }],
   ['a range', { range: { key } }],
   ['a txn that reads', { txn: { success: [{ requestRange: { key } }] } }],
   ['a txn that writes', { txn: { success: [{ requestRange: { key } }, { requestPut: { key: Buffer.from('x') } }] } }],
-])('%s', (_, request) => {
+])('Applier fails %s on a corrupt row, and applies later requests', (_, request) => {
   const m = new MiniMember();
   m.apply({ put: { key, value: key } });
   const read = m.backend.read.bind(m.backend);
@@ -30,7 +30,7 @@ it.each<[string, RaftRequest]>([
   expect(m.apply({ deleteRange: { key } }).error).toBeUndefined();
 });
 
-it('a member whose own rows are damaged serves the others, under the alarm that tells of them', () => {
+it('Applier accepts a put under a CORRUPT alarm only while servesCorruptRows is true', () => {
   const m = new MiniMember();
   m.alarms.activate(1n, AlarmType.CORRUPT);
   const put = decoded({ put: { key } });
@@ -42,7 +42,7 @@ it('a member whose own rows are damaged serves the others, under the alarm that 
   expect(applier.apply(put).error).toBe(errors.corrupt);
 });
 
-it('a full store takes what frees room and what needs none', () => {
+it('Applier accepts reads, deletes, compactions and revokes under a NOSPACE alarm', () => {
   const m = new MiniMember();
   m.apply({ leaseGrant: { ID: 5n, TTL: 60 } });
   m.apply({ put: { key } });
@@ -60,7 +60,7 @@ it('a full store takes what frees room and what needs none', () => {
     expect(m.apply(taken).error).toBeUndefined();
 });
 
-it('the auth store applies what is about users, roles and logins, and nothing else', () => {
+it('isAuthRequest matches exactly the 17 auth request types', () => {
   const names = Object.keys(InternalRaftRequest.create()).filter((name) => name !== 'ID' && name !== 'header');
   const taken = names.filter((name) => isAuthRequest(decoded({ [name]: {} })));
   expect(taken).toEqual(names.filter((name) => name.startsWith('auth')));

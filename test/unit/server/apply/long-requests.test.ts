@@ -54,10 +54,10 @@ function applyPausing(
 }
 
 const requests: [string, RaftRequest][] = [
-  ['a delete of a range', { deleteRange: all }],
-  ['a delete that gives the former rows', { deleteRange: { ...all, prevKv: true } }],
-  ['a delete without an upper bound', { deleteRange: { key: bytes('k'), rangeEnd: Buffer.of(0) } }],
-  ['the revoke of a lease', { leaseRevoke: { ID: 5n } }],
+  ['a DeleteRange', { deleteRange: all }],
+  ['a DeleteRange with prevKv', { deleteRange: { ...all, prevKv: true } }],
+  ['an open-ended DeleteRange', { deleteRange: { key: bytes('k'), rangeEnd: Buffer.of(0) } }],
+  ['a LeaseRevoke', { leaseRevoke: { ID: 5n } }],
   [
     'a txn',
     {
@@ -76,8 +76,8 @@ const requests: [string, RaftRequest][] = [
   ],
 ];
 
-describe.each(requests)('%s', (_, request) => {
-  it('pauses, is invisible until it is done, and ends as without pauses', () => {
+describe.each(requests)('applying %s over many keys', (_, request) => {
+  it('yields, stays invisible until complete, and gives the same result as without yielding', () => {
     const whole = filled();
     const expected = whole.apply(request);
     expect(expected.error).toBeUndefined();
@@ -97,7 +97,7 @@ describe.each(requests)('%s', (_, request) => {
     expect(content(m).count).toBeLessThan(keys);
   });
 
-  it('leaves nothing behind when the power fails in the middle, whatever was committed meanwhile', () => {
+  it('leaves no partial changes after a power failure midway', () => {
     const m = filled();
     const before = content(m);
     let seen = 0;
@@ -112,7 +112,7 @@ describe.each(requests)('%s', (_, request) => {
   });
 });
 
-describe('watchers of a long delete', () => {
+describe('watchers during a large delete', () => {
   /** Watches all keys; the number of events of each delivery. */
   const watch = (m: MiniMember, into: number[], prevKv = false): (() => void) => {
     const stream = m.kv.watchers.open((d) => {
@@ -127,7 +127,7 @@ describe('watchers of a long delete', () => {
     return () => stream.close();
   };
 
-  it('get all of it as one revision when it is done, those who come in its middle too', () => {
+  it('receive all events as one revision on completion, even if created midway', () => {
     const m = filled();
     const first: number[] = [];
     const second: number[] = [];
@@ -146,7 +146,7 @@ describe('watchers of a long delete', () => {
     expect([first, second, late, gone]).toEqual([[keys], [keys], [keys], []]);
   });
 
-  it('miss nothing when the first of them comes in its middle', () => {
+  it('miss no events when the first watcher is created midway', () => {
     const m = filled();
     const late: number[] = [];
     applyPausing(m, { leaseRevoke: { ID: 5n } }, () => {
@@ -157,7 +157,7 @@ describe('watchers of a long delete', () => {
   });
 });
 
-it('a txn that reads goes on beside one that pauses', () => {
+it('a read-only txn is served while a large write txn is paused', () => {
   const m = filled();
   const read = { success: [{ requestRange: { key: bytes('a') } }] };
   const answer = (): string =>

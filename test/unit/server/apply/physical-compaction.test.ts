@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { mustExist } from '../../../../src/base/invariant.ts';
 import { MiniMember } from './mini-member.ts';
 
-it('tells of the end of a compaction, whenever it is asked', () => {
+it('whenCompacted calls back after the physical compaction, or at once if it has finished', () => {
   const m = new MiniMember();
   const key = Buffer.from('k');
   for (let i = 0; i < 10; i++) m.apply({ put: { key, value: Buffer.from(String(i)) } });

@@ -72,7 +72,7 @@ function replay(scenario: Scenario): void {
 }
 
 for (const name of areas) {
-  describe(name, () => {
+  describe(`Applier matches etcd’s recorded responses: ${name}`, () => {
     for (const scenario of loadArea(name).scenarios) {
       // Lease scenarios with streams or waiting belong to the conformance tests; elsewhere such steps stand beside the ones wanted here.
       if (name === 'lease' && scenario.steps.some((s) => Object.keys(s).some((k) => needsStreamsOrTime.has(k))))
@@ -84,7 +84,7 @@ for (const name of areas) {
   });
 }
 
-describe('maintenance', () => {
+describe('Applier matches etcd’s recorded responses: maintenance', () => {
   for (const scenario of loadArea('maintenance').scenarios) {
     if (!['alarm-list-empty', 'nospace-effects', 'corrupt-effects', 'two-alarms'].includes(scenario.name)) continue;
     it(scenario.name, () => {

@@ -77,13 +77,13 @@ const from = (commonName: string | undefined, viaGateway = false) => ({ address:
 const metadata = (name: string, ...values: (string | Uint8Array)[]) => new Map([[name, values]]);
 const none = new Map<string, string[]>();
 
-describe('a call is from', () => {
+describe('BucketAuthStore.authInfo', () => {
   it.each([
-    ['its token', metadata('token', 'of-ann')],
-    ['the token that the gateway passes on', metadata('authorization', 'of-ann')],
-    ['… as a bearer', metadata('authorization', 'Bearer of-ann')],
-    ['… however that is written', metadata('authorization', 'bearer  of-ann')],
-  ])('whom %s names', (_, of) => {
+    ['the token metadata', metadata('token', 'of-ann')],
+    ['the authorization header', metadata('authorization', 'of-ann')],
+    ['an authorization header with "Bearer"', metadata('authorization', 'Bearer of-ann')],
+    ['an authorization header with lower-case "bearer"', metadata('authorization', 'bearer  of-ann')],
+  ])('identifies the user by %s', (_, of) => {
     const store = enabled();
     expect(store.authInfo(of, from('other'))).toEqual({
       error: undefined,
@@ -96,12 +96,12 @@ describe('a call is from', () => {
     ['unknown', metadata('token', 'odd')],
     ['empty', metadata('token', '')],
     ['one of several', metadata('token', 'of-ann', 'of-root')],
-    ['no text', metadata('token', utf8Bytes('of-ann'))],
-  ])('nobody when its token is %s, whatever its certificate', (_, of) => {
+    ['binary', metadata('token', utf8Bytes('of-ann'))],
+  ])('rejects a token that is %s, even with a client certificate', (_, of) => {
     expect(enabled().authInfo(of, from('ann'))).toEqual({ error: errors.invalidAuthToken, info: undefined });
   });
 
-  it('the user for whom a service of the member makes it, although the token has expired', () => {
+  it('uses the user of an internal call even if the token is invalid', () => {
     const store = enabled();
     const peer = { ...from('other'), user: 'ann' };
     expect(store.authInfo(metadata('token', 'odd'), peer)).toEqual({
@@ -110,7 +110,7 @@ describe('a call is from', () => {
     });
   });
 
-  it('the name in its certificate where that counts, and never in that of the gateway', () => {
+  it('uses the certificate’s common name if enabled, but never for gateway calls', () => {
     const store = enabled();
     const ann = { username: 'ann', revision: store.revision };
     expect(store.authInfo(none, from('ann')).info).toEqual(ann);
@@ -121,7 +121,7 @@ describe('a call is from', () => {
     expect(store.tokenIndex(none)).toBe(0);
   });
 
-  it('nobody in particular while auth is off', () => {
+  it('returns no user and no error while auth is disabled', () => {
     const store = makeStore();
     expect(store.authInfo(metadata('token', 'odd'), from('ann'))).toEqual({ error: undefined, info: undefined });
     expect([
@@ -136,8 +136,8 @@ describe('a call is from', () => {
   });
 });
 
-describe('tokens', () => {
-  it('go when auth is turned off, with their user, and with its old password', () => {
+describe('BucketAuthStore tokens', () => {
+  it('are invalidated by a password change, user deletion or disabling auth', () => {
     const backend = new ModelBackend();
     const store = enabled({ backend });
     apply(store, { authEnable: {} });
@@ -155,7 +155,7 @@ describe('tokens', () => {
     expect([told.slice(3), closed]).toEqual([['off'], 1]);
   });
 
-  it('are taken, or not, as the stored state says', () => {
+  it('are enabled at startup only if the stored state has auth enabled', () => {
     const backend = new ModelBackend();
     makeStore({ backend });
     expect(told).toEqual(['off']);
@@ -164,7 +164,7 @@ describe('tokens', () => {
     expect(told).toEqual(['on']);
   });
 
-  it('are made for who logs in, with the index before the entry', () => {
+  it('are issued at login with the index that precedes the Authenticate entry', () => {
     const backend = new ModelBackend();
     backend.consistentIndex = 41;
     const store = enabled({ backend });
@@ -193,12 +193,12 @@ it.each([
   [12, 12],
   [31, 31],
   [32, 10],
-])('a bcrypt cost of %d is %d', (bcryptCost, used) => {
+])('BucketAuthStore configured with bcrypt cost %d hashes with cost %d', (bcryptCost, used) => {
   apply(makeStore({ bcryptCost }), { authUserAdd: { name: 'x', password: 'secret pass' } });
   expect(costs).toEqual([used]);
 });
 
-it('root and its role are there as long as auth is on', () => {
+it('the root user and its role cannot be removed while auth is enabled', () => {
   const store = enabled();
   apply(store, { authRoleAdd: { name: 'root' } });
   const removals: RaftRequest[] = [
@@ -214,7 +214,7 @@ it('root and its role are there as long as auth is on', () => {
   for (const r of removals.toSpliced(1, 1)) expect(apply(store, r).error).toBeUndefined();
 });
 
-it('the role root may do everything, whatever was granted to it', () => {
+it('RoleGet reports read-write permission on all keys for the root role', () => {
   const store = makeStore();
   apply(store, { authRoleAdd: { name: 'root' } });
   const [perm] = AuthRoleGetResponse.decode(Buffer.concat(apply(store, { authRoleGet: { role: 'root' } }).body)).perm;

@@ -79,8 +79,8 @@ const perm = (key: string, end = '', permType = 0) => ({
   perm: { permType, key: utf8Bytes(key), rangeEnd: utf8Bytes(end) },
 });
 
-describe('users', () => {
-  it('are listed and have roles in order, until they are deleted', () => {
+describe('BucketAuthStore: users', () => {
+  it('lists users and their roles in order, and reflects revokes and deletions', () => {
     expect([users(), rolesOf('ann'), rolesOf('u')]).toEqual([['ann', 'u'], ['r', 's'], ['s']]);
     change({ authUserRevokeRole: { name: 'ann', role: 'r' } });
     expect([rolesOf('ann'), rolesOf('u')]).toEqual([['s'], ['s']]);
@@ -90,7 +90,7 @@ describe('users', () => {
     expect(users()).toEqual(['u']);
   });
 
-  it('must be there, and be new when they are added', () => {
+  it('rejects changes with an empty, duplicate or unknown user name', () => {
     expect(refused({ authUserAdd: { name: '' } })).toBe(errors.userEmpty);
     expect(refused({ authUserAdd: { name: 'ann' } })).toBe(errors.userAlreadyExist);
     expect(refused({ authUserDelete: { name: 'x' } })).toBe(errors.userNotFound);
@@ -102,7 +102,7 @@ describe('users', () => {
     expect(refused({ authUserRevokeRole: { name: 'u', role: 'r' } })).toBe(errors.roleNotGranted);
   });
 
-  it('without a password never get one, whatever an entry says', () => {
+  it('never stores a password for a noPassword user', () => {
     const stored = (): User => User.decode(backend.get('authUsers', utf8Bytes('c'))!);
     change({ authUserAdd: { name: 'c', options: { noPassword: true }, hashedPassword: 'aGFzaA==' } });
     expect([stored().password.length, stored().options]).toEqual([0, { noPassword: true }]);
@@ -114,7 +114,7 @@ describe('users', () => {
     expect(hashed).toEqual([]);
   });
 
-  it('that a received snapshot does not know are gone', () => {
+  it('drops users and roles that a restored snapshot does not contain', () => {
     backend.delete('authUsers', utf8Bytes('u'));
     backend.delete('authRoles', utf8Bytes('r'));
     store.restore();
@@ -122,8 +122,8 @@ describe('users', () => {
   });
 });
 
-describe('roles', () => {
-  it('are taken from all who have them when they are deleted, and nothing else is', () => {
+describe('BucketAuthStore: roles', () => {
+  it('revokes a deleted role from all users and keeps their other roles', () => {
     change({ authRoleDelete: { role: 'r' } });
     expect([roles(), rolesOf('ann'), rolesOf('u')]).toEqual([['s'], ['s'], ['s']]);
     expect(refused({ authUserGrantRole: { user: 'u', role: 'r' } })).toBe(errors.roleNotFound);
@@ -131,7 +131,7 @@ describe('roles', () => {
     change({ authRoleAdd: { name: 'r' } });
   });
 
-  it('must be there, and be new when they are added', () => {
+  it('rejects changes with an empty, duplicate or unknown role name', () => {
     expect(refused({ authRoleAdd: { name: '' } })).toBe(errors.roleEmpty);
     expect(refused({ authRoleAdd: { name: 'r' } })).toBe(errors.roleAlreadyExist);
     expect(refused({ authRoleGrantPermission: { name: 'x', ...perm('a') } })).toBe(errors.roleNotFound);
@@ -142,7 +142,7 @@ describe('roles', () => {
     expect(apply({ authRoleGet: { role: 'x' } }).error).toBe(errors.roleNotFound);
   });
 
-  it('keep their permissions by key; one that is granted again takes the place of the old one', () => {
+  it('sorts permissions by key and replaces one that is granted again', () => {
     for (const [key, end, type] of [
       ['c', '', 0],
       ['a', 'b', 1],
@@ -158,7 +158,7 @@ describe('roles', () => {
   });
 });
 
-describe('logins', () => {
+describe('BucketAuthStore: logins and lease access', () => {
   const login = (name: string): unknown => {
     let told: unknown = 'nothing';
     store.prepare({ authenticate: { name, password: 'x' } }, (error) => (told = error));
@@ -170,7 +170,7 @@ describe('logins', () => {
     apply({ authEnable: {} });
   });
 
-  it('that fail look alike to their callers; the log tells why', () => {
+  it('returns the same error for an unknown user and a wrong password, and logs the cause', () => {
     expect([login('nobody'), login('ann'), login('nobody else')]).toEqual([
       errors.authFailed,
       errors.authFailed,
@@ -181,7 +181,7 @@ describe('logins', () => {
     expect(hashed).toHaveLength(1);
   });
 
-  it('and new passwords are answered when the hasher cannot', () => {
+  it('fails logins and password changes when the hasher is busy or stopped', () => {
     store = makeStore({ hash: (_p, _c, done) => done('busy', ''), compare: (_p, _h, done) => done('stopped', false) });
     expect([login('nobody'), login('ann')]).toEqual([errors.requestTooManyRequests, errors.stopped]);
     const told: unknown[] = [];
@@ -193,7 +193,7 @@ describe('logins', () => {
     ]);
   });
 
-  it('a lease without keys, and none at all, are open to everybody, any lease to root', () => {
+  it('lets any user access a lease without keys, and root any lease', () => {
     backend.append({ main: 2, sub: 0, tombstone: false, key: utf8Bytes('k'), kv: utf8Bytes(''), lease: 5n });
     const ann = { username: 'ann', revision: store.revision };
     const may = (info: Parameters<BucketAuthStore['checkLease']>[0], id: bigint) => store.checkLease(info, id, true);
@@ -207,7 +207,7 @@ describe('logins', () => {
   });
 });
 
-it('ranges with the same key are in the order that etcd 3.7.4 gives them', () => {
+it('RoleGet orders permissions with the same key as etcd 3.7.4 does', () => {
   change({ authRoleAdd: { name: 'many' } });
   for (let i = 10; i <= 25; i++) {
     const perm = { permType: 0, key: utf8Bytes(i % 3 === 0 ? 'j' : 'k'), rangeEnd: utf8Bytes(`z${i}`) };

@@ -62,8 +62,8 @@ function withUsers(store: BucketAuthStore): BucketAuthStore {
 
 const put = (key: string): RaftRequest => ({ put: { key: bytes(key), value: bytes('v') } });
 
-describe('the auth revision', () => {
-  it('of a request must not be older than the store’s', () => {
+describe('BucketAuthStore: auth revision', () => {
+  it('rejects a request with an outdated auth revision, even from root', () => {
     const store = withUsers(makeStore());
     const info: AuthInfo = { username: 'u', revision: store.revision };
     expect(store.check(info, put('a'))).toBeUndefined();
@@ -74,7 +74,7 @@ describe('the auth revision', () => {
     expect(store.check({ username: 'root', revision: 1 }, put('a'))).toBe(errors.authOldRevision);
   });
 
-  it('is 1 at first and is stored', () => {
+  it('initializes the auth revision to 1 and persists it', () => {
     const backend = new ModelBackend();
     expect(makeStore({ backend }).revision).toBe(1);
     expect(backend.get('auth', utf8Bytes('authRevision'))).toEqual(Buffer.from('0000000000000001', 'hex'));
@@ -83,22 +83,22 @@ describe('the auth revision', () => {
   });
 });
 
-describe('failure is closed', () => {
+describe('BucketAuthStore: default deny', () => {
   const store = withUsers(makeStore());
   const now = store.revision;
   it.each<[string, AuthInfo | undefined, Status | undefined]>([
-    ['nobody', undefined, errors.userEmpty],
-    ['revision 0', { username: 'u', revision: 0 }, errors.userEmpty],
-    ['an unknown user', { username: 'ghost', revision: now }, errors.permissionDenied],
-    ['an empty name', { username: '', revision: now }, errors.permissionDenied],
-    ['a name of the prototype', { username: '__proto__', revision: now }, errors.permissionDenied],
-    ['a user without the permission', { username: 'u', revision: now }, errors.permissionDenied],
-    ['root', { username: 'root', revision: now }, undefined],
+    ['denies a put without a user', undefined, errors.userEmpty],
+    ['denies a put with auth revision 0', { username: 'u', revision: 0 }, errors.userEmpty],
+    ['denies a put by an unknown user', { username: 'ghost', revision: now }, errors.permissionDenied],
+    ['denies a put with an empty user name', { username: '', revision: now }, errors.permissionDenied],
+    ['denies a put by a user named __proto__', { username: '__proto__', revision: now }, errors.permissionDenied],
+    ['denies a put by a user without permission', { username: 'u', revision: now }, errors.permissionDenied],
+    ['allows a put by root', { username: 'root', revision: now }, undefined],
   ])('%s', (_, info, outcome) => {
     expect(store.check(info, put('z'))).toBe(outcome);
   });
 
-  it('also for those who administer', () => {
+  it('denies admin operations to anonymous, unknown and non-root users', () => {
     expect(store.checkAdmin(undefined)).toBe(errors.userEmpty);
     expect(store.checkAdmin({ username: '', revision: now })).toBe(errors.userEmpty);
     expect(store.checkAdmin({ username: 'ghost', revision: now })).toBe(errors.userNotFound);
@@ -107,19 +107,19 @@ describe('failure is closed', () => {
     expect(store.check({ username: 'u', revision: now }, { authUserAdd: { name: 'x' } })).toBe(errors.permissionDenied);
   });
 
-  it('and a role that is gone gives nothing', () => {
+  it('denies access that a deleted role used to grant', () => {
     const s = withUsers(makeStore());
     apply(s, { authRoleDelete: { role: 'r' } });
     expect(s.check({ username: 'u', revision: s.revision }, put('a'))).toBe(errors.permissionDenied);
   });
 });
 
-describe('what a request needs', () => {
+describe('BucketAuthStore: key permissions', () => {
   const store = withUsers(makeStore());
   const info: AuthInfo = { username: 'u', revision: store.revision };
   const denied = (r: RaftRequest): boolean => store.check(info, r) === errors.permissionDenied;
 
-  it('S-002: is found at any depth of a txn, in compares and both branches', () => {
+  it('S-002: checks compares and both branches at any depth of a txn', () => {
     let inside: NonNullable<NonNullable<RaftRequest['txn']>['success']>[number] = { requestPut: { key: bytes('z') } };
     for (let depth = 0; depth < 10; depth++) {
       expect(denied({ txn: { success: [inside] } })).toBe(true);
@@ -134,7 +134,7 @@ describe('what a request needs', () => {
     );
   });
 
-  it('S-004: is read the same way as the store reads ranges', () => {
+  it('S-004: interprets range ends as the key-value store does', () => {
     const range = (key: string, end: Uint8Array): boolean => denied({ range: { key: bytes(key), rangeEnd: end } });
     expect(range('a', bytes('m'))).toBe(false);
     expect(range('a', bytes('m\0'))).toBe(true);
@@ -145,7 +145,7 @@ describe('what a request needs', () => {
     expect(range('m', emptyBytes)).toBe(true);
   });
 
-  it('S-003, S-006: covers the keys of a lease that a put would join', () => {
+  it('S-003, S-006: requires permission on all keys of a lease to attach to or revoke it', () => {
     const m = new MiniMember();
     withUsers(m.auth);
     m.apply({ leaseGrant: { ID: 5n, TTL: 60 } }, m.auth.rootInfo());
@@ -162,7 +162,7 @@ describe('what a request needs', () => {
   });
 });
 
-it('a lease of many keys is checked by grants, not key by key, and a gap between them is found', () => {
+it('checkLease checks many keys per granted range and still finds a key outside the grants', () => {
   const m = new MiniMember();
   withUsers(m.auth);
   m.apply(
@@ -180,8 +180,8 @@ it('a lease of many keys is checked by grants, not key by key, and a gap between
   expect(m.auth.checkLease(user, 5n, true)).toBe(errors.permissionDenied);
 });
 
-describe('a denied entry', () => {
-  it('S-046: leaves no trace but the index', () => {
+describe('an entry that fails the permission check', () => {
+  it('S-046: advances the consistent index but not the revision', () => {
     const m = new MiniMember();
     withUsers(m.auth);
     const before = m.kv.currentRev;
@@ -194,7 +194,7 @@ describe('a denied entry', () => {
 });
 
 describe('auth state', () => {
-  it('S-046, S-047: is there after a restart and after a received snapshot', () => {
+  it('S-046, S-047: is reloaded after a restart and after a received snapshot', () => {
     const backend = new ModelBackend();
     const first = withUsers(makeStore({ backend }));
     const again = makeStore({ backend });
@@ -222,7 +222,7 @@ describe('auth state', () => {
     expect(backend.get('auth', utf8Bytes('authEnabled'))).toEqual(Buffer.of(1));
   });
 
-  it('grants a range again beside an older one of the same key, as etcd does', () => {
+  it('keeps a duplicate grant when another permission has the same key, as etcd does', () => {
     const store = makeStore();
     apply(store, { authRoleAdd: { name: 'r' } });
     for (const [end, permType] of [
@@ -239,8 +239,8 @@ describe('auth state', () => {
   });
 });
 
-describe('entries that old members may have written', () => {
-  it('S-041: are refused or passed over, never trusted', () => {
+describe('BucketAuthStore.apply', () => {
+  it('S-041: validates malformed auth entries that older members may have written', () => {
     const store = makeStore();
     const run = (r: RaftRequest): Status | undefined =>
       store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode(r))).error;
@@ -259,34 +259,64 @@ describe('entries that old members may have written', () => {
   });
 });
 
-describe('S-011, S-034: who a call is from', () => {
+describe('S-011, S-034: BucketAuthStore.authInfo', () => {
   const store = withUsers(makeStore({ certificateUsers: true }));
   const now = store.revision;
   const metadata = (entries: Record<string, string[]>): Map<string, string[]> => new Map(Object.entries(entries));
   it.each<[string, Record<string, string[]>, object, AuthInfo | undefined, Status | undefined]>([
-    ['its token', { token: ['of-u'] }, {}, { username: 'u', revision: now }, undefined],
-    ['the header authorization', { authorization: ['of-u'] }, {}, { username: 'u', revision: now }, undefined],
-    ['with Bearer', { authorization: ['Bearer of-u'] }, {}, { username: 'u', revision: now }, undefined],
-    ['with bearer', { authorization: ['bearer  of-u'] }, {}, { username: 'u', revision: now }, undefined],
+    ['identifies the user by the token metadata', { token: ['of-u'] }, {}, { username: 'u', revision: now }, undefined],
     [
-      'the token before the header',
+      'identifies the user by the authorization header',
+      { authorization: ['of-u'] },
+      {},
+      { username: 'u', revision: now },
+      undefined,
+    ],
+    [
+      'accepts the prefix "Bearer"',
+      { authorization: ['Bearer of-u'] },
+      {},
+      { username: 'u', revision: now },
+      undefined,
+    ],
+    [
+      'accepts the prefix "bearer"',
+      { authorization: ['bearer  of-u'] },
+      {},
+      { username: 'u', revision: now },
+      undefined,
+    ],
+    [
+      'prefers the token metadata to the authorization header',
       { token: ['of-u'], authorization: ['x'] },
       {},
       { username: 'u', revision: now },
       undefined,
     ],
-    ['a bad token', { token: ['x'] }, {}, undefined, errors.invalidAuthToken],
-    ['an empty token', { token: [''] }, {}, undefined, errors.invalidAuthToken],
-    ['two tokens', { token: ['of-u', 'of-root'] }, {}, undefined, errors.invalidAuthToken],
-    ['a certificate', {}, { commonName: 'u' }, { username: 'u', revision: now }, undefined],
-    ['a certificate and a bad token', { token: ['x'] }, { commonName: 'u' }, undefined, errors.invalidAuthToken],
-    ['the certificate of the gateway', {}, { commonName: 'root', viaGateway: true }, undefined, undefined],
-    ['nothing', {}, {}, undefined, undefined],
+    ['rejects an invalid token', { token: ['x'] }, {}, undefined, errors.invalidAuthToken],
+    ['rejects an empty token', { token: [''] }, {}, undefined, errors.invalidAuthToken],
+    ['rejects two tokens', { token: ['of-u', 'of-root'] }, {}, undefined, errors.invalidAuthToken],
+    [
+      'identifies the user by the client certificate',
+      {},
+      { commonName: 'u' },
+      { username: 'u', revision: now },
+      undefined,
+    ],
+    [
+      'rejects an invalid token despite a client certificate',
+      { token: ['x'] },
+      { commonName: 'u' },
+      undefined,
+      errors.invalidAuthToken,
+    ],
+    ['ignores the certificate of a gateway call', {}, { commonName: 'root', viaGateway: true }, undefined, undefined],
+    ['returns no user without credentials', {}, {}, undefined, undefined],
   ])('%s', (_, entries, who, info, error) => {
     expect(store.authInfo(metadata(entries), { ...peer, ...who })).toEqual({ info, error });
   });
 
-  it('certificates do not count unless they are asked for, and nothing counts with auth off', () => {
+  it('ignores certificates unless enabled, and all credentials while auth is disabled', () => {
     const plain = withUsers(makeStore());
     expect(plain.authInfo(new Map(), { ...peer, commonName: 'root' }).info).toBeUndefined();
     const off = makeStore({ certificateUsers: true });
@@ -298,8 +328,8 @@ describe('S-011, S-034: who a call is from', () => {
   });
 });
 
-describe('passwords', () => {
-  it('S-008, S-009: reach neither entries nor logs', () => {
+describe('BucketAuthStore: passwords', () => {
+  it('S-008, S-009: keeps plaintext passwords out of raft entries and logs', () => {
     const lines: string[] = [];
     const write = (message: string, fields?: object): void => void lines.push(message + JSON.stringify(fields));
     const log: Log = { ...silentLog, info: write, warn: write, error: write, debug: write, named: () => log };
@@ -320,7 +350,7 @@ describe('passwords', () => {
     expect([...entries, ...lines].join('\n')).not.toContain('secret');
   });
 
-  it('S-092: of unknown users cost as much as of known ones', () => {
+  it('S-092: runs a hash comparison for unknown users as for known ones', () => {
     const compared: string[] = [];
     const hasher: PasswordHasher = {
       ...plainHasher,
@@ -335,7 +365,7 @@ describe('passwords', () => {
     expect(compared).toHaveLength(3);
   });
 
-  it('are checked anew when they changed meanwhile', () => {
+  it('rechecks a login if the password changed during the comparison', () => {
     const waiting: (() => void)[] = [];
     const hasher: PasswordHasher = {
       ...plainHasher,
@@ -351,7 +381,7 @@ describe('passwords', () => {
     expect(outcomes).toEqual([errors.authFailed]);
   });
 
-  it('that cannot be hashed now are refused by kind', () => {
+  it('maps each hasher failure to its gRPC status code', () => {
     for (const [failure, code] of [
       ['busy', 8],
       ['too-long', 2],
@@ -363,7 +393,7 @@ describe('passwords', () => {
   });
 });
 
-it('what a user was allowed once is not remembered beyond a change, nor beyond a received snapshot', () => {
+it('cached permissions are invalidated by an auth change or a received snapshot', () => {
   const backend = new ModelBackend();
   const store = withUsers(makeStore({ backend }));
   const may = (): Status | undefined => store.check({ username: 'u', revision: store.revision }, put('a'));

@@ -5,7 +5,7 @@ import { LoginBackoff, queuedLoginsMax } from '../../../../src/server/auth/login
 import { loginBackoffMsMax } from '../../../../src/server/auth/login-failures.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-it('ten wrong ones are free; then each pause is twice as long, up to a limit, and a quiet minute ends them', () => {
+it('LoginBackoff doubles the delay after 10 failures, caps it, and resets after an idle minute', () => {
   const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const line = new LoginBackoff(clock, new SeededRandom(1));
   /** Milliseconds until a wrong password is looked at. */
@@ -31,7 +31,7 @@ it('ten wrong ones are free; then each pause is twice as long, up to a limit, an
   expect([wrong(), wrong()]).toEqual([0, 0]);
 });
 
-it('what has the fewest failures goes first, and equal passwords go together', () => {
+it('LoginBackoff admits callers with the fewest failures first and batches equal passwords', () => {
   const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const line = new LoginBackoff(clock, new SeededRandom(1));
   const went: string[] = [];
@@ -87,7 +87,7 @@ function makeLine() {
   return { clock, line, went, refusals, enter, left, fail, busy };
 }
 
-it('four passwords are looked at at a time, and each that is done makes room for one', () => {
+it('LoginBackoff runs four password checks at a time and admits one as each finishes', () => {
   const { line, went, enter, left } = makeLine();
   for (const user of ['a', 'b', 'c', 'd', 'e', 'f']) enter('1.1.1.1:1', user);
   expect([went.length, line.waiting]).toEqual([4, 2]);
@@ -97,7 +97,7 @@ it('four passwords are looked at at a time, and each that is done makes room for
   expect([went.at(-1), line.waiting, line.remembered]).toEqual(['1.1.1.1:1 f p', 0, 0]);
 });
 
-it('equal passwords of one user hold one place until the last of them is done', () => {
+it('LoginBackoff shares one slot among identical logins until the last one finishes', () => {
   const { went, enter, left, busy } = makeLine();
   busy();
   for (const from of ['1.1.1.1:1', '1.1.1.1:2']) enter(from);
@@ -110,7 +110,7 @@ it('equal passwords of one user hold one place until the last of them is done', 
   expect(went).toEqual(['1.1.1.1:3 other p']);
 });
 
-it('a user and password are not taken for others that read the same', () => {
+it('LoginBackoff does not batch logins whose user and password only match when concatenated', () => {
   const { went, enter, busy, left } = makeLine();
   busy();
   enter('1.1.1.1:1', 'ab', 'c');
@@ -119,7 +119,7 @@ it('a user and password are not taken for others that read the same', () => {
   expect(went).toHaveLength(1);
 });
 
-it('nobody is held up for more than a second, however much others guess beside', () => {
+it('LoginBackoff delays a queued login by about a second at most while failures continue', () => {
   const { clock, line, went, enter, fail, busy, left } = makeLine();
   fail('1.1.1.1:1', 30);
   busy();
@@ -135,7 +135,7 @@ it('nobody is held up for more than a second, however much others guess beside',
   expect([line.waiting, clock.timers.size]).toEqual([0, 0]);
 });
 
-it('a right password clears its connection, not the user at that address', () => {
+it('LoginBackoff clears only the failure count of the connection after a successful login', () => {
   const { line, left, fail } = makeLine();
   fail('1.1.1.1:1', 1);
   expect(line.remembered).toBe(3);
@@ -145,7 +145,7 @@ it('a right password clears its connection, not the user at that address', () =>
   expect(line.remembered).toBe(2);
 });
 
-it('the password of the most callers takes turns with the one that waited longest', () => {
+it('LoginBackoff alternates between the most requested and the longest-waiting password', () => {
   const { clock, enter, fail, busy, left, went } = makeLine();
   fail('1.1.1.1:1', 500);
   busy();
@@ -160,7 +160,7 @@ it('the password of the most callers takes turns with the one that waited longes
   expect(turns).toEqual(['old', 'old', 'old', 'guess 0', 'right', 'right', 'guess 1']);
 });
 
-it('a password that was right goes before others, without a pause, until another one is right', () => {
+it('LoginBackoff admits a recently correct password first and without delay', () => {
   const { enter, fail, busy, left, went } = makeLine();
   left('2.2.2.2:2', 'right', 'u', 'right');
   fail('1.1.1.1:1', 500);
@@ -171,7 +171,7 @@ it('a password that was right goes before others, without a pause, until another
   expect(went).toEqual(['1.1.1.1:1 u right']);
 });
 
-it('a full line makes room at the cost of those who have the most in it', () => {
+it('LoginBackoff evicts logins of the heaviest caller when its queue is full', () => {
   const { line, enter, busy, refusals } = makeLine();
   busy();
   for (let i = 0; i < queuedLoginsMax; i++) enter('1.1.1.1:1', 'u', String(i));
@@ -184,7 +184,7 @@ it('a full line makes room at the cost of those who have the most in it', () => 
   expect([line.waiting, line.refused]).toEqual([queuedLoginsMax, 3]);
 });
 
-it('an address that fills the line by many connections makes room for others', () => {
+it('LoginBackoff evicts logins of an address that fills the queue over many connections', () => {
   const { line, enter, busy, refusals } = makeLine();
   busy();
   for (let i = 0; i < queuedLoginsMax; i++) enter(`1.1.1.1:${i}`, 'u', String(i));
@@ -197,7 +197,7 @@ it('an address that fills the line by many connections makes room for others', (
   expect(refusals.every((r) => r.startsWith('1.1.1.1:'))).toBe(true);
 });
 
-it('a full line turns away, until some of those who wait have gone', () => {
+it('LoginBackoff rejects logins while its queue is full, until queued callers disconnect', () => {
   const { line, enter, busy } = makeLine();
   busy();
   let gone = false;
@@ -208,7 +208,7 @@ it('a full line turns away, until some of those who wait have gone', () => {
   expect([enter('1.1.1.1:9999'), line.waiting, line.refused]).toEqual([true, queuedLoginsMax - 2, 1]);
 });
 
-it('who has gone is passed over when its turn comes', () => {
+it('LoginBackoff skips a queued login whose caller has disconnected', () => {
   const { went, enter, busy, left, line } = makeLine();
   busy();
   enter('1.1.1.1:1', 'a', 'p', () => true);
@@ -217,7 +217,7 @@ it('who has gone is passed over when its turn comes', () => {
   expect([went, line.waiting]).toEqual([['1.1.1.1:2 b p'], 0]);
 });
 
-it('no more failures are remembered than there is room for: the oldest go first', () => {
+it('LoginBackoff keeps at most 4096 failure records and evicts the oldest', () => {
   const { line, fail, went, enter, clock } = makeLine();
   fail('1.1.1.1:1', 12);
   for (let i = 0; i < 1400; i++) fail(`2.2.${i >> 8}.${i & 255}:1`, 1);
@@ -230,7 +230,7 @@ it('no more failures are remembered than there is room for: the oldest go first'
   expect([went.length, clock.timers.size]).toEqual([2, 0]);
 });
 
-it('an address that fails for a hundred times is slowed down for all users', () => {
+it('LoginBackoff delays all users at an address after 100 failures from it', () => {
   const { clock, went, enter, fail } = makeLine();
   for (let i = 0; i < 100; i++) fail(`1.1.1.1:${i}`, 1, `user ${i}`);
   enter('1.1.1.1:500', 'new', 'a');
@@ -241,7 +241,7 @@ it('an address that fails for a hundred times is slowed down for all users', () 
   expect(went.at(-1)).toBe('1.1.1.1:501 newer b');
 });
 
-it('who goes on failing is not among the oldest', () => {
+it('LoginBackoff does not evict the failure record of a caller that keeps failing', () => {
   const { fail, went, enter, clock } = makeLine();
   const others = (from: number, to: number): void => {
     for (let i = from; i < to; i++) fail(`2.2.${i >> 8}.${i & 255}:1`, 1);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { RecentPasswordHints } from '../../../../src/server/auth/password-hints.ts';
 
-it('the last right password of a user is known, few others, and none of another user', () => {
+it('RecentPasswordHints matches only a user’s latest password, with few false positives', () => {
   const known = new RecentPasswordHints(new SeededRandom(1));
   const has = (user: string, password: string): boolean => known.has({ user, password });
   expect(has('a', 'right')).toBe(false);
@@ -15,7 +15,7 @@ it('the last right password of a user is known, few others, and none of another 
   expect([has('a', 'right'), has('a', 'new')]).toEqual([false, true]);
 });
 
-it('the user who logged in longest ago is forgotten first', () => {
+it('RecentPasswordHints evicts the user with the oldest login first', () => {
   const known = new RecentPasswordHints(new SeededRandom(1));
   for (let i = 0; i < 4096; i++) known.add({ user: `u${i}`, password: 'p' });
   known.add({ user: 'u0', password: 'p' });

@@ -18,7 +18,7 @@ const cases = readFileSync(new URL('../../../data/security/covered-ranges.jsonl'
   .map((line) => JSON.parse(line) as Case);
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-it('members of both kinds agree on what a user may do, whatever the range', () => {
+it('UserPermissions matches the recorded results of etcd’s interval tree on random grants', () => {
   const wrong: unknown[] = [];
   for (const { grants, covered, not } of cases) {
     const user = new UserPermissions(
@@ -35,7 +35,7 @@ it('members of both kinds agree on what a user may do, whatever the range', () =
   expect(wrong).toEqual([]);
 });
 
-it('a tree of many grants is balanced: a search does not go deep', () => {
+it('PermissionIntervalTree checks range coverage after 5,000 sorted insertions', () => {
   const tree = new PermissionIntervalTree();
   for (let i = 0; i < 5_000; i++) tree.add(String(i).padStart(6, '0'), `${String(i).padStart(6, '0')}~`);
   expect(tree.covers('002000', '002000x')).toBe(true);

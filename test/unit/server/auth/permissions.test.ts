@@ -12,14 +12,14 @@ const grant = (permType: number, key: string, end = '') => ({
 });
 const all = '\0';
 
-it('reading and writing are granted apart, or together', () => {
+it('UserPermissions distinguishes READ, WRITE and READWRITE grants', () => {
   const user = new UserPermissions([grant(READ, 'r'), grant(WRITE, 'w'), grant(READWRITE, 'x')]);
   const may = (key: string): string =>
     `${user.allows(utf8Bytes(key), utf8Bytes(''), false) ? 'r' : ''}${user.allows(utf8Bytes(key), utf8Bytes(''), true) ? 'w' : ''}`;
   expect(['r', 'w', 'x', 'y', 'r0'].map(may)).toEqual(['r', 'w', 'rw', '', '']);
 });
 
-it('adjoining grants are one range, those with a gap are not', () => {
+it('UserPermissions merges adjacent grants, but not grants with a gap between them', () => {
   const user = new UserPermissions([grant(READ, 'c', 'e'), grant(READWRITE, 'a', 'c'), grant(READ, 'f', 'h')]);
   const reads = (key: string, end: string): boolean => user.allows(utf8Bytes(key), utf8Bytes(end), false);
   expect([reads('a', 'e'), reads('b', 'd'), reads('a', 'f'), reads('a', all), reads('f', 'h')]).toEqual([
@@ -35,14 +35,14 @@ it('adjoining grants are one range, those with a gap are not', () => {
   ]).toEqual([true, false]);
 });
 
-it('a range that holds no key is covered by what lies about it, for reading and writing apart', () => {
+it('UserPermissions allows an inverted range only within a grant of the same access type', () => {
   const user = new UserPermissions([grant(READ, 'a', 'm')]);
   expect(user.allows(utf8Bytes('c'), utf8Bytes('b'), false)).toBe(true);
   expect(user.allows(utf8Bytes('c'), utf8Bytes('b'), true)).toBe(false);
   expect(user.allows(utf8Bytes('z'), utf8Bytes('y'), false)).toBe(false);
 });
 
-it('where an allowed key’s range ends is known', () => {
+it('UserPermissions.allowedUpTo returns the end of the granted range that contains a key', () => {
   const user = new UserPermissions([grant(READ, 'a', 'c'), grant(READWRITE, 'x', all)]);
   const upTo = (key: string, write: boolean): string | undefined => {
     const end = user.allowedUpTo(utf8Bytes(key), write);
@@ -56,7 +56,7 @@ it('where an allowed key’s range ends is known', () => {
   ]);
 });
 
-it('a grant holds at least its first key', () => {
+it('isValidPermissionRange rejects an empty key and an empty or inverted range', () => {
   const grants = [['a'], ['a', 'b'], ['a', all], ['a', 'a'], ['b', 'a'], [''], ['', 'b'], ['', all]] as const;
   expect(grants.map(([key, end]) => isValidPermissionRange(grant(READ, key, end)))).toEqual([
     true,

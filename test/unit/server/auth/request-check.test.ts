@@ -29,23 +29,15 @@ function asked(request: RaftRequest, refuse?: string): { questions: string[]; de
 const key = utf8Bytes('k');
 const range = { key, rangeEnd: utf8Bytes('m') };
 
-describe('requests for keys', () => {
+describe('checkRequestPermissions: key requests', () => {
   it.each<[string, RaftRequest, string[]]>([
     ['a put', { put: { key } }, ['ann writes k']],
     ['a put with a lease', { put: { key, lease: 5n } }, ['ann writes k', 'writes lease 5']],
-    [
-      'a put that gives the former value',
-      { put: { key, lease: 5n, prevKv: true } },
-      ['ann writes k', 'writes lease 5', 'ann reads k'],
-    ],
+    ['a put with prevKv', { put: { key, lease: 5n, prevKv: true } }, ['ann writes k', 'writes lease 5', 'ann reads k']],
     ['a range', { range }, ['ann reads k-m']],
     ['a delete', { deleteRange: range }, ['ann writes k-m']],
-    [
-      'a delete that gives the former rows',
-      { deleteRange: { ...range, prevKv: true } },
-      ['ann writes k-m', 'ann reads k-m'],
-    ],
-    ['the end of a lease', { leaseRevoke: { ID: 7n } }, ['writes lease 7']],
+    ['a delete with prevKv', { deleteRange: { ...range, prevKv: true } }, ['ann writes k-m', 'ann reads k-m']],
+    ['a lease revoke', { leaseRevoke: { ID: 7n } }, ['writes lease 7']],
     [
       'a txn',
       {
@@ -71,11 +63,11 @@ describe('requests for keys', () => {
     ],
     // Whatever they lack reads as nothing.
     [
-      'empty ones',
+      'a txn with empty operations',
       { txn: { success: [{ requestPut: {} }, { requestRange: {} }, { requestDeleteRange: {} }] } },
       ['ann writes ', 'ann reads ', 'ann writes '],
     ],
-  ])('%s', (_, request, questions) => {
+  ])('checks each permission needed for %s and stops at the first denial', (_, request, questions) => {
     expect(asked(request)).toEqual({ questions, denied: undefined });
     for (const [i, question] of questions.entries()) {
       const first = questions.indexOf(question);
@@ -88,7 +80,7 @@ describe('requests for keys', () => {
   });
 });
 
-describe('requests about users and roles', () => {
+describe('checkRequestPermissions: other requests', () => {
   it.each([
     'authEnable',
     'authDisable',
@@ -103,12 +95,12 @@ describe('requests about users and roles', () => {
     'authRoleGrantPermission',
     'authRoleRevokePermission',
     'authRoleList',
-  ] as const)('%s is for administrators', (name) => {
+  ] as const)('requires admin permission for %s', (name) => {
     expect(asked({ [name]: {} }, 'admin')).toEqual({ questions: ['admin'], denied: errors.permissionDenied });
     expect(asked({ [name]: {} }).denied).toBeUndefined();
   });
 
-  it('everybody may look at itself and its own roles', () => {
+  it('lets a non-admin user read only their own user and roles', () => {
     expect(asked({ authUserGet: { name: 'ann' } }, 'admin').denied).toBeUndefined();
     expect(asked({ authUserGet: { name: 'bob' } }, 'admin').denied).toBe(errors.permissionDenied);
     expect(asked({ authUserGet: { name: 'bob' } }).denied).toBeUndefined();
@@ -117,7 +109,7 @@ describe('requests about users and roles', () => {
     expect(asked({ authRoleGet: { role: 'other' } }).denied).toBeUndefined();
   });
 
-  it('the rest asks nothing', () => {
+  it('checks no permission for auth status, login, compaction, lease grant and alarm', () => {
     for (const request of [
       { authStatus: {} },
       { authenticate: {} },

@@ -54,11 +54,11 @@ it.each<[unknown, unknown, string[]]>([
   [Auth.authStatus, {}, []],
   [Auth.authenticate, {}, []],
   [Lock.lock, {}, []],
-])('%o with %o', (method, request, questions) => {
+])('authorizeRpc runs the required permission checks for %o with request %o', (method, request, questions) => {
   expect(asked(method, request)).toEqual(questions);
 });
 
-it('who is nobody is refused before its lease is looked at', () => {
+it('authorizeRpc rejects an anonymous caller before checking the lease', () => {
   const auth = {
     enabled: true,
     checkUser: () => errors.userEmpty,
@@ -68,7 +68,7 @@ it('who is nobody is refused before its lease is looked at', () => {
     expect(authorizeRpc({ auth }, m as unknown as MethodDef, undefined, { ID: 5n })).toBe(errors.userEmpty);
 });
 
-it('a bad token does no harm where nobody is asked who calls', () => {
+it('allowsAnonymousCall is true only for calls that do not check the caller’s identity', () => {
   const anonymous = (m: unknown, request: unknown = {}): boolean => allowsAnonymousCall(m as MethodDef, request);
   expect([Auth.authenticate, Lock.lock, Watch.watch].map((m) => anonymous(m))).toEqual([true, true, true]);
   expect([Auth.authStatus, KV.range, Lease.leaseGrant].map((m) => anonymous(m))).toEqual([false, false, false]);

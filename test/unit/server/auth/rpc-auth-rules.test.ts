@@ -19,13 +19,13 @@ function authOn(): MiniMember {
   return m;
 }
 
-describe('rules', () => {
+describe('RPC authorization rules', () => {
   it('exist for every method', () => {
     expect(methods.length).toBeGreaterThan(45);
     expect(methods.filter((m) => rpcAuthRequirement(m) === undefined).map((m) => m.path)).toEqual([]);
   });
 
-  it('leave open only what must be', () => {
+  it('exempt only the expected methods from permission checks', () => {
     const of = (need: RpcAuthRequirement): string[] =>
       methods.filter((m) => rpcAuthRequirement(m) === need).map((m) => m.path.slice(1));
     expect(of('open')).toEqual(['etcdserverpb.Auth/AuthStatus', 'etcdserverpb.Auth/Authenticate']);
@@ -37,7 +37,7 @@ describe('rules', () => {
     ]);
   });
 
-  it('refuse nobody for every call that is not open', () => {
+  it('reject anonymous callers of methods that require authentication', () => {
     const { auth } = authOn();
     for (const m of methods) {
       const need = rpcAuthRequirement(m);
@@ -53,7 +53,7 @@ describe('rules', () => {
     }
   });
 
-  it('let root do everything and a user without roles nothing that needs more', () => {
+  it('allow root every method and deny privileged methods to a user without roles', () => {
     const { auth } = authOn();
     const user = { username: 'u', revision: auth.revision };
     for (const m of methods) {
@@ -73,13 +73,13 @@ describe('rules', () => {
     }
   });
 
-  it('refuse a method that has none', () => {
+  it('deny a method that has no rule, even to root', () => {
     const { auth } = authOn();
     const odd = { ...methods[0], path: '/etcdserverpb.KV/Odd' } as MethodDef;
     expect(authorizeRpc({ auth }, odd, auth.rootInfo(), {})).toBe(errors.permissionDenied);
   });
 
-  it('cost nothing with auth off', () => {
+  it('allow every method while auth is disabled', () => {
     const auth = { enabled: false } as AuthStore;
     for (const m of methods) expect(authorizeRpc({ auth }, m, undefined, {})).toBeUndefined();
   });

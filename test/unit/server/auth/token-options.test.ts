@@ -19,22 +19,22 @@ it.each([
   ['3000μs', 3],
   ['5000000ns', 5],
   ['', 300_000],
-])('a ttl of %j is %d ms', (ttl, ms) => {
+])('--auth-token parses ttl=%j as %d ms', (ttl, ms) => {
   const options = parseAuthTokenOptions(`jwt,sign-method=HS256,ttl=${ttl}`);
   expect(options.kind === 'jwt' && options.ttlMs).toBeCloseTo(ms, 6);
 });
 
-it.each(['5', 's', '5x', '5m ', '1m-5s', '--5s', '.s'])('a ttl of %j is refused', (ttl) => {
+it.each(['5', 's', '5x', '5m ', '1m-5s', '--5s', '.s'])('--auth-token rejects ttl=%j', (ttl) => {
   expect(() => parseAuthTokenOptions(`jwt,sign-method=HS256,ttl=${ttl}`)).toThrow(AuthTokenOptionsError);
 });
 
-it('options of simple tokens are looked at as well', () => {
+it('--auth-token rejects malformed or duplicate options for simple tokens', () => {
   expect(parseAuthTokenOptions('simple,a=b')).toEqual({ kind: 'simple' });
   for (const bad of ['simple,a', 'simple,a=b=c', 'simple,a=b,a=c'])
     expect(() => parseAuthTokenOptions(bad)).toThrow('auth: invalid auth options');
 });
 
-it('only the files that are named are read', () => {
+it('createTokenProvider reads only the key files named in its options', () => {
   const read: string[] = [];
   const parts = {
     clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
@@ -54,7 +54,7 @@ it('only the files that are named are read', () => {
   expect(createTokenProvider({ kind: 'simple' }, parts)).toBeInstanceOf(SimpleTokenProvider);
 });
 
-it('simple tokens end a while after their last use, to the millisecond, and are swept away unused', () => {
+it('SimpleTokenProvider expires tokens one TTL after their last use and sweeps idle ones', () => {
   const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const tokens = new SimpleTokenProvider({ clock, random: new SeededRandom(1), ttlMs: 10_000 });
   tokens.enable();
@@ -72,7 +72,7 @@ it('simple tokens end a while after their last use, to the millisecond, and are 
   expect([tokens.size, clock.timers.size]).toEqual([0, 0]);
 });
 
-it('a token that was not swept yet is none any more', () => {
+it('SimpleTokenProvider rejects an expired token that has not been swept yet', () => {
   const clock = new FakeClock({ startMs: 1000, defer: setImmediate });
   const tokens = new SimpleTokenProvider({ clock, random: new SeededRandom(1), ttlMs: 10_000 });
   const token = () => tokens.assign({ username: 'a', index: 1, prefix: 'a' }).token();
@@ -84,7 +84,7 @@ it('a token that was not swept yet is none any more', () => {
   expect(tokens.size).toBe(0);
 });
 
-it('only tokens of our own form name an index', () => {
+it('SimpleTokenProvider.indexOf returns 0 for a malformed token', () => {
   const tokens = new SimpleTokenProvider({
     clock: new FakeClock({ startMs: 1000, defer: setImmediate }),
     random: new SeededRandom(1),

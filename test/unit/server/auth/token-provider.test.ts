@@ -28,7 +28,7 @@ describe('simple tokens', () => {
     return { clock, tokens, pass };
   };
 
-  it('are 16 letters, a dot and the index before the entry', () => {
+  it('consist of 16 random letters, a dot and the raft index', () => {
     const { tokens } = make();
     const prefix = tokens.prefix();
     expect(prefix).toMatch(/^[A-Za-z]{16}$/);
@@ -40,7 +40,7 @@ describe('simple tokens', () => {
     expect(tokens.info(token, 9)).toEqual({ username: 'u', revision: 9 });
   });
 
-  it('S-094: use all letters alike', () => {
+  it('S-094: draw their letters from a uniform distribution', () => {
     const tokens = new SimpleTokenProvider({
       clock: new FakeClock({ startMs: 1000 }),
       random: new SeededRandom(2),
@@ -58,7 +58,7 @@ describe('simple tokens', () => {
     expect(chi).toBeLessThan(87);
   });
 
-  it('end a while after their last use', () => {
+  it('expire one TTL after their last use', () => {
     const { tokens, pass } = make();
     const token = tokens.assign({ username: 'u', index: 1, prefix: 'a' }).token();
     const idle = tokens.assign({ username: 'u', index: 1, prefix: 'b' }).token();
@@ -72,7 +72,7 @@ describe('simple tokens', () => {
     expect(tokens.info(token, 1)).toBeUndefined();
   });
 
-  it('S-094: go with their user and when auth is disabled', () => {
+  it('S-094: are invalidated per user, and all at once when auth is disabled', () => {
     const { tokens } = make();
     const u = tokens.assign({ username: 'u', index: 1, prefix: 'a' }).token();
     const v = tokens.assign({ username: 'v', index: 1, prefix: 'b' }).token();
@@ -85,7 +85,7 @@ describe('simple tokens', () => {
 });
 
 describe('--auth-token', () => {
-  it('is parsed', () => {
+  it('parses simple and jwt options and applies defaults', () => {
     expect(parseAuthTokenOptions('simple')).toEqual({ kind: 'simple' });
     expect(parseAuthTokenOptions('jwt,sign-method=RS256,pub-key=a.pem,priv-key=b.pem,ttl=1h30m')).toEqual({
       kind: 'jwt',
@@ -100,7 +100,7 @@ describe('--auth-token', () => {
     });
   });
 
-  it('may be empty: nobody logs in then', () => {
+  it('makes every login fail when it is empty', () => {
     const none = createTokenProvider(parseAuthTokenOptions(''), {
       clock: new FakeClock({ startMs: 1000 }),
       random: new SeededRandom(1),
@@ -118,7 +118,7 @@ describe('--auth-token', () => {
     ['jwt', 'auth: invalid auth signature method'],
     ['jwt,sign-method=none', 'auth: invalid auth signature method'],
     ['jwt,sign-method=RS256,ttl=abc', 'time: invalid duration "abc"'],
-  ])('%j is refused', (text, message) => {
+  ])('rejects %j', (text, message) => {
     expect(() => parseAuthTokenOptions(text)).toThrow(new AuthTokenOptionsError(message));
   });
 });
@@ -157,8 +157,8 @@ const clock = { wall: () => 1_800_000_000_000 };
 const make = (signMethod: JwtSignMethod): JwtTokenProvider =>
   new JwtTokenProvider({ clock, signMethod, ttlMs: 300_000, ...keysOf(signMethod) });
 
-describe('JWTs', () => {
-  it.each(jwtSignMethods)('%s: another library reads ours, and we read its', async (method) => {
+describe('JwtTokenProvider', () => {
+  it.each(jwtSignMethods)('exchanges %s tokens with the jose library in both directions', async (method) => {
     const tokens = make(method);
     const token = tokens.assign({ username: 'ü', revision: 7 }).token();
     const { payload, protectedHeader } = await jwtVerify(token, keysOf(method).josePublic, {
@@ -176,7 +176,7 @@ describe('JWTs', () => {
     expect(tokens.info(token.slice(0, -8))).toBeUndefined();
   });
 
-  it('S-038: take no other method than the configured one', () => {
+  it('S-038: rejects tokens signed with a method other than the configured one', () => {
     const publicPem = pem(rsa.publicKey, 'spki');
     const part = (o: object): string => Buffer.from(JSON.stringify(o)).toString('base64url');
     const claims = part({ username: 'root', revision: 1, exp: 1_900_000_000 });
@@ -195,7 +195,7 @@ describe('JWTs', () => {
     expect(make('PS256').info(make('RS256').assign({ username: 'root', revision: 1 }).token())).toBeUndefined();
   });
 
-  it('S-036: need each claim, of its kind', async () => {
+  it('S-036: rejects tokens with a missing or mistyped claim', async () => {
     const tokens = make('HS256');
     const sign = (claims: Record<string, unknown>): Promise<string> =>
       new SignJWT(claims).setProtectedHeader({ alg: 'HS256' }).sign(secret);
@@ -219,7 +219,7 @@ describe('JWTs', () => {
       ).toBeUndefined();
   });
 
-  it('with a header that asks for more than is known are refused', () => {
+  it('rejects tokens with a crit header or an extra segment', () => {
     const part = (o: object): string => Buffer.from(JSON.stringify(o)).toString('base64url');
     const signed = (header: object): string => {
       const content = `${part(header)}.${part({ username: 'u', revision: 1, exp: 1_900_000_000 })}`;
@@ -232,7 +232,7 @@ describe('JWTs', () => {
     expect(tokens.indexOf()).toBe(0);
   });
 
-  it('S-037: are not looked at when they are no tokens', () => {
+  it('S-037: rejects strings that are not JWTs', () => {
     const tokens = make('HS256');
     for (const text of [
       '',
@@ -250,7 +250,7 @@ describe('JWTs', () => {
     }
   });
 
-  it('are looked at up to eight kibibytes', () => {
+  it('accepts tokens of up to 8 KiB and rejects longer ones', () => {
     const tokens = make('HS256');
     const claims = JSON.stringify({ exp: 1_800_000_300, revision: 1, username: '' }).length;
     const found = [6083, 6084].map((bytes) => {
@@ -263,7 +263,7 @@ describe('JWTs', () => {
     ]);
   });
 
-  it('need fitting keys', () => {
+  it('rejects keys that are unusable for the signing method', () => {
     const bad =
       (signMethod: JwtSignMethod, publicKey?: Buffer, privateKey?: Buffer): (() => JwtTokenProvider) =>
       () =>
@@ -289,7 +289,7 @@ describe('JWTs', () => {
     expect(bad('RS256', keysOf('RS256').publicKey, Buffer.alloc(0))).not.toThrow();
   });
 
-  it('are checked, not made, with a public key alone', () => {
+  it('verifies but cannot sign tokens with only a public key', () => {
     const verifier = new JwtTokenProvider({
       clock,
       signMethod: 'RS256',

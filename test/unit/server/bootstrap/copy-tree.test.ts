@@ -38,7 +38,7 @@ function contentOf(disk: FaultyDisk, path: string): Buffer {
 }
 
 it.each([0, 1, megabyte - 1, megabyte, megabyte + 1, 2 * megabyte + 9])(
-  'a file of %d bytes is copied and synced',
+  'copyFileDurably copies and syncs a file of %d bytes',
   (bytes) => {
     const { disk, synced, open } = watched();
     const content = Buffer.from(new SeededRandom(7).bytes(bytes));
@@ -51,7 +51,7 @@ it.each([0, 1, megabyte - 1, megabyte, megabyte + 1, 2 * megabyte + 9])(
   },
 );
 
-it('what is zero in it takes no room in the copy', () => {
+it('copyFileDurably skips all-zero blocks, so that the copy is sparse', () => {
   const { disk, writes } = watched();
   const content = Buffer.alloc(5 * megabyte);
   content[2 * megabyte + 5] = 1;
@@ -62,7 +62,7 @@ it('what is zero in it takes no room in the copy', () => {
   expect(contentOf(disk, '/b').equals(content)).toBe(true);
 });
 
-it('a tree is copied with the rights that it has, each directory synced', () => {
+it('copyTreeDurably preserves permissions and syncs every file and directory', () => {
   const { disk, synced } = watched();
   disk.mkdir('/from', 0o750);
   disk.mkdir('/from/below', 0o700);
@@ -78,7 +78,7 @@ it('a tree is copied with the rights that it has, each directory synced', () => 
   expect(disk.stat('/none')).toBeUndefined();
 });
 
-it('no file stays open when one cannot be copied', () => {
+it('copyFileDurably closes its files when the copy fails', () => {
   const { disk, open } = watched();
   put(disk, '/a', Buffer.from('1'));
   disk.fault = (op, path) => (op === 'sync' && path === '/b' ? 'EIO' : undefined);

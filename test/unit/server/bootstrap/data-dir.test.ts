@@ -22,7 +22,7 @@ beforeEach(() => {
   log = { ...silentLog, warn: (message, fields) => void warnings.push([message, Object.values(fields ?? {})[0]]) };
 });
 
-it('the log may lie elsewhere', () => {
+it('resolveDataDirPaths puts the WAL in the data directory unless walDir is set', () => {
   expect(paths).toMatchObject({
     snapDir: '/srv/data/member/snap',
     backendDir: '/srv/data/member/snap/db.store',
@@ -32,12 +32,12 @@ it('the log may lie elsewhere', () => {
   expect(resolveDataDirPaths({ dataDir: 'd', walDir: '/fast' }).walDir).toBe('/fast');
 });
 
-it('slashes at the end of a path change nothing', () => {
+it('resolveDataDirPaths ignores trailing slashes', () => {
   expect(resolveDataDirPaths({ dataDir: '/srv/data/', walDir: '/fast//' })).toEqual({ ...paths, walDir: '/fast' });
 });
 
-describe('a directory', () => {
-  it('is made for its owner alone, each name synced, and held by one', () => {
+describe('openDataDir', () => {
+  it('creates directories with mode 0700, syncs them and takes an exclusive lock', () => {
     const synced: string[] = [];
     const syncDir = disk.syncDir.bind(disk);
     disk.syncDir = (path) => (synced.push(path), syncDir(path));
@@ -50,7 +50,7 @@ describe('a directory', () => {
     expect([synced.length, warnings]).toEqual([3, []]);
   });
 
-  it('in the top or the working directory is synced there', () => {
+  it('syncs "/" or "." when that is the parent of the data directory', () => {
     for (const [dataDir, parent] of [
       ['/data', '/'],
       ['data', '.'],
@@ -63,7 +63,7 @@ describe('a directory', () => {
     }
   });
 
-  it('that others may read, or that holds other files, is remarked on', () => {
+  it('warns about loose permissions and unexpected files', () => {
     disk.mkdir('/srv/data', 0o754);
     disk.mkdir('/srv/data/fixtures', 0o700);
     disk.open('/srv/data/notes', { write: true, create: true }).close();
@@ -74,19 +74,19 @@ describe('a directory', () => {
     ]);
   });
 
-  it('that is a file is no directory', () => {
+  it('fails with ENOTDIR if the path is a file', () => {
     disk.open('/srv/data', { write: true, create: true }).close();
     expect(() => openDataDir(disk, paths, log)).toThrow('ENOTDIR');
   });
 });
 
-describe('data is refused', () => {
-  it('of a proxy of long ago', () => {
+describe('openDataDir with unusable data', () => {
+  it('rejects the data directory of a legacy etcd proxy', () => {
     disk.mkdir('/srv/data/proxy', 0o700);
     expect(() => openDataDir(disk, paths, log)).toThrow(UnusableDataError);
   });
 
-  it('that a tool has not finished, and the lock is free again', () => {
+  it('rejects a directory marked incomplete and releases the lock', () => {
     disk.mkdir('/srv/data/member', 0o700);
     disk.open('/srv/data/member/incomplete', { write: true, create: true }).close();
     for (let i = 0; i < 2; i++) expect(() => openDataDir(disk, paths, log)).toThrow('/srv/data is incomplete');

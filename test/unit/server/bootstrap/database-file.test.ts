@@ -97,7 +97,7 @@ class CrashingDisk extends MemoryDisk {
   }
 }
 
-describe('what a start finds', () => {
+describe('reconcileDatabaseFile', () => {
   const [head, other] = [Buffer.alloc(9000, 1), Buffer.concat([Buffer.alloc(8191, 1), Buffer.alloc(809, 2)])];
   const short = Buffer.alloc(8191, 1);
   const store = Buffer.from('segment');
@@ -122,55 +122,65 @@ describe('what a start finds', () => {
       );
 
   it.each<[string, Files, DatabaseFileKind, string[]]>([
-    ['nothing', {}, 'none', ['db']],
-    ['the store of an earlier version', { 'db/s': store }, 'store', ['db', 'db.store/s']],
-    ['a file of etcd', { db: head }, 'foreign', ['db']],
-    ['its own file, and no store', { db: head, 'db.exported': head }, 'changed', ['db', 'db.exported']],
+    ['writes a placeholder into an empty directory', {}, 'none', ['db']],
+    ['moves a store in the old layout to db.store', { 'db/s': store }, 'store', ['db', 'db.store/s']],
+    ['reports a database written by etcd as foreign', { db: head }, 'foreign', ['db']],
     [
-      'its own file beside the store',
+      'reports an export without a store as changed',
+      { db: head, 'db.exported': head },
+      'changed',
+      ['db', 'db.exported'],
+    ],
+    [
+      'uses the store if the export is unmodified',
       { db: head, 'db.exported': head, 'db.store/s': store },
       'store',
       ['db', 'db.exported', 'db.store/s'],
     ],
     [
-      'a changed file beside the store',
+      'reports a modified export as changed',
       { db: other, 'db.exported': head, 'db.store/s': store },
       'changed',
       ['db', 'db.exported', 'db.store/s'],
     ],
     [
-      'a file that was cut short',
+      'reports a truncated export as changed',
       { db: short, 'db.exported': short, 'db.store/s': store },
       'changed',
       ['db', 'db.exported', 'db.store/s'],
     ],
     [
-      'the store that is yet to come into its place',
+      'uses the store if db is missing',
       { 'db.exported': head, 'db.store/s': store },
       'store',
       ['db', 'db.exported', 'db.store/s'],
     ],
-    ['a file in the making', { 'db/s': store, 'db.export': head }, 'store', ['db', 'db.store/s']],
+    ['deletes an unfinished export', { 'db/s': store, 'db.export': head }, 'store', ['db', 'db.store/s']],
     [
-      'a file that was being taken over',
+      'moves the file of an interrupted import back to db',
       { 'db.adopted': other, 'db.exported': head },
       'changed',
       ['db', 'db.exported'],
     ],
     // Else the next stop that is cut off would bring it back.
     [
-      'the store, and the file that it was made from',
+      'deletes the source file of a completed import',
       { 'db/s': store, 'db.adopted': other },
       'store',
       ['db', 'db.store/s'],
     ],
     [
-      'the rest of a store that was being removed',
+      'deletes a partly removed store at db',
       { 'db/removing': store, 'db.store/s': store },
       'store',
       ['db', 'db.store/s'],
     ],
-    ['the rest of one beside the store', { 'db/s': store, 'db.store/removing': store }, 'store', ['db', 'db.store/s']],
+    [
+      'deletes a partly removed store at db.store',
+      { 'db/s': store, 'db.store/removing': store },
+      'store',
+      ['db', 'db.store/s'],
+    ],
   ])('%s', (_name, files, kind, left) => {
     const disk = diskWith(files);
     expect(reconcileDatabaseFile(disk, snapDir)).toBe(kind);
@@ -178,14 +188,14 @@ describe('what a start finds', () => {
     expect(isPlaceholderPath(disk, db)).toBe(kind === 'store' || kind === 'none');
   });
 
-  it('the store of an earlier version wins over a copy beside it', () => {
+  it('prefers a store in the old layout (db/) to a copy in db.store', () => {
     const disk = diskWith({ 'db/new': store, 'db.store/old': store });
     expect(resolveDatabasePath(disk, db)).toBe(db);
     expect(reconcileDatabaseFile(disk, snapDir)).toBe('store');
     expect(filesOf(disk)).toEqual(['db', 'db.store/new']);
   });
 
-  it('a placeholder stands for the store beside it, and an export for itself', () => {
+  it('uses db.store when db is a placeholder', () => {
     const disk = diskWith({ db: head, 'db.store/s': store });
     expect(resolveDatabasePath(disk, db)).toBe(db);
     writePlaceholder(disk, snapDir);
@@ -196,7 +206,7 @@ describe('what a start finds', () => {
   it.each([
     ['until the export is removed', (disk: Disk) => disk.stat(db) !== undefined, true],
     ['even without the export', () => true, false],
-  ])('a disk that is full %s does not prevent a start, or keep an outdated export', (_name, isFull, hasPlaceholder) => {
+  ])('drops the stale export and uses the store if the disk is full %s', (_name, isFull, hasPlaceholder) => {
     const disk = diskWith({ db: head, 'db.exported': head, 'db.store/s': store });
     const open = disk.open.bind(disk);
     disk.open = (path, options) => {
@@ -208,8 +218,8 @@ describe('what a start finds', () => {
   });
 });
 
-describe('the database file', () => {
-  it('is written of a store that is not too large for a stop, nor for the disk', async () => {
+describe('the bbolt export (snap/db)', () => {
+  it('is written only if the store fits both the size limit and the free space', async () => {
     const disk = new MemoryDisk(clock);
     await newStore(disk, storeDir);
     const backend = openAt(disk, storeDir);
@@ -229,7 +239,7 @@ describe('the database file', () => {
     backend.abandon();
   });
 
-  it('is what etcd would have written, and the store comes back untouched', async () => {
+  it('has etcd’s format and leaves the store unchanged for the next start', async () => {
     const disk = new MemoryDisk(clock);
     expect(reconcileDatabaseFile(disk, '/none')).toBe('none');
     await newStore(disk, storeDir);
@@ -250,7 +260,7 @@ describe('the database file', () => {
   });
 
   it.each(['as it was left', 'changed by somebody else'])(
-    '%s stays where it is beside a store of a later format, and so does that',
+    'stays in place (%s) when startup rejects a store of a newer format',
     async (how) => {
       const disk = new MemoryDisk(clock);
       await newStore(disk, storeDir);
@@ -270,7 +280,7 @@ describe('the database file', () => {
     },
   );
 
-  it('counts also beside a store that cannot be read', async () => {
+  it('is detected as modified even if the store is unreadable', async () => {
     const disk = new MemoryDisk(clock);
     await newStore(disk, storeDir);
     await stop(disk);
@@ -283,7 +293,7 @@ describe('the database file', () => {
     expect(reconcileDatabaseFile(disk, snapDir)).toBe('changed');
   });
 
-  it('counts when somebody wrote into it', async () => {
+  it('is detected as modified when a meta page has changed', async () => {
     const disk = new MemoryDisk(clock);
     await newStore(disk, storeDir);
     await stop(disk);
@@ -316,7 +326,7 @@ describe('the database file', () => {
     }
   });
 
-  it('is left out when it cannot be written, and the store stays whole', async () => {
+  it('is skipped on a disk error, leaving the store intact', async () => {
     const file = 'data/member/snap/db';
     const faults: readonly (readonly [string, FaultyDisk['fault']])[] = [
       ['no room', (op, path) => (op === 'write' && path === `${file}.export` ? 'ENOSPC' : undefined)],
@@ -345,7 +355,7 @@ describe('the database file', () => {
     }
   });
 
-  it('has one truth after a crash at any step', async () => {
+  it('reconciles with the store after a crash at any step of shutdown, startup or import', async () => {
     const steps: readonly [
       name: string,
       prepare: (disk: CrashingDisk) => Promise<void>,

@@ -92,16 +92,16 @@ async function join(there: There = {}, args: readonly string[] = [], resolve?: H
 
 const started = { ...b, name: 'b', clientUrls: ['http://10.0.0.2:2379'] };
 
-describe('a member that joins', () => {
-  it('takes its id from there', async () => {
+describe('a member joining an existing cluster', () => {
+  it('gets its member ID and cluster ID from the cluster', async () => {
     expect(await join()).toMatchObject({ memberId: 0xbn, clusterId: 0xccn });
   });
 
-  it('need not name its own peer URLs again: they were announced when it was added', async () => {
+  it('does not need to repeat its peer URLs in --initial-advertise-peer-urls', async () => {
     expect(await join({}, ['--initial-advertise-peer-urls=http://localhost:2380'])).toMatchObject({ memberId: 0xbn });
   });
 
-  it('is refused when the cluster knows it as started: it has forgotten what it promised', async () => {
+  it('is rejected if it has no data but the cluster lists it as started', async () => {
     await expect(join({ members: [a, started], gone: started.peerUrls })).rejects.toThrow(
       withReason(
         'memberDataMissing',
@@ -113,7 +113,7 @@ describe('a member that joins', () => {
     expect(await join({ members: [a, { ...b, name: 'b' }] })).toMatchObject({ memberId: 0xbn });
   });
 
-  it('is not told to remove members from a cluster without a leader, which cannot do that', async () => {
+  it('is advised to use cluster rescue, not member remove, if there is no leader', async () => {
     const refused = join({ members: [a, started], gone: started.peerUrls, serves: false });
     await expect(refused).rejects.toThrow(
       withReason('memberDataMissingWithoutLeader', 'has already been bootstrapped', 'tsetcd cluster rescue'),
@@ -121,19 +121,19 @@ describe('a member that joins', () => {
     await expect(refused).rejects.not.toThrow('member remove');
   });
 
-  it('is not told to remove itself while it runs with its data on another machine', async () => {
+  it('is rejected without member remove advice if it is already running elsewhere', async () => {
     const refused = join({ members: [a, started] });
     await expect(refused).rejects.toThrow(withReason('memberRunningElsewhere', 'member b', 'http://10.0.0.2:2380'));
     await expect(refused).rejects.not.toThrow('member remove');
   });
 
-  it('of this version may not come while the cluster goes down from it', async () => {
+  it('is rejected while the cluster is downgrading from its version', async () => {
     await expect(join({ downgrading: true })).rejects.toThrow('incompatible with current running cluster');
     await expect(join({ cluster: '3.8.0' })).rejects.toThrow('incompatible with current running cluster');
     expect(await join({ downgrading: true, cluster: '3.8.0' })).toMatchObject({ memberId: 0xbn });
   });
 
-  it('stays away from a cluster whose entries it cannot read, or that cannot read its own', async () => {
+  it('is rejected if the cluster version is older than 3.6', async () => {
     for (const cluster of ['3.4.0', '3.5.0'])
       await expect(join({ cluster })).rejects.toThrow(
         withReason(
@@ -146,7 +146,7 @@ describe('a member that joins', () => {
     expect(await join({ cluster: '3.6.0' })).toMatchObject({ memberId: 0xbn });
   });
 
-  it('has to allow the learners that are there', async () => {
+  it('is rejected if the cluster has more learners than --max-learners', async () => {
     const learners = [a, { ...b, isLearner: true }];
     expect(await join({ members: learners })).toMatchObject({ memberId: 0xbn });
     await expect(join({ members: learners }, ['--max-learners=0'])).rejects.toThrow(
@@ -160,7 +160,7 @@ describe('a member of a new cluster', () => {
   const known = { ...b, id: own };
   const isNew = '--initial-cluster-state=new';
 
-  it('is refused when the others know it as started: it has lost its data', async () => {
+  it('is rejected if it has no data but its peers list it as started', async () => {
     const asked: string[][] = [];
     const lost = { ...known, clientUrls: started.clientUrls };
     await expect(join({ members: [a, lost], gone: lost.peerUrls, asked }, [isNew])).rejects.toThrow(
@@ -169,7 +169,7 @@ describe('a member of a new cluster', () => {
     expect(asked).toEqual([['http://10.0.0.1:2380']]);
   });
 
-  it('is refused as well when the others begin to answer only while it starts', async () => {
+  it('is rejected as already bootstrapped even if its peers respond late', async () => {
     const members = [
       { ...a, id: makeMemberId({ peerUrls: a.peerUrls, clusterToken: 'etcd-cluster' }) },
       { ...known, clientUrls: a.clientUrls },
@@ -180,13 +180,13 @@ describe('a member of a new cluster', () => {
     );
   });
 
-  it('is refused when it was added to a running cluster, which waits for it', async () => {
+  it('is advised to use --initial-cluster-state=existing if it was added to a running cluster', async () => {
     await expect(join({ members: [a, b] }, [isNew])).rejects.toThrow(
       withReason('memberAddedToRunningCluster', ' b:', '--initial-cluster-state=existing'),
     );
   });
 
-  it('starts when they do not, or when there are no others to ask', async () => {
+  it('starts if its peers do not list it as started, or if it has no peers', async () => {
     for (const members of [[a, known], [a]])
       expect(await join({ members }, [isNew])).toMatchObject({ memberId: own, remotes: [] });
     const asked: string[][] = [];
@@ -194,7 +194,7 @@ describe('a member of a new cluster', () => {
     expect(asked).toEqual([]);
   });
 
-  it('begins without entries when the others have begun before: raft sends it all, also what they got from a backup', async () => {
+  it('starts with an empty log if its peers have already bootstrapped the cluster', async () => {
     const members = [{ ...a, id: makeMemberId({ peerUrls: a.peerUrls, clusterToken: 'etcd-cluster' }) }, known];
     const clusterId = makeClusterId(members.map((m) => m.id).sort((x, y) => (x < y ? -1 : 1)));
     const begun = (there: There = {}) => join({ members, clusterId, hasBegun: true, ...there }, [isNew]);
@@ -209,7 +209,7 @@ describe('a member of a new cluster', () => {
   });
 });
 
-describe('names in peer URLs', () => {
+describe('host names in peer URLs', () => {
   const names = new Map([
     ['one.example', '10.0.0.1'],
     ['two.example', '10.0.0.2'],
@@ -220,7 +220,7 @@ describe('names in peer URLs', () => {
     return Promise.resolve(names.get(host));
   };
 
-  it('stand for their addresses, in the own URL and in those of others', async () => {
+  it('are resolved to addresses when compared with the cluster’s member list', async () => {
     const list = '--initial-cluster=a=http://one.example:2380,b=http://two.example:2380';
     expect(await join({}, [list], resolve)).toMatchObject({ memberId: 0xbn });
     // The cluster's list of members decides, as in etcd, not the URLs that this member advertises.
@@ -230,7 +230,7 @@ describe('names in peer URLs', () => {
     ).rejects.toThrow('unmatched member while checking PeerURLs');
   });
 
-  it('are not resolved where the text is the same, nor is localhost', async () => {
+  it('are not resolved if the URLs are identical or the host is localhost', async () => {
     asked.length = 0;
     const members = [{ ...a, peerUrls: ['http://gone.example:2380'] }, b];
     expect(

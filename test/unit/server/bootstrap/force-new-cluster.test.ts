@@ -59,8 +59,8 @@ function sole(
   };
 }
 
-describe('the entries', () => {
-  it('remove all others, behind the last one', () => {
+describe('planForceNewCluster', () => {
+  it('appends a committed removal entry for every other member', () => {
     const { added, hardState, steps } = sole([1n, 2n, 3n].map((id) => memberOf(id)));
     expect(steps).toEqual(['remove 2', 'remove 3']);
     expect(added.map((e) => [e.index, e.term])).toEqual([
@@ -70,11 +70,11 @@ describe('the entries', () => {
     expect(hardState).toEqual({ term: 3, vote: 5n, commit: 12 });
   });
 
-  it('are none for a member that is alone', () => {
+  it('appends nothing for a single-member cluster', () => {
     expect(sole([memberOf(1n)])).toMatchObject({ steps: [], hardState: { term: 3, vote: 5n, commit: 10 } });
   });
 
-  it('make a learner a voter', () => {
+  it('promotes the local member if it is a learner', () => {
     const { added, steps } = sole([memberOf(1n, { isLearner: true }), memberOf(2n)]);
     expect(steps).toEqual(['add 1', 'remove 2']);
     expect(decodeMemberContext(added[0]?.context ?? new Uint8Array(0))).toMatchObject({
@@ -83,7 +83,7 @@ describe('the entries', () => {
     });
   });
 
-  it('make a member of one that is none, where it says that it is', () => {
+  it('adds the local member with its advertised peer URLs if it is missing', () => {
     const { added, steps } = sole([memberOf(2n)]);
     expect(steps).toEqual(['add 1', 'remove 2']);
     expect(decodeMemberContext(added[0]?.context ?? new Uint8Array(0))).toMatchObject({
@@ -93,18 +93,18 @@ describe('the entries', () => {
   });
 });
 
-describe('changes that the store has not applied', () => {
+describe('planForceNewCluster with unapplied ConfChanges', () => {
   const three = [1n, 2n, 3n].map((id) => memberOf(id));
   it.each<[string, readonly ClusterMember[], readonly Partial<ConfChange>[], string[]]>([
-    ['add one', [memberOf(1n)], [change(T.ConfChangeAddNode, memberOf(4n))], ['remove 4']],
-    ['remove one', three, [change(T.ConfChangeRemoveNode, memberOf(3n))], ['remove 2']],
+    ['add a member', [memberOf(1n)], [change(T.ConfChangeAddNode, memberOf(4n))], ['remove 4']],
+    ['remove a member', three, [change(T.ConfChangeRemoveNode, memberOf(3n))], ['remove 2']],
     [
-      'add a learner too many, which will be refused',
+      'exceed the learner limit',
       [memberOf(1n), memberOf(2n, { isLearner: true })],
       [change(T.ConfChangeAddLearnerNode, memberOf(4n, { isLearner: true }))],
       ['remove 2'],
     ],
-    ['were refused before', [memberOf(1n)], [{ ...change(T.ConfChangeAddNode, memberOf(4n)), nodeId: 0n }], []],
+    ['were already rejected', [memberOf(1n)], [{ ...change(T.ConfChangeAddNode, memberOf(4n)), nodeId: 0n }], []],
     [
       'promote this member',
       [memberOf(1n, { isLearner: true }), memberOf(2n)],
@@ -113,7 +113,7 @@ describe('changes that the store has not applied', () => {
     ],
     [
       // The URL is free again only for who knows of the move.
-      'move one, and another takes its place',
+      'update a member’s URL and add another at the old URL',
       [memberOf(1n), memberOf(2n)],
       [
         change(T.ConfChangeUpdateNode, memberOf(2n, { peerUrls: ['http://moved:1'] })),
@@ -121,18 +121,18 @@ describe('changes that the store has not applied', () => {
       ],
       ['remove 2', 'remove 4'],
     ],
-  ])('count: they %s', (_, members, changes, steps) => {
+  ])('accounts for changes that %s', (_, members, changes, steps) => {
     expect(sole(members, changes).steps).toEqual(steps);
   });
 
-  it('are those behind its index alone', () => {
+  it('considers only changes after the applied index', () => {
     const changes = [change(T.ConfChangeAddNode, memberOf(4n)), change(T.ConfChangeAddNode, memberOf(5n))];
     expect(sole([memberOf(1n)], changes, 1).steps).toEqual(['remove 5']);
     expect(sole([memberOf(1n)], changes, 2).steps).toEqual([]);
   });
 });
 
-it('a vote of an older term is no vote in that of the entries', () => {
+it('planForceNewCluster clears a vote from a term older than the last entry', () => {
   const entry = [change(T.ConfChangeAddNode, memberOf(4n))];
   expect(sole([memberOf(1n)], entry, 0, { term: 2 }).hardState).toEqual({ term: 3, vote: 0n, commit: 12 });
   expect(sole([memberOf(1n)], [], 0, { term: 1 }).hardState).toEqual({ term: 2, vote: 0n, commit: 10 });

@@ -34,7 +34,7 @@ function isWhole(disk: ImageDisk, dir: string): boolean {
   });
 }
 
-it('a crash at any step leaves one of the two whole, and a rest that says so', () => {
+it('moveDirectory leaves a complete source or target after a crash at any step', () => {
   for (const seed of [1, 2, 3, 4, 5]) {
     let crashes = 0;
     for (let k = 1; k < 200; k++) {
@@ -61,7 +61,7 @@ it('a crash at any step leaves one of the two whole, and a rest that says so', (
   }
 });
 
-it('a copy that was cut off before is no part of the next, and one that fails takes no room', () => {
+it('moveDirectory discards an earlier partial copy and cleans up after a failed copy', () => {
   const disk = new FaultyDisk({ defer: (fn) => fn() });
   const rename = disk.rename.bind(disk);
   disk.rename = (from, to) => {

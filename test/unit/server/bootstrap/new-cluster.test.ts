@@ -26,7 +26,7 @@ const initialCluster = `--initial-cluster=${names.map((name) => `${name}=${urlOf
 const configFor = (name: string, ...args: readonly string[]): ServerConfig =>
   configOf([`--name=${name}`, initialCluster, `--initial-advertise-peer-urls=${urlOf(name)}`, ...args]);
 
-it('a new cluster has its members in its log, by id, and has them committed', async () => {
+it('computeNewClusterState commits one ConfChange per member, sorted by ID', async () => {
   const all: NewClusterState[] = [];
   for (const name of names)
     all.push(await computeNewClusterState({ config: configFor(name), urls } as BootstrapOptions));
@@ -51,13 +51,13 @@ it('a new cluster has its members in its log, by id, and has them committed', as
   }
 });
 
-it('a member that was found by SRV records need not spell its URL as they do', async () => {
+it('checkInitialCluster allows a different advertised peer URL with SRV discovery', async () => {
   const config = { ...configFor('a'), initialAdvertisePeerUrls: ['http://other:1'] };
   await expect(checkInitialCluster(config, urls)).rejects.toThrow('missing from --initial-advertise-peer-urls');
   await checkInitialCluster({ ...config, discovery: { kind: 'srv', domain: 'd', serviceName: '' } }, urls);
 });
 
-describe('a member that joins', () => {
+describe('a member joining an existing cluster', () => {
   const memberOf = (name: string, id: bigint): ClusterMember => ({
     id,
     name,
@@ -102,7 +102,7 @@ describe('a member that joins', () => {
     }
   }
 
-  it('needs somebody who tells it of the cluster', async () => {
+  it('fails unless a peer returns a matching member list', async () => {
     const unknown =
       'cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs';
     await expect(join(undefined)).rejects.toThrow(unknown);
@@ -114,7 +114,7 @@ describe('a member that joins', () => {
     expect([own, remotes.map((m) => m.id), raftInitial.entries]).toEqual([0xcn, [0xan, 0xbn], []]);
   });
 
-  it('goes by those that know their cluster’s version', async () => {
+  it('checks version compatibility only against peers that report a cluster version', async () => {
     const versions =
       (...clusters: readonly (string | undefined)[]): RemoteClusterSource['version'] =>
       ([url]) => {
@@ -131,7 +131,7 @@ describe('a member that joins', () => {
   it.each([
     ['3.7.0', 1000],
     ['3.8.0', 7000],
-  ])('waits for a word about a downgrade from %s for %i ms', async (cluster, expected) => {
+  ])('queries the downgrade status of a %s cluster with a timeout of %i ms', async (cluster, expected) => {
     const asked: unknown[] = [];
     await join({
       version: () => Promise.resolve({ server: '3.7.1', cluster }),

@@ -166,8 +166,8 @@ async function lastWords(clock: FakeClock): Promise<void> {
   }
 }
 
-describe('a received database', () => {
-  it('takes the store’s place', async () => {
+describe('installReceivedDatabase', () => {
+  it('replaces the store and leaves no temporary files', async () => {
     const life = await oldLife(await databaseOf(), 1);
     const next = await install(life);
     expect(next?.consistentIndex).toBe(20);
@@ -178,12 +178,12 @@ describe('a received database', () => {
     expect(life.disk.list(snapDir).filter((n) => n.startsWith('tmp'))).toEqual([]);
   });
 
-  it('is where its snapshot is when it does not say so itself', async () => {
+  it('uses the snapshot’s index and term if the database has no consistent index', async () => {
     const next = await install(await oldLife(await databaseOf((leader) => leader.setConsistentIndex(0, 0)), 1));
     expect([next?.consistentIndex, next?.consistentTerm, next?.confState]).toEqual([20, 3, confState]);
   });
 
-  it('waits until the former store has nothing under way that goes by names', async () => {
+  it('waits for background jobs of the old store before closing it', async () => {
     const life = await oldLife(await databaseOf(), 1);
     const quiet = { checkpointing: false, rewriting: false, bulkJobs: 0 };
     const busy = [{ checkpointing: true }, { rewriting: true }, { bulkJobs: 1 }].map((work) => ({ ...quiet, ...work }));
@@ -198,7 +198,7 @@ describe('a received database', () => {
     expect.assertions(1);
   });
 
-  it('has the members it came with when it is ahead of its snapshot', async () => {
+  it('derives the ConfState from the database’s members if it is ahead of the snapshot', async () => {
     const database = await databaseOf((leader) => {
       leader.setConfState({ ...confState, voters: [77n] });
       leader.delete('members', Buffer.from('1'));
@@ -218,7 +218,7 @@ describe('a received database', () => {
   });
 
   it.each<Kind>(['a file', 'a file, over a store that came with an image', 'a store'])(
-    'that is %s is there whole or not at all after a crash at every operation',
+    'is atomic under a crash at any disk operation when it receives %s',
     async (kind) => {
       const database = await databaseOf();
       let want: string | undefined;

@@ -133,8 +133,8 @@ class Directory {
 
 const left = (former: Former = {}): Promise<Directory> => new Directory().leave(former);
 
-describe('a member that has served', () => {
-  it('goes on from its store, which holds committed entries alone', async () => {
+describe('a restarting member', () => {
+  it('raises its commit index to the applied index of its store', async () => {
     const { raftInitial, ...rest } = await (await left()).start();
     expect(rest).toMatchObject({ memberId: 0xan, clusterId: 0xcn, snapshotIndex: 0, repaired: false, remotes: [] });
     expect(raftInitial).toMatchObject({
@@ -145,7 +145,7 @@ describe('a member that has served', () => {
     expect(raftInitial.entries.map((e) => e.Index)).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it('warns when only the log in --wal-dir is left of it', async () => {
+  it('warns if the store is empty but --wal-dir contains a WAL', async () => {
     const [whole, emptied] = [await left(), await left({ store: () => undefined })];
     for (const directory of [whole, emptied]) await directory.start(['--wal-dir', paths.walDir]);
     expect([whole.warnings, emptied.warnings]).toEqual([[], [expect.stringContaining('two empty directories')]]);
@@ -156,7 +156,7 @@ describe('a member that has served', () => {
     expect((await directory.start()).raftInitial).toMatchObject({ hardState: { commit: 5 }, applied: 4 });
   });
 
-  it('as the only voter keeps its whole log, when --force-new-cluster was left in its settings', async () => {
+  it('keeps its entire log with --force-new-cluster if it is the only voter', async () => {
     for (const snapshot of [undefined, { index: 3, term: 2, confState: confStateOf(0xan) }]) {
       const { raftInitial } = await (
         await left(snapshot === undefined ? {} : { snapshot })
@@ -166,7 +166,7 @@ describe('a member that has served', () => {
     }
   });
 
-  it('forced to go on alone drops what was not committed, and has the removal of the others in its log before it does anything', async () => {
+  it('drops uncommitted entries and durably removes its peers with --force-new-cluster', async () => {
     const directory = await left({
       store: (b) => {
         for (const id of [0xan, 0xbn])
@@ -181,7 +181,7 @@ describe('a member that has served', () => {
     expect(ConfChangeCodec.decode(change?.Data ?? new Uint8Array(0))).toMatchObject({ type: 1, nodeId: 0xbn });
   });
 
-  it('counts nobody as a voter who is no member, as far as it knows the members', async () => {
+  it('drops voters that are missing from a non-empty member list', async () => {
     const confStateWith = async (members: readonly bigint[]): Promise<unknown> => {
       const directory = await left({
         store: (b) => {
@@ -198,19 +198,19 @@ describe('a member that has served', () => {
     expect(await confStateWith([])).toEqual([0xan, 0xbn]);
   });
 
-  it('keeps its log when the store had nothing yet', async () => {
+  it('keeps its log if the store is empty', async () => {
     const { raftInitial } = await (await left({ store: () => undefined })).start();
     expect(raftInitial).toMatchObject({ hardState: { term: 3, vote: 0xan, commit: 3 }, applied: 0 });
     expect(raftInitial.entries).toHaveLength(5);
   });
 
-  it('keeps its vote when it had nothing else', async () => {
+  it('keeps its vote if both log and store are empty', async () => {
     const vote = { term: 3, vote: 0xbn, commit: 0 };
     const { memberId, raftInitial } = await (await left({ entries: [], vote, store: () => undefined })).start();
     expect([memberId, raftInitial.hardState, raftInitial.entries]).toEqual([0xan, vote, []]);
   });
 
-  it('asks nobody for the others once its store tells of them', async () => {
+  it('asks peers for the member list only if its store has none', async () => {
     const ask = { members: () => Promise.reject(new Error('asked')) } as unknown as RemoteClusterSource;
     const args = ['--initial-cluster-state=existing', '--initial-cluster=default=http://localhost:2380,b=http://hb:1'];
     expect((await (await left()).start(args, ask)).remotes).toEqual([]);
@@ -218,14 +218,14 @@ describe('a member that has served', () => {
   });
 });
 
-describe('a start is refused', () => {
+describe('restart validation', () => {
   const members = (backend: LogBackend, index = 4, term = 2): void => {
     backend.put('members', utf8Bytes(formatIdAsHex(0xan)), utf8Bytes(formatMemberJson(memberOf(0xan))));
     backend.setConsistentIndex(index, term);
   };
   it.each<[string, Former, string | Error]>([
     [
-      'of a member that was removed',
+      'if the member was removed',
       { store: (b) => (members(b), b.put('members_removed', utf8Bytes('a'), utf8Bytes('removed'))) },
       withReason('memberRemoved', 'the member has been permanently removed from the cluster', 'ID a'),
     ],
@@ -235,12 +235,12 @@ describe('a start is refused', () => {
       withReason('walBehindStore', 'data/member/wal', 'index 5', 6),
     ],
     [
-      'when log and store tell of different terms',
+      'when the log and the store disagree on a term',
       { store: (b) => members(b, 4, 1) },
       withReason('walStoreMismatch', 'index 4', 'term 1', 'and 2'),
     ],
     [
-      'when they do so behind a snapshot',
+      'when the log and the store disagree on a term after a snapshot',
       { snapshot: { index: 2, term: 1, confState: confStateOf(0xan) }, store: (b) => members(b, 4, 1) },
       withReason('walStoreMismatch', 'index 4', 'term 1', 'and 2'),
     ],
@@ -250,7 +250,7 @@ describe('a start is refused', () => {
       withReason('storeBehindSnapshot', 'index 4', 'index 5'),
     ],
     [
-      'on data of a newer cluster',
+      'on data of a newer cluster version',
       { store: (b) => (members(b), b.put('cluster', utf8Bytes('clusterVersion'), utf8Bytes('3.8.0'))) },
       'invalid downgrade; server version is lower than determined cluster version (server 3.7.1, data 3.8.0)',
     ],
@@ -259,13 +259,13 @@ describe('a start is refused', () => {
       { store: (b) => (members(b), b.put('meta', utf8Bytes('storageVersion'), utf8Bytes('3.8.0'))) },
       '(server 3.7.1, data 3.8.0)',
     ],
-  ])('%s, and leaves the log free', async (_, former, message) => {
+  ])('fails and releases the WAL lock %s', async (_, former, message) => {
     const directory = await left(former);
     // Who mends it must not find the log locked.
     for (let i = 0; i < 2; i++) await expect(directory.start()).rejects.toThrow(message);
   });
 
-  it('not at the borders of these rules', async () => {
+  it('accepts data of the same version and a store exactly at the snapshot index', async () => {
     const versions = (b: LogBackend): void => {
       for (const [bucket, key] of [
         ['cluster', 'clusterVersion'],
@@ -282,7 +282,7 @@ describe('a start is refused', () => {
   });
 });
 
-describe('a received snapshot whose database was not yet the store', () => {
+describe('a restart with a received snapshot pending', () => {
   const snapshot = { index: 5, term: 3, confState: confStateOf(0xan, 0xbn) };
   const withDatabase = async (former: Former): Promise<Directory> => {
     const directory = await left(former);
@@ -293,23 +293,23 @@ describe('a received snapshot whose database was not yet the store', () => {
     return directory;
   };
 
-  it('takes its place now', async () => {
+  it('installs the snapshot’s database', async () => {
     const directory = await withDatabase({ snapshot });
     expect((await directory.start()).raftInitial).toMatchObject({ applied: 5, snapshotIndex: 5, snapshotTerm: 3 });
     expect(directory.installed).toMatchObject([{ index: 5, term: 3 }]);
   });
 
-  it('is left alone when the store has come as far', async () => {
+  it('skips the installation if the store has reached the snapshot index', async () => {
     const directory = await withDatabase({ snapshot, store: (b) => b.setConsistentIndex(5, 3) });
     expect((await directory.start()).raftInitial.applied).toBe(5);
     expect(directory.installed).toEqual([]);
   });
 });
 
-describe('a first start that was cut off before its first entry', () => {
+describe('a bootstrap interrupted before the first entry', () => {
   const nothing = { entries: [], store: () => undefined };
 
-  it('is done again, and to the same end', async () => {
+  it('is repeated and produces the same initial raft state', async () => {
     const fresh = await new Directory().start();
     const cutOff = { NodeID: fresh.memberId, ClusterID: fresh.clusterId };
     const directory = await left({ ids: cutOff, ...nothing });
@@ -336,7 +336,7 @@ describe('a first start that was cut off before its first entry', () => {
       );
   });
 
-  it('of a member that joins goes on as the one that it was', async () => {
+  it('keeps the member ID and cluster ID of a joining member', async () => {
     const remote: RemoteClusterSource = {
       members: () => Promise.resolve({ clusterId: 0xcn, members: [memberOf(0xan), memberOf(0xbn)] }),
       version: () => Promise.reject(new Error('not asked')),

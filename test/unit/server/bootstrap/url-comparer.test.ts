@@ -33,7 +33,7 @@ async function wait<T>(promise: Promise<T>): Promise<T> {
   return over;
 }
 
-describe('two lists of URLs', () => {
+describe('PeerUrlComparer', () => {
   it.each([
     [['http://one:1'], ['http://10.0.0.1:1'], true],
     [['http://one:1'], ['http://10.0.0.1:2'], false],
@@ -43,18 +43,18 @@ describe('two lists of URLs', () => {
     [['http://one:1', 'http://one:2'], ['http://one:1'], false],
     [['unix://one:1'], ['unix://10.0.0.1:1'], false],
     [['http://localhost:1'], ['http://127.0.0.1:1'], false],
-  ])('%j and %j lead to the same places: %s', async (a, b, same) => {
+  ])('compares %j with %j by resolved address (equal: %s)', async (a, b, same) => {
     expect((await urls.compare(a, b)).same).toBe(same);
   });
 
-  it('are resolved only when their text differs, and each name once', async () => {
+  it('resolves host names only if the URLs differ, and each name once', async () => {
     await urls.compare(['http://one:1', 'http://six:1'], ['http://six:1', 'http://one:1']);
     expect(asked).toEqual([]);
     for (let i = 0; i < 2; i++) await urls.compare(['http://one:1'], ['http://one:2']);
     expect(asked).toEqual(['one']);
   });
 
-  it('wait half a minute for names that are yet to appear, all together', async () => {
+  it('retries unresolvable host names for 30 seconds in total', async () => {
     const late = wait(urls.compare(['http://late:1'], ['http://10.0.0.7:1']));
     clock.after(5000, () => addresses.set('late', '10.0.0.7'));
     expect((await late).same).toBe(true);
@@ -67,11 +67,11 @@ describe('two lists of URLs', () => {
   });
 });
 
-describe('a member’s place in its initial cluster', () => {
+describe('findInitialClusterProblem', () => {
   const problem = (cluster: Record<string, string[]>, advertised: string[], name = 'a'): Promise<string | undefined> =>
     wait(findInitialClusterProblem({ name, cluster: new Map(Object.entries(cluster)), advertised }, urls));
 
-  it('is good when name and URLs are there', async () => {
+  it('accepts an initial cluster that lists the member’s name and URLs', async () => {
     expect(
       await problem({ a: ['http://one:1', 'http://one:2'], b: ['http://b:1'] }, ['http://10.0.0.1:2', 'http://one:1']),
     ).toBeUndefined();
@@ -99,7 +99,7 @@ describe('a member’s place in its initial cluster', () => {
       ['http://one:1'],
       '--initial-cluster has a=http://gone:1 but missing from --initial-advertise-peer-urls=http://one:1 (lookup gone: no such host)',
     ],
-  ])('%j with %j is refused', async (cluster, advertised, text) => {
+  ])('rejects initial cluster %j with advertised URLs %j', async (cluster, advertised, text) => {
     expect(await problem(cluster, advertised)).toBe(text);
   });
 });

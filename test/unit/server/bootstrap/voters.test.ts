@@ -33,11 +33,11 @@ function votersOf(member: Member): unknown {
 const expected = { voters: [true], learners: 1 };
 const args = ['--strict-reconfig-check=false'];
 
-describe('refused configuration changes', () => {
+describe('committed but rejected ConfChanges', () => {
   it.each([
     ['of etcd 3.7', '3.7'],
     ['of etcd 3.5', '3.5'],
-  ])('leave no voter in a store %s that was taken over', async (_name, version) => {
+  ])('add no voter when a database %s is imported', async (_name, version) => {
     const disk = new MemoryDisk(clock);
     const first = await startOn(disk, { args });
     await refusals(first);
@@ -59,7 +59,7 @@ describe('refused configuration changes', () => {
     }
   });
 
-  it('that an earlier version took for members are named at the start, and the member serves', async () => {
+  it('are logged at startup if an earlier version counted them as voters; the member still serves', async () => {
     const disk = new MemoryDisk(clock);
     const first = await startOn(disk, { args });
     await first.client.put(key, Buffer.from('v'));
@@ -92,7 +92,7 @@ describe('refused configuration changes', () => {
 });
 
 describe('--force-new-cluster', () => {
-  it('leaves one member of what the committed changes make', async () => {
+  it('leaves a single voter when the log holds unapplied, rejected ConfChanges', async () => {
     const disk = new MemoryDisk(clock);
     const first = await startOn(disk, { args });
     await refusals(first);

@@ -14,7 +14,7 @@ import { withReason } from '../../../support/error-reason.ts';
 const built = (...argv: readonly string[]): ServerConfigResult =>
   buildServerConfig(readServerOptions({ argv, env: {}, readFile: () => '', parseYaml: () => undefined }));
 
-describe('a value', () => {
+describe('buildServerConfig: flag values', () => {
   it.each<[flag: string, key: keyof ServerConfig, values: Readonly<Record<string, unknown>>]>([
     ['snapshot-count', 'snapshotCount', { 0: 10_000, 1: 1, 2: 2 }],
     ['quota-backend-bytes', 'quotaBackendBytes', { 0: 2 ** 31, 1: 1, '-1': -1 }],
@@ -38,7 +38,7 @@ describe('a value', () => {
     ['heartbeat-interval', 'heartbeatMs', { 1: 1, 200: 200 }],
     ['election-timeout', 'electionMs', { 500: 500, 50_000: 50_000 }],
     ['compact-hash-check-time', 'compactHashCheckTimeMs', { '1ms': 1 }],
-  ])('of --%s', (flag, key, values) => {
+  ])('maps boundary values of --%s to the configuration', (flag, key, values) => {
     for (const [text, value] of Object.entries(values))
       expect(built(`--${flag}=${text}`).config[key], text).toEqual(value);
   });
@@ -61,17 +61,17 @@ describe('a value', () => {
     ['--log-level=loud', 'panic: unrecognized level: "loud"'],
     ['--discovery-token=t', 'both --discovery-token and --discovery-endpoints must be set'],
     ['--discovery-endpoints=http://a:1', 'both --discovery-token and --discovery-endpoints must be set'],
-  ])('is refused beyond its limit: %s', (flag, message) => {
+  ])('rejects %s', (flag, message) => {
     expect(() => built(flag)).toThrow(message);
   });
 
-  it('of a port may be the highest', () => {
+  it('accepts listen URLs with ports from 1 to 65535', () => {
     for (const url of ['http://127.0.0.1:65535', 'http://[::1]:1', 'http://localhost:1', 'unix://a:1'])
       expect(built(`--listen-metrics-urls=${url}`).config.listenMetricsUrls).toEqual([url]);
   });
 });
 
-describe('a remark', () => {
+describe('buildServerConfig: startup notices', () => {
   const GiB = 2 ** 30;
   it.each<[message: string, told: readonly string[], silent: readonly string[]]>([
     ["it isn't recommended to use default name", ['--name=default'], ['--name=a']],
@@ -110,15 +110,15 @@ describe('a remark', () => {
     ['ignoring peer auto TLS since certs given', ['--peer-auto-tls', '--peer-key-file=k'], ['--peer-auto-tls']],
     ['scheme is HTTP while key and cert files are present', ['--peer-cert-file=c'], []],
     ['scheme is HTTP while --peer-client-cert-auth is enabled', ['--peer-client-cert-auth'], []],
-  ])('“%s” is made of what it is about alone', (message, told, silent) => {
+  ])('logs “%s” only for the flags that cause it', (message, told, silent) => {
     const count = (argv: readonly string[]): number =>
       built(...argv).remarks.filter((r) => r.message.startsWith(message)).length;
     expect([count(told), count(silent)]).toEqual([1, 0]);
   });
 });
 
-describe('the initial cluster', () => {
-  it('is read as etcd reads it: several URLs of a name, names without one', () => {
+describe('initial cluster flags', () => {
+  it('parseInitialCluster groups URLs by name and rejects a name without a URL', () => {
     expect([...parseInitialCluster('b=http://b:2,a=http://a:1,,b=http://b:1')]).toEqual([
       ['b', ['http://b:1', 'http://b:2']],
       ['a', ['http://a:1']],
@@ -129,7 +129,7 @@ describe('the initial cluster', () => {
     );
   });
 
-  it('is found in one way', () => {
+  it('conflicting discovery flags and empty discovery endpoints are rejected', () => {
     const token = ['--discovery-token=t', '--discovery-endpoints=http://a:1'];
     expect(built(...token).config).toMatchObject({
       discovery: { kind: 'token', token: 't', endpoints: ['http://a:1'] },
@@ -147,7 +147,7 @@ describe('the initial cluster', () => {
 });
 
 describe('tracing', () => {
-  it('is off unless it is asked for, and its other flags are not looked at then', () => {
+  it('is off by default and validates the sampling rate only when enabled', () => {
     expect(built('--distributed-tracing-sampling-rate=-1').config.tracing).toBeUndefined();
     const of = (rate: number): unknown =>
       built('--enable-distributed-tracing', `--distributed-tracing-sampling-rate=${rate}`).config.tracing
@@ -157,7 +157,7 @@ describe('tracing', () => {
     expect(() => of(1_000_001)).toThrow('tracing sampling rate must be less than 1000000');
   });
 
-  it('goes to a collector on this machine unless another is named', () => {
+  it('uses localhost:4317 unless a collector address is given', () => {
     const address = (...argv: string[]): string | undefined =>
       built('--enable-distributed-tracing', ...argv).config.tracing?.address;
     expect(address('--distributed-tracing-address=')).toBe('localhost:4317');
@@ -165,8 +165,8 @@ describe('tracing', () => {
   });
 });
 
-describe('logs', () => {
-  it('have the levels of zap, in small letters or capitals', () => {
+describe('logging configuration', () => {
+  it('parses zap log levels in lower or upper case', () => {
     expect(['', 'info', 'WARN', 'warning', 'fatal', 'Info', 'loud'].map(parseZapLogLevel)).toEqual([
       'info',
       'info',
@@ -178,7 +178,7 @@ describe('logs', () => {
     ]);
   });
 
-  it('are rotated by size, age and number', () => {
+  it('parses rotation limits for size, age and file count', () => {
     const MiB = 2 ** 20;
     const none = { bytesMax: 100 * MiB, daysMax: 0, filesMax: 0, localTime: false, compress: false };
     for (const text of ['{}', 'null', '{"maxsize":0}']) expect(parseLogRotation(['/f'], text)).toEqual(none);
@@ -214,11 +214,11 @@ describe('logs', () => {
       '{"filename":{}}',
       'cannot unmarshal object into Go struct field logRotationConfig.Logger.filename of type string',
     ],
-  ])('to %j are not rotated by %j', (outputs, text, message) => {
+  ])('rejects log outputs %j with rotation config %j', (outputs, text, message) => {
     expect(() => parseLogRotation(outputs, text)).toThrow(message);
   });
 
-  it('of calls are kept when a file is named', () => {
+  it('enables the audit log only when --audit-log is set', () => {
     expect(built().config.audit).toBeUndefined();
     const { audit } = built('--audit-log=/a', '--audit-log-prefixes=x,y').config;
     expect(audit).toMatchObject({ file: '/a', prefixes: ['x', 'y'], rotation: { bytesMax: 100 * 2 ** 20 } });

@@ -38,8 +38,8 @@ const refusal = (given: Given): { kind: string; message: string } => {
   throw new Error('was taken');
 };
 
-describe('the command line', () => {
-  it('takes one dash or two, values after = or a space, bare booleans', () => {
+describe('server flag parsing', () => {
+  it('accepts one or two dashes, values after = or a space, and bare booleans', () => {
     const c = config({
       argv: ['-name=a', '--data-dir', 'd', '--pre-vote=false', '--unsafe-no-fsync', '--snapshot-count', '7'],
     });
@@ -73,7 +73,7 @@ describe('the command line', () => {
       'invalid value "Foo=true" for flag -feature-gates: unrecognized feature gate: Foo',
     ],
     [['--feature-gates', 'Foo'], 'invalid value "Foo" for flag -feature-gates: missing bool value for Foo'],
-  ])('refuses %j', (argv, message) => {
+  ])('rejects %j with a usage error', (argv, message) => {
     expect(refusal({ argv })).toEqual({ kind: 'usage', message });
   });
 
@@ -98,19 +98,19 @@ describe('the command line', () => {
       'v2 proxy is deprecated, and --discovery-fallback can\'t be configured as "proxy"',
     ],
     [['--config-file', '/none'], 'open /none: no such file or directory'],
-  ])('does not verify %j', (argv, message) => {
+  ])('rejects %j with a validation error', (argv, message) => {
     const found = refusal({ argv });
     expect(found.message).toBe(message);
     expect(found.kind).toBe('verify');
   });
 
-  it.each([[['--memory-mlock']], [['--log-outputs', 'systemd/journal']]])('does not support %j', (argv) => {
+  it.each([[['--memory-mlock']], [['--log-outputs', 'systemd/journal']]])('rejects %j as unsupported', (argv) => {
     const why = serverFlagTable.find(({ name }) => `--${name}` === argv[0])?.reason ?? 'stderr';
     expect(() => config({ argv })).toThrow(withReason('unsupportedFlag', argv.join(' '), why));
     expect(refusal({ argv }).kind).toBe('verify');
   });
 
-  it('refuses what cannot be had only when it is asked for', () => {
+  it('rejects an unsupported flag only when it is set to a non-default value', () => {
     expect(() => config({ argv: ['--memory-mlock=false', '--cert-file='] })).not.toThrow();
     for (const flag of serverFlagTable) {
       if (flag.reason === undefined || flag.kind !== 'bool') continue;
@@ -121,13 +121,13 @@ describe('the command line', () => {
     }
   });
 
-  it('takes and forgets the flags of long ago', () => {
+  it('accepts and ignores obsolete flags', () => {
     expect(() => config({ argv: ['--snapshot', '--vv=true'] })).not.toThrow();
   });
 });
 
-describe('defaults', () => {
-  it('are etcd’s', () => {
+describe('server configuration', () => {
+  it('has the same defaults as etcd', () => {
     const c = config({});
     expect(c).toMatchObject({
       name: 'default',
@@ -150,14 +150,14 @@ describe('defaults', () => {
     expect(Object.isFrozen(c)).toBe(true);
   });
 
-  it('let a new name make its own cluster', () => {
+  it('derives the default --initial-cluster from --name', () => {
     expect([...config({ argv: ['--name', 'a'] }).initialCluster.keys()]).toEqual(['a']);
     expect([...config({ argv: ['--name', 'a', '--initial-cluster', 'b=http://x:1'] }).initialCluster.keys()]).toEqual([
       'b',
     ]);
   });
 
-  it('advertise the address of this machine where all of its addresses are listened on', () => {
+  it('advertises the host’s address by default when listening on 0.0.0.0', () => {
     const at = (host: string | undefined, ...argv: string[]): ReturnType<typeof buildServerConfig> =>
       buildServerConfig(read({ argv }), () => host);
     const everywhere = ['--listen-peer-urls=http://0.0.0.0:31946', '--listen-client-urls=http://0.0.0.0:31947'];
@@ -187,7 +187,7 @@ describe('defaults', () => {
     expect(at(undefined, ...everywhere, clients).config.advertiseClientUrls).toEqual(['http://localhost:2379']);
   });
 
-  it('take numbers of 64 bits', () => {
+  it('clamps 64-bit integers to MAX_SAFE_INTEGER and rejects overflow', () => {
     const c = config({
       argv: ['--quota-backend-bytes=9223372036854775807', '--snapshot-count=0xffff_ffff_ffff_ffff', '--max-wals=0o17'],
     });
@@ -199,7 +199,7 @@ describe('defaults', () => {
     expect(refusal({ argv: ['--quota-backend-bytes=9223372036854775808'] }).message).toContain('value out of range');
   });
 
-  it('know hours, durations and revisions of auto-compaction', () => {
+  it('parses --auto-compaction-retention as hours, a duration or revisions', () => {
     const of = (...argv: string[]): unknown[] => {
       const c = config({ argv });
       return [c.autoCompactionMode, c.autoCompactionRetentionValue];
@@ -212,14 +212,14 @@ describe('defaults', () => {
     );
   });
 
-  it('spread the groups of feature gates to those not set', () => {
+  it('applies AllAlpha only to feature gates that are not set explicitly', () => {
     const c = config({ argv: ['--feature-gates', 'AllAlpha=true,CompactHashCheck=false'] });
     expect([c.initialCorruptCheck, c.compactHashCheckEnabled, c.leaseCheckpoint]).toEqual([true, false, true]);
     expect(refusal({ argv: ['--feature-gates', 'LeaseCheckpointPersist=true'] }).kind).toBe('verify');
   });
 });
 
-it('an advertised URL names a host that others can read', () => {
+it('an advertised URL with an unescaped IPv6 zone or an empty host is rejected', () => {
   expect(refusal({ argv: ['--advertise-client-urls=http://[fe80::1%eth0]:2379'] }).message).toBe(
     'invalid value "http://[fe80::1%eth0]:2379" for flag -advertise-client-urls: parse "http://[fe80::1%eth0]:2379": invalid URL escape "%et"',
   );
@@ -234,8 +234,8 @@ it('an advertised URL names a host that others can read', () => {
   );
 });
 
-describe('the environment', () => {
-  it('fills in what flags leave out', () => {
+describe('ETCD_* environment variables', () => {
+  it('set options that no flag sets', () => {
     const options = read({
       argv: ['--name', 'a'],
       env: { ETCD_DATA_DIR: 'd', ETCD_MAX_TXN_OPS: '3', ETCD_QUOTA_BACKEND_BYTES: '' },
@@ -245,13 +245,13 @@ describe('the environment', () => {
     expect(remarks.filter((r) => r.message === 'recognized and used environment variable')).toHaveLength(2);
   });
 
-  it('clashes with a flag of the same meaning, even when equal', () => {
+  it('conflict with the corresponding flag even if the values are equal', () => {
     const found = refusal({ argv: ['--name', 'a'], env: { ETCD_NAME: 'a' } });
     expect(found.kind).toBe('fatal');
     expect(found.message).toContain('conflicting environment variable is shadowed');
   });
 
-  it('warns of what it does not know and refuses bad values', () => {
+  it('cause a warning if unknown and an error if their value is invalid', () => {
     const { remarks } = read({ env: { ETCD_NAMEX: 'x', OTHER: 'y' } });
     expect(remarks).toContainEqual({
       level: 'warn',
@@ -264,8 +264,8 @@ describe('the environment', () => {
   });
 });
 
-describe('a config file', () => {
-  it('stands alone: flags and environment are left aside, unknown keys as well', () => {
+describe('--config-file', () => {
+  it('ignores other flags, environment variables and unknown keys', () => {
     const given = {
       argv: ['--config-file', 'c.yml', '--name', 'flag'],
       env: { ETCD_DATA_DIR: 'env' },
@@ -276,7 +276,7 @@ describe('a config file', () => {
     expect(read(given).values.get('log-outputs')).toEqual(['stdout']);
   });
 
-  it('is found through the environment and reads nested keys', () => {
+  it('can be set by ETCD_CONFIG_FILE and accepts nested keys', () => {
     const c = config({
       env: { ETCD_CONFIG_FILE: 'c.yml' },
       file: 'socket-options:\n  reuse-address: true\nclient-transport-security:\n  cert-file: ""\n',
@@ -284,7 +284,7 @@ describe('a config file', () => {
     expect(c.name).toBe('default');
   });
 
-  it('is read by YAML 1.1, as etcd does', () => {
+  it('is parsed as YAML 1.1, as in etcd', () => {
     const c = config({
       argv: ['--config-file', 'c.yml'],
       file: [
@@ -303,7 +303,7 @@ describe('a config file', () => {
     expect([c.metricsLevel, c.initialClusterToken, c.name]).toEqual(['extensive', '1:20', '2001-12-14']);
   });
 
-  it('may write names in any case: a port that demands certificates must not open for that', () => {
+  it('matches keys case-insensitively, including client-cert-auth', () => {
     const c = config({
       argv: ['--config-file', 'c.yml'],
       file: 'Pre-Vote: false\nclient-transport-security:\n  Client-Cert-Auth: true\n  Trusted-CA-File: ca.crt\nNAME: other\nname: this\n',
@@ -316,7 +316,7 @@ describe('a config file', () => {
     ]);
   });
 
-  it('lets in clients by their common names, for which there is no flag', () => {
+  it('reads the allowed client common names from allowed-cn', () => {
     const file = 'client-transport-security:\n  client-cert-auth: true\n  allowed-cn: [root, apiserver]\n';
     expect(config({ argv: ['--config-file', 'c.yml'], file }).clientTls.allowedCommonNames).toEqual([
       'root',
@@ -324,11 +324,11 @@ describe('a config file', () => {
     ]);
   });
 
-  it('counts up to the end of its first document', () => {
+  it('reads only the first YAML document', () => {
     expect(config({ argv: ['--config-file', 'c.yml'], file: '---\nname: first\n---\nname: [\n' }).name).toBe('first');
   });
 
-  it('need not say what to advertise: that rule is the command line’s', () => {
+  it('does not require advertise-client-urls with listen-client-urls, unlike the flags', () => {
     const file = 'listen-client-urls: http://127.0.0.1:4001\n';
     expect(config({ argv: ['--config-file', 'c.yml'], file }).advertiseClientUrls).toEqual(['http://localhost:2379']);
     expect(refusal({ argv: ['--listen-client-urls', 'http://127.0.0.1:4001'] }).message).toContain(
@@ -360,7 +360,7 @@ describe('a config file', () => {
       'cannot unmarshal string into Go struct field configYAML.Config.log-outputs of type []string',
     ],
     ['feature-gates: Foo=true', 'unrecognized feature gate: Foo'],
-  ])('refuses %j', (file, message) => {
+  ])('rejects the content %j', (file, message) => {
     const found = refusal({ argv: ['--config-file', 'c.yml'], file });
     expect(found.kind).toBe('verify');
     expect(found.message).toContain(message);
@@ -373,7 +373,7 @@ it('--help names every flag', () => {
     if (flag.kind !== 'ignored' && flag.section !== 'Meta') expect(text).toContain(`--${flag.name} `);
 });
 
-it('accepts the socket options of k3s, and warns that reuse-port has no effect', () => {
+it('a config file with k3s’s socket options is accepted with a warning about reuse-port', () => {
   const file = 'socket-options:\n  reuse-address: true\n  reuse-port: true\n';
   const { remarks } = buildServerConfig(read({ argv: ['--config-file=f'], file }));
   expect(remarks).toContainEqual(expect.objectContaining({ level: 'warn', fields: { event: 'reusePortIgnored' } }));

@@ -27,15 +27,15 @@ const own = [
 const rows = surfaceTable('etcd-flags');
 const ofEtcd = rows.filter((row) => row['program'] === 'etcd');
 
-describe('a flag', () => {
-  it('of etcd is here, under its key in a config file', () => {
+describe('serverFlagTable', () => {
+  it('contains every etcd flag with its config file key', () => {
     const keys = ofEtcd.map((row) => [(row['name'] ?? '').replace(/^--/, ''), row['config_key']]);
     const known = new Map(serverFlagTable.map((flag) => [flag.name, flag.key ?? '']));
     expect(keys.length).toBeGreaterThan(100);
     expect(keys.filter(([name = '', key]) => known.get(name) !== key)).toEqual([]);
   });
 
-  it('that etcd does not have is one of these', () => {
+  it('defines the tsetcd-only flags with their types and defaults', () => {
     const names = new Set(ofEtcd.map((row) => (row['name'] ?? '').replace(/^--/, '')));
     const others = serverFlagTable
       .filter((flag) => !names.has(flag.name))
@@ -44,12 +44,12 @@ describe('a flag', () => {
     for (const [name] of own) expect(serverFlagTable.find((flag) => flag.name === name)?.key, name).toBe(name);
   });
 
-  it('is there once', () => {
+  it('has no duplicate flag names', () => {
     expect(new Set(serverFlagTable.map((flag) => flag.name)).size).toBe(serverFlagTable.length);
   });
 });
 
-it('gates have etcd’s stages and defaults', () => {
+it('feature gates have the same stages and defaults as in etcd', () => {
   const gates = rows.filter((row) => row['program'] === 'feature-gate');
   expect(featureGates.map(({ name, value, stage }) => [name, String(value), stage]).sort()).toEqual(
     gates.map((row) => [row['name'], row['default'], row['status']]).sort(),

@@ -20,7 +20,7 @@ const outcome = (run: () => unknown): unknown => {
   }
 };
 
-describe('a number', () => {
+describe('numeric and boolean flag parsing', () => {
   const wrong = 'refused: parse error';
   const beyond = 'refused: value out of range';
   const most = Number.MAX_SAFE_INTEGER;
@@ -52,7 +52,7 @@ describe('a number', () => {
     ['18446744073709551616', beyond, beyond],
     ['-9223372036854775808', -most, wrong],
     ['-9223372036854775809', beyond, wrong],
-  ])('%s, with a sign and without', (text, signed, unsigned) => {
+  ])('treats "%s" as Go does for signed and unsigned integers', (text, signed, unsigned) => {
     expect([outcome(() => parse('quota-backend-bytes', text)), outcome(() => parse('max-wals', text))]).toEqual([
       signed,
       unsigned,
@@ -63,17 +63,19 @@ describe('a number', () => {
     ['4294967295', 4294967295],
     ['4294967296', 'refused: strconv.ParseUint: parsing "4294967296": value out of range'],
     ['x', 'refused: strconv.ParseUint: parsing "x": invalid syntax'],
-  ])('of 32 bits: %s', (text, expected) => expect(outcome(() => parse('max-concurrent-streams', text))).toBe(expected));
+  ])('validates "%s" as an unsigned 32-bit integer', (text, expected) =>
+    expect(outcome(() => parse('max-concurrent-streams', text))).toBe(expected),
+  );
 
-  it('is no truth, which has words of its own', () => {
+  it('accepts exactly Go’s spellings of true and false', () => {
     expect(['1', 't', 'T', 'true', 'TRUE', 'True'].map(parseGoBool)).toEqual(Array(6).fill(true));
     expect(['0', 'f', 'F', 'false', 'FALSE', 'False'].map(parseGoBool)).toEqual(Array(6).fill(false));
     expect(['', 'yes', 'tRUE', '2'].map(parseGoBool)).toEqual(Array(4).fill(undefined));
   });
 });
 
-describe('a list', () => {
-  it('of URLs is sorted, and without text the default', () => {
+describe('list flag parsing', () => {
+  it('sorts URLs and uses the default for an empty value', () => {
     expect(parseUrlListFlag(' http://b:2 ,https://a:1,unix:///x/y,http://[::1]:3')).toEqual([
       'http://[::1]:3',
       'http://b:2',
@@ -96,9 +98,9 @@ describe('a list', () => {
     ['http://[::1]:b', 'parse "http://[::1]:b": invalid port ":b" after host'],
     ['http://a:', 'URL address does not have the form "host:port": http://a:'],
     ['http://a:1/', 'URL must not contain a path: http://a:1/'],
-  ])('of URLs has no %s', (text, message) => expect(() => parseUrlListFlag(`http://a:1,${text}`)).toThrow(message));
+  ])('rejects the URL %s', (text, message) => expect(() => parseUrlListFlag(`http://a:1,${text}`)).toThrow(message));
 
-  it('of origins may leave out the port that goes with the scheme, as browsers do', () => {
+  it('accepts --cors origins without a port, but not with a path or without a scheme', () => {
     const cors = serverFlagTable.find((flag) => flag.name === 'cors') as ServerFlagDef;
     expect(parseFlagValue(cors, 'https://ui.example,http://[::1],http://a:8080')).toEqual([
       'http://[::1]',
@@ -109,7 +111,7 @@ describe('a list', () => {
     expect(() => parseFlagValue(cors, 'ui.example')).toThrow('URL scheme must be http');
   });
 
-  it('of texts may be empty; one output without a name is kept, so that it can be refused', () => {
+  it('parses an empty string as an empty list, except for --log-outputs', () => {
     expect([parse('host-whitelist', ''), parse('host-whitelist', 'a,b'), parse('log-outputs', '')]).toEqual([
       [],
       ['a', 'b'],
@@ -124,7 +126,7 @@ it.each([
   ['http://m%41:1', '"%41"'],
   ['http://%8g:1', '"%8g"'],
   ['http://a:1, https://m%7f:1', '"%7f"'],
-])('what is advertised has escapes that others can read: %s', (text, bad) => {
+])('percent escapes are validated in advertised URLs but not in listen URLs: %s', (text, bad) => {
   const found = outcome(() => parse('advertise-client-urls', text));
   if (bad === undefined) expect(found).toEqual([text]);
   else expect(found).toBe(`refused: parse ${JSON.stringify(text.split(', ').at(-1))}: invalid URL escape ${bad}`);
@@ -144,12 +146,12 @@ it.each([
   ['=true', 'refused: unrecognized feature gate: '],
   ['AllBeta', 'refused: missing bool value for AllBeta'],
   ['AllBeta=x', 'refused: invalid value of AllBeta=x, err: strconv.ParseBool: parsing "x": invalid syntax'],
-])('gates: %s', (text, expected) => {
+])('--feature-gates parses or rejects "%s" as etcd does', (text, expected) => {
   const found = outcome(() => parse('feature-gates', text));
   expect(found instanceof Map ? [...(found as Map<string, boolean>)] : found).toEqual(expected);
 });
 
-describe('how much auto-compaction keeps', () => {
+describe('parseCompactionRetention', () => {
   it.each<[string, unknown, unknown]>([
     ['', 0, 0],
     ['0', 0, 0],
@@ -166,7 +168,7 @@ describe('how much auto-compaction keeps', () => {
         ['x', 'invalid duration "x"'],
       ] as const
     ).map(([text, why]): [string, unknown, unknown] => [text, `refused: time: ${why}`, `refused: time: ${why}`]),
-  ])('%s, in hours and in revisions', (text, periodic, revision) => {
+  ])('parses or rejects "%s" in periodic and revision mode', (text, periodic, revision) => {
     expect([
       outcome(() => parseCompactionRetention('periodic', text)),
       outcome(() => parseCompactionRetention('revision', text)),
@@ -174,7 +176,7 @@ describe('how much auto-compaction keeps', () => {
   });
 });
 
-it('a value is told as the text that gives it', () => {
+it('formatServerFlagValue formats parsed values in command-line syntax', () => {
   const texts = [
     parse('feature-gates', 'AllAlpha=true,AllBeta=false'),
     parse('host-whitelist', 'a,b'),

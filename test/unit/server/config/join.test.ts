@@ -10,7 +10,7 @@ const built = (...argv: readonly string[]) =>
     () => '10.0.0.4',
   ).config;
 
-it('takes hosts with and without port, and URLs', () => {
+it('--join accepts hosts, host:port pairs and URLs, and rejects malformed endpoints', () => {
   const hosts = 'm1,m2:1234,https://m3,http://10.0.0.1:99/,[::1],fe80::1,[::1]:7';
   const { join, initialClusterState } = built('--join', hosts);
   expect(join?.endpoints).toEqual(
@@ -23,7 +23,7 @@ it('takes hosts with and without port, and URLs', () => {
     expect(() => built('--join', bad), bad).toThrow(withReason('invalidJoinEndpoint', '--join'));
 });
 
-it('advertises where it listens, by the address of this machine for all interfaces', () => {
+it('--join advertises the listen URLs, replacing wildcards with the host’s address', () => {
   const listen = ['--listen-peer-urls', 'http://0.0.0.0:1,http://10.0.0.9:2', '--listen-client-urls', 'http://[::]:3'];
   const joining = built('--join', 'm1', '--name', 'm4', ...listen);
   expect(joining.initialAdvertisePeerUrls).toEqual(['http://10.0.0.4:1', 'http://10.0.0.9:2']);
@@ -33,7 +33,7 @@ it('advertises where it listens, by the address of this machine for all interfac
   ]);
 });
 
-it('refuses what contradicts it', () => {
+it('--join rejects conflicting flags, and --join-user requires --join', () => {
   expect(() => built('--join', 'm1', '--initial-cluster', 'a=http://m1:1')).toThrow(
     withReason('joinWithMemberList', '--initial-cluster'),
   );

@@ -22,7 +22,7 @@ it.each([
   [512, 48, 32, ['info']],
   [128, 12, 8, ['info']],
   [64, 12, 8, ['warn']],
-])('a limit of %d MiB gives a cache of %d MiB and buffers of %d MiB', (limit, cache, buffer, logged) => {
+])('a memory limit of %d MiB gives a cache of %d MiB and buffers of %d MiB', (limit, cache, buffer, logged) => {
   const built = build(limit);
   const sizes = { cacheBytes: cache * mebibyte, bufferBytes: buffer * mebibyte };
   expect(built.config).toMatchObject({ backendCacheBytes: sizes.cacheBytes, bufferBytes: sizes.bufferBytes });
@@ -30,12 +30,12 @@ it.each([
   expect(levels(built)).toEqual(logged);
 });
 
-it('keeps a cache size that was given, and warns if it does not fit', () => {
+it('an explicit --backend-cache-bytes is kept, with a warning if it exceeds the memory budget', () => {
   const built = build(128, `--backend-cache-bytes=${96 * mebibyte}`);
   expect([built.config.backendCacheBytes, levels(built)]).toEqual([96 * mebibyte, ['warn']]);
 });
 
-it('collects dead buffers once they have grown by the budget, and not for live ones again', () => {
+it('collectGarbageOnBufferGrowth collects only when buffer memory has grown by the budget', () => {
   const clock = new FakeClock();
   let bytes = 20 * mebibyte;
   let collections = 0;

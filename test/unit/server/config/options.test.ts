@@ -18,8 +18,8 @@ const warnings = (given: Given): unknown[] =>
     .remarks.filter((r) => r.level === 'warn')
     .map((r) => Object.values(r.fields)[0]);
 
-describe('a config file', () => {
-  it('is named by the flag, else by the environment; an empty name is none', () => {
+describe('readServerOptions: config file', () => {
+  it('prefers --config-file to ETCD_CONFIG_FILE and ignores an empty path', () => {
     const file = { name: 'file' };
     for (const [given, paths, name] of [
       [{ env: { ETCD_CONFIG_FILE: 'e' } }, ['e'], 'file'],
@@ -33,7 +33,7 @@ describe('a config file', () => {
     }
   });
 
-  it('may be empty, and must be a mapping', () => {
+  it('accepts an empty file and rejects one that is not a mapping', () => {
     for (const file of [null, undefined, {}]) expect(read({ argv: ['--config-file=f'], file }).given.size).toBe(0);
     for (const [file, type] of [
       [[], 'array'],
@@ -50,7 +50,7 @@ describe('a config file', () => {
     expect(read({ argv: ['--config-file=f'], file }).given.size).toBe(0);
   });
 
-  it('names keys that mean nothing, and no other', () => {
+  it('warns about unknown keys only', () => {
     const file = {
       name: 'm',
       'Client-Transport-Security': { 'Cert-File': 'c', 'client-crl-file': 'x', 'trusted-ca': 'y' },
@@ -75,7 +75,7 @@ describe('a config file', () => {
     ['discovery-config.client.max-request-bytes', 5, 'discovery-max-request-bytes'],
     ['discovery-config.client.max-recv-bytes', 6, 'discovery-max-recv-bytes'],
     ['grpc-additional-server-options', [], 'grpc-additional-server-options'],
-  ])('has %s, for which there is no flag', (key, value, name) => {
+  ])('accepts the key %s, which has no flag', (key, value, name) => {
     const file = key.split('.').reduceRight<unknown>((inner, part) => ({ [part]: inner }), value);
     expect(read({ argv: ['--config-file=f'], file }).values.get(name)).toEqual(value);
     expect(warnings({ argv: ['--config-file=f'], file })).toEqual([]);
@@ -121,7 +121,7 @@ describe('a config file', () => {
     expect(() => read({ argv: ['--config-file=f'], file })).toThrow(message);
   });
 
-  it('takes negative numbers where the flag does, and the largest that is exact for larger ones', () => {
+  it('accepts negative values for signed options and clamps to MAX_SAFE_INTEGER', () => {
     const { values } = read({
       argv: ['--config-file=f'],
       file: { 'quota-backend-bytes': -1, 'snapshot-count': 2 ** 63 },
@@ -130,21 +130,21 @@ describe('a config file', () => {
   });
 });
 
-describe('the command line', () => {
+describe('readServerOptions: command line', () => {
   it.each([
     [['--name=a', 'x'], '"x" is not a valid flag'],
     [['--name=a', '--', 'x'], '"x" is not a valid flag'],
     [['-', '--name=a'], '"-" is not a valid flag'],
     [['--=a'], 'bad flag syntax: --=a'],
-  ])('%j is refused', (argv, message) => {
+  ])('rejects %j', (argv, message) => {
     expect(() => read({ argv })).toThrow(new ConfigError('verify', message).message);
   });
 
-  it('may end with two dashes, and repeats count from the last', () => {
+  it('accepts a trailing -- and uses the last value of a repeated flag', () => {
     expect(read({ argv: ['--name=a', '--name', 'b', '--'] }).values.get('name')).toBe('b');
   });
 
-  it('that asks for help or the version is read no further', () => {
+  it('skips the environment and config file with --help or --version', () => {
     asked.length = 0;
     for (const flag of ['--help', '-h', '--version'])
       expect(read({ argv: [flag, 'x'], env: { ETCD_CONFIG_FILE: 'e', ETCD_NAME: 'a' } }).values.get('name')).toBe(
@@ -154,8 +154,8 @@ describe('the command line', () => {
   });
 });
 
-describe('the environment', () => {
-  it('names what it does not know, and nothing that is another program’s', () => {
+describe('readServerOptions: environment', () => {
+  it('warns about unknown ETCD_* variables but not about those of other programs', () => {
     const others = { ETCD_UNSUPPORTED_ARCH: 'arm', ETCD_VERIFY: 'all', ETCDCTL_API: '3', HOME: '/', ETCD_EMPTY: '' };
     expect(warnings({ env: { ...others, ETCD_NAMEX: 'x', ETCD_VERSION: '3' } })).toEqual([
       'ETCD_VERSION',
@@ -163,7 +163,7 @@ describe('the environment', () => {
     ]);
   });
 
-  it('keeps passwords out of what is told of it', () => {
+  it('redacts passwords when it logs the variables it used', () => {
     const { remarks, values } = read({ env: { ETCD_DISCOVERY_PASSWORD: 'very-secret', ETCD_NAME: 'a' } });
     expect([values.get('discovery-password'), values.get('name')]).toEqual(['very-secret', 'a']);
     expect(JSON.stringify(remarks)).not.toContain('very-secret');

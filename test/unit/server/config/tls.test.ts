@@ -12,8 +12,8 @@ function build(argv: readonly string[]) {
 }
 const secure = ['--listen-client-urls=https://127.0.0.1:1', '--advertise-client-urls=https://127.0.0.1:1'];
 
-describe('TLS flags', () => {
-  it('S-022: offers forward secrecy and authenticated encryption alone by default', () => {
+describe('TLS configuration', () => {
+  it('S-022: offers only forward-secret AEAD cipher suites by default', () => {
     const names = toOpenSslCipherList([]).split(':');
     expect(names.every((n) => /^(TLS_|ECDHE-)/.test(n) && /GCM|CHACHA20/.test(n))).toBe(true);
     for (const name of names) expect(getCiphers()).toContain(name.toLowerCase());
@@ -42,7 +42,7 @@ describe('TLS flags', () => {
     expect(() => build(argv)).toThrow(message);
   });
 
-  it('wants a suite that HTTP/2 demands, where HTTP/2 is served by TLS', () => {
+  it('requires an HTTP/2 mandatory cipher suite when serving HTTP/2 over TLS', () => {
     const files = ['--cert-file=c', '--key-file=k'];
     const lacking = '--cipher-suites=TLS_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384';
     expect(() => build([...secure, ...files, lacking])).toThrow(/HTTP\/2-required/);
@@ -51,14 +51,14 @@ describe('TLS flags', () => {
     expect(config.cipherList.split(':').at(-1)).toBe('ECDHE-ECDSA-AES128-GCM-SHA256');
   });
 
-  it('leaves out suites that OpenSSL has given up, and says so', () => {
+  it('drops cipher suites that OpenSSL no longer supports, with a warning', () => {
     const old = 'TLS_RSA_WITH_3DES_EDE_CBC_SHA';
     const { config, remarks } = build([`--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,${old}`]);
     expect(config.cipherList.split(':').at(-1)).toBe('ECDHE-ECDSA-AES128-GCM-SHA256');
     expect(remarks).toContainEqual(expect.objectContaining({ level: 'warn', fields: { missing: [old] } }));
   });
 
-  it('are each side’s own', () => {
+  it('keeps client and peer settings separate', () => {
     const files = ['cert-file', 'key-file', 'client-cert-file', 'client-key-file', 'trusted-ca-file'];
     const sides = ['', 'peer-'].flatMap((side) => [
       ...files.map((flag) => `--${side}${flag}=${side}${flag}`),
@@ -109,7 +109,7 @@ describe('TLS flags', () => {
     });
   });
 
-  it('S-099: says what it leaves aside', () => {
+  it('S-099: logs the TLS flags that it ignores', () => {
     const { remarks, config } = build([
       '--cert-file=c',
       '--key-file=k',

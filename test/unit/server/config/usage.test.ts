@@ -4,7 +4,7 @@ import { tsetcdVersion, etcdServerVersion } from '../../../../src/base/version.t
 import { featureGates, serverFlagTable } from '../../../../src/server/config/flag-table.ts';
 import { serverHelpText, serverUsageText, serverVersionText } from '../../../../src/server/config/usage.ts';
 
-it('the program goes by the name it was called with', () => {
+it('the usage text shows the name that the program was invoked with', () => {
   const commands = (program: string): string[] => serverUsageText(program).match(/^ {2}\S.*$/gm) ?? [];
   expect(commands('etcd')).toEqual([
     '  etcd [flags]',
@@ -20,7 +20,7 @@ it('the program goes by the name it was called with', () => {
   expect(commands('tsetcd server').slice(-2)).toEqual(['  tsetcd gateway', '  tsetcd grpc-proxy']);
 });
 
-it('the help begins with three examples, which the flags of a member can say', () => {
+it('--help starts with three examples that use only existing flags', () => {
   const [first, ...lines] = serverHelpText('tsetcd server').split('\n\nUsage:')[0]?.split('\n') ?? [];
   expect(first).toBe('Examples:');
   const examples = lines.filter((line) => line.startsWith('  tsetcd server'));
@@ -29,7 +29,7 @@ it('the help begins with three examples, which the flags of a member can say', (
   for (const flag of examples.join(' ').match(/--[a-z-]+/g) ?? []) expect(names).toContain(flag);
 });
 
-it('flags stand under their sections, each once, with their defaults', () => {
+it('--help lists each flag once, in its section and with its default', () => {
   const lines = serverHelpText('etcd').split('\n');
   const shown = serverFlagTable.filter((flag) => flag.kind !== 'ignored' && flag.section !== 'Meta');
   const titles = [...new Set(shown.map((flag) => `${flag.section}:`))];
@@ -48,7 +48,7 @@ it('flags stand under their sections, each once, with their defaults', () => {
   expect(lines.filter((line) => line.includes('=true|false ('))).toHaveLength(featureGates.length);
 });
 
-it('the version has etcd’s four lines', () => {
+it('--version prints four lines in etcd’s format', () => {
   expect(serverVersionText({ runtime: 'node v22', os: 'linux', arch: 'amd64' })).toBe(
     `etcd Version: ${etcdServerVersion}\nGit SHA: tsetcd ${tsetcdVersion}\nGo Version: node v22\nGo OS/Arch: linux/amd64\n`,
   );

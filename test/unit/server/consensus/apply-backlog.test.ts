@@ -5,7 +5,7 @@ import { ApplyBacklog } from '../../../../src/server/consensus/apply-backlog.ts'
 /** An entry of ten bytes for each of its index. */
 const entry = (Index: number): Entry => ({ Type: 0, Term: 1, Index, Data: new Uint8Array(10 * Index) });
 
-it('counts what is committed and not applied, in whole batches of the log', () => {
+it('ApplyBacklog counts the bytes of committed, unapplied entries per log batch', () => {
   const backlog = new ApplyBacklog();
   backlog.log([]);
   backlog.log([entry(1), entry(2)]);
@@ -16,7 +16,7 @@ it('counts what is committed and not applied, in whole batches of the log', () =
   expect(backlog.bytes(3)).toBe(30);
 });
 
-it('begins anew when all of the log is applied: entries that a new leader replaced were counted for nothing', () => {
+it('ApplyBacklog resets once the log is fully applied, discarding overwritten entries', () => {
   const backlog = new ApplyBacklog();
   backlog.log([entry(1), entry(2)]);
   backlog.log([entry(2)]);

@@ -104,8 +104,8 @@ beforeEach(() => {
   bench = new Bench();
 });
 
-describe('publishing', () => {
-  it('is tried until it works', () => {
+describe('publishing member attributes', () => {
+  it('retries until the proposal succeeds', () => {
     let done = 0;
     bench.duties.publish(() => done++);
     expect(bench.proposed[0]?.request).toEqual({
@@ -122,7 +122,7 @@ describe('publishing', () => {
     expect([done, bench.proposed.length]).toEqual([1, 0]);
   });
 
-  it('begins again when a snapshot may have its entry, which is then never applied', () => {
+  it('restarts if a snapshot is installed while the proposal is pending', () => {
     let done = 0;
     bench.duties.publish(() => done++);
     bench.duties.snapshotInstalled();
@@ -135,7 +135,7 @@ describe('publishing', () => {
     expect([done, bench.proposed.length]).toEqual([1, 0]);
   });
 
-  it('ends with the member', () => {
+  it('stops retrying when the member stops', () => {
     bench.duties.publish(() => expect.unreachable());
     bench.answer(errors.stopped);
     bench.runFor(1000);
@@ -146,30 +146,34 @@ describe('publishing', () => {
   });
 });
 
-describe('the cluster’s version', () => {
+describe('the cluster version', () => {
   const down = { enabled: true, targetVersion: '3.6.0' };
   it.each<[string, { version?: string; other?: string; downgrade?: typeof down }, string | undefined]>([
     ['of a new cluster is the lowest of its members', { other: '3.6.9' }, '3.6.0'],
-    ['is never above this member', { other: '3.8.0' }, '3.7.0'],
-    ['of a new cluster starts low while one has not answered', {}, '3.0.0'],
-    ['stays while one has not answered', { version: '3.6.0' }, undefined],
-    ['goes up when all have', { version: '3.6.0', other: '3.7.0' }, '3.7.0'],
-    ['stays where it is', { version: '3.7.0', other: '3.7.0' }, undefined],
-    ['does not go down by itself', { version: '3.7.0', other: '3.6.0' }, undefined],
-    ['goes down when that is asked for', { version: '3.7.0', other: '3.7.0', downgrade: down }, '3.6.0'],
-    ['has arrived', { version: '3.6.0', other: '3.7.0', downgrade: down }, undefined],
+    ['never exceeds this member’s version', { other: '3.8.0' }, '3.7.0'],
+    ['of a new cluster is 3.0.0 while a member has not responded', {}, '3.0.0'],
+    ['is unchanged while a member has not responded', { version: '3.6.0' }, undefined],
+    ['is raised once all members are upgraded', { version: '3.6.0', other: '3.7.0' }, '3.7.0'],
+    ['is unchanged if all members already match it', { version: '3.7.0', other: '3.7.0' }, undefined],
+    ['is not lowered without a downgrade request', { version: '3.7.0', other: '3.6.0' }, undefined],
+    ['is lowered when a downgrade is enabled', { version: '3.7.0', other: '3.7.0', downgrade: down }, '3.6.0'],
     [
-      'does not go down while a member is there already',
+      'stays at the downgrade target once it is reached',
+      { version: '3.6.0', other: '3.7.0', downgrade: down },
+      undefined,
+    ],
+    [
+      'is not lowered if a member already runs the downgrade target',
       { version: '3.7.0', other: '3.6.0', downgrade: down },
       undefined,
     ],
     [
-      'does not go down by two for its members',
+      'is not lowered to two minor versions below the members',
       { version: '3.6.0', other: '3.7.0', downgrade: { ...down, targetVersion: '3.5.0' } },
       undefined,
     ],
     [
-      'does not go down by two',
+      'is not lowered by two minor versions',
       { version: '3.7.0', other: '3.7.0', downgrade: { ...down, targetVersion: '3.5.0' } },
       undefined,
     ],
@@ -183,7 +187,7 @@ describe('the cluster’s version', () => {
     );
   });
 
-  it('is set by the leader, one at a time', () => {
+  it('is proposed only by the leader, one proposal at a time', () => {
     bench.leadership.isLeader = false;
     bench.duties.monitorVersion();
     expect(bench.proposed).toEqual([]);
@@ -203,9 +207,9 @@ describe('the cluster’s version', () => {
   });
 
   it.each<[string, () => void]>([
-    ['follows another', () => (bench.leadership.isLeader = false)],
+    ['steps down', () => (bench.leadership.isLeader = false)],
     ['stops', () => bench.duties.stop()],
-  ])('is left alone by a leader that %s before the others have told theirs', (_, change) => {
+  ])('is not proposed by a leader that %s while waiting for peer versions', (_, change) => {
     bench.asked = [];
     bench.duties.monitorVersion();
     bench.duties.monitorVersion();
@@ -218,7 +222,7 @@ describe('the cluster’s version', () => {
     expect(bench.proposed).toEqual([]);
   });
 
-  it('is the lowest of all that have answered', () => {
+  it('is the lowest version that any of four members reports', () => {
     bench.members.push({ id: 3n }, { id: 4n });
     bench.versions = new Map(
       ['3.7.0', '3.5.2', '3.6.1'].map((server, i): [bigint, { server: string; cluster: string }] => [
@@ -230,7 +234,7 @@ describe('the cluster’s version', () => {
     expect(bench.proposed.map((p) => p.request)).toEqual([{ clusterVersionSet: { ver: '3.5.0' } }]);
   });
 
-  it('is followed by the store of each member, at the next look or as soon as the leader has set it', () => {
+  it('is copied to the storage version at the next check, or once the leader has set it', () => {
     bench.leadership.isLeader = false;
     bench.cluster.version = '3.6.0';
     bench.duties.monitorVersion();
@@ -242,7 +246,7 @@ describe('the cluster’s version', () => {
     expect(bench.storageVersion).toBe('3.7.0');
   });
 
-  it('is that of the store from 3.6 on; a store that goes down is put into a snapshot at once', () => {
+  it('sets the storage version from 3.6 on, and forces a snapshot on a downgrade', () => {
     const follow = (version: string): unknown[] => {
       bench.cluster.version = version;
       bench.duties.updateStorageVersion();
@@ -260,12 +264,12 @@ describe('the cluster’s version', () => {
   });
 });
 
-describe('ended leases', () => {
+describe('expired leases', () => {
   const revoked = (): unknown[] => bench.proposed.map((p) => p.request.leaseRevoke?.ID);
   const ids = (n: number): bigint[] => Array.from({ length: n }, (_, i) => BigInt(i + 1));
   beforeEach(() => bench.duties.start());
 
-  it('are revoked in root’s name and in this term, once a quorum has confirmed the leader', () => {
+  it('are revoked as root in the current term, after a quorum confirms the leader', () => {
     bench.due = [7n];
     bench.runFor(499);
     expect(bench.reads).toEqual([]);
@@ -277,12 +281,12 @@ describe('ended leases', () => {
     expect(bench.duties.expiredLeases).toBe(1);
   });
 
-  it('cost no quorum a question while there are none', () => {
+  it('trigger no ReadIndex request while there are none', () => {
     bench.runFor(5000);
     expect(bench.reads).toEqual([]);
   });
 
-  it('that are gone already are passed over', () => {
+  it('are skipped if revoked or renewed during the leadership check', () => {
     bench.due = ids(3);
     bench.runFor(500);
     bench.gone.add(1n);
@@ -291,7 +295,7 @@ describe('ended leases', () => {
     expect(revoked()).toEqual([3n]);
   });
 
-  it('are revoked sixteen at a time, without those renewed meanwhile', () => {
+  it('are revoked 16 at a time, skipping those renewed in the meantime', () => {
     bench.due = ids(40);
     bench.renewed.add(2n);
     bench.runFor(500);
@@ -309,17 +313,17 @@ describe('ended leases', () => {
 
   it.each<[string, () => void]>([
     ['loses its quorum', () => bench.reads.shift()?.(errors.timeout)],
-    ['follows another', () => ((bench.leadership.isLeader = false), bench.reads.shift()?.(undefined))],
-    ['leads in a later term', () => (bench.raft.term++, bench.reads.shift()?.(undefined))],
+    ['steps down', () => ((bench.leadership.isLeader = false), bench.reads.shift()?.(undefined))],
+    ['has moved to a later term', () => (bench.raft.term++, bench.reads.shift()?.(undefined))],
     ['stops', () => (bench.duties.stop(), bench.reads.shift()?.(undefined))],
-  ])('are left to others by a leader that %s', (_, change) => {
+  ])('are not revoked by a leader that %s', (_, change) => {
     bench.due = [7n];
     bench.runFor(500);
     change();
     expect(bench.proposed).toEqual([]);
   });
 
-  it('that wait to be revoked are left to the next leader', () => {
+  it('are left to the next leader if the term changes while revokes are queued', () => {
     bench.due = ids(40);
     bench.runFor(500);
     bench.reads.shift()?.(undefined);
@@ -328,7 +332,7 @@ describe('ended leases', () => {
     expect(bench.duties.expiredLeases).toBe(0);
   });
 
-  it('are looked for by a leader alone, and not while one look is under way', () => {
+  it('are collected only on the leader, one batch at a time', () => {
     bench.leadership.isLeader = false;
     bench.due = ids(1000);
     bench.runFor(1000);
@@ -342,7 +346,7 @@ describe('ended leases', () => {
   });
 });
 
-it('leases’ remaining time is told of when that is switched on, by the leader and for its term', () => {
+it('lease checkpoints are proposed only if enabled, by the leader and for its term', () => {
   const checkpoint = { id: 7n, remainingTtl: 60 };
   bench.checkpoints = [checkpoint];
   bench.duties.start();

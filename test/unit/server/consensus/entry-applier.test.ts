@@ -114,8 +114,8 @@ const put = (key: string): void => {
   proposals.feed();
 };
 
-describe('an entry', () => {
-  it('that was proposed here is answered once it is applied, by whatever way it came back', () => {
+describe('EntryApplier', () => {
+  it('answers a local proposal after applying it, even if leadership was lost', () => {
     put('a');
     put('b');
     expect(applier.apply(entryOf(log[0] as Uint8Array), Infinity)).toBe(true);
@@ -127,12 +127,12 @@ describe('an entry', () => {
     expect([applier.answer(), effects, answers.length, proposals.pending]).toEqual([true, ['a', 'b'], 2, 0]);
   });
 
-  it('of another member has its effect, and nobody here is told', () => {
+  it('applies another member’s entry without answering any caller', () => {
     applier.apply(foreign({ put: { key: Buffer.from('x') } }), Infinity);
     expect([applier.answer(), effects, answers]).toEqual([false, ['x'], []]);
   });
 
-  it('that only reads is left out unless somebody waits for it', () => {
+  it('skips a read-only entry unless a local caller waits for it', () => {
     for (const request of [
       { range: { key: Buffer.from('k') } },
       { authUserGet: { name: 'u' } },
@@ -146,7 +146,7 @@ describe('an entry', () => {
     expect([applier.answer(), effects]).toEqual([true, ['authUserGet']]);
   });
 
-  it('waits while very many watchers are told of the last one', () => {
+  it('defers an entry while watchers exert backpressure', () => {
     put('a');
     const entry = entryOf(log[0] as Uint8Array);
     mustWait = true;
@@ -155,7 +155,7 @@ describe('an entry', () => {
     expect([applier.apply(entry, 5), applier.answer(), effects]).toEqual([true, true, ['a']]);
   });
 
-  it('does not wait for watchers when the member stops, since nothing else runs meanwhile', () => {
+  it('ignores watcher backpressure during shutdown', () => {
     put('a');
     const entry = entryOf(log[0] as Uint8Array);
     mustWait = true;
@@ -167,7 +167,7 @@ describe('an entry', () => {
     ]);
   });
 
-  it('that takes several turns begins once, and is answered at its end', () => {
+  it('starts an entry that spans several time slices once, and answers on completion', () => {
     put('long');
     const entry = entryOf(log[0] as Uint8Array);
     outcome = undefined;
@@ -180,7 +180,7 @@ describe('an entry', () => {
     expect([applier.answer(), effects]).toEqual([false, ['long', 'next']]);
   });
 
-  it('is slow when it takes longer than the warning time', () => {
+  it('counts an entry as slow when it exceeds the warning duration', () => {
     applier.beginApplySlice(0);
     for (const ms of [100, 101, 50]) {
       now += ms;
@@ -195,7 +195,7 @@ describe('an entry', () => {
     expect(measured.at(-1)).toEqual(['x', 10]);
   });
 
-  it('that takes several turns has until the end of each, and is measured from its beginning', () => {
+  it('gives a long entry a new deadline per time slice and measures its total duration', () => {
     outcome = undefined;
     applier.beginApplySlice(10);
     const entry = foreign({ put: { key: Buffer.from('long') } });
@@ -216,7 +216,7 @@ describe('an entry', () => {
     expect(measured).toEqual([['long', 15]]);
   });
 
-  it('is let go of once it is applied: its proposal stays in line for its timeout', () => {
+  it('releases a proposal’s data and message after applying it', () => {
     const claimed = vi.spyOn(proposals, 'claimLed');
     const message = { ...PutRequest.create(), key: Buffer.from('a') };
     proposals.proposeEncoded(raftRequestFieldNumber.put, PutRequest.encode(message), undefined, completion, message);
@@ -225,7 +225,7 @@ describe('an entry', () => {
     expect(claimed.mock.results[0]?.value).toMatchObject({ data: undefined, message: undefined });
   });
 
-  it('has the time of its own proposal, decoded again or not', () => {
+  it('applies each entry with the timestamp of its own proposal', () => {
     const put = { ...PutRequest.create(), key: Buffer.from('a') };
     for (const message of [put, put, undefined]) {
       now++;
@@ -236,7 +236,7 @@ describe('an entry', () => {
     expect(times).toEqual([1_800_000_001, 1_800_000_002, 1_800_000_003]);
   });
 
-  it('is not decoded again where the service has decoded it', () => {
+  it('does not decode a request that the service has already decoded', () => {
     const decode = vi.spyOn(InternalRaftRequest, 'decode');
     const put = { ...PutRequest.create(), key: Buffer.from('a') };
     const [txn, deleteRange] = [TxnRequest.create(), DeleteRangeRequest.create()];
@@ -256,7 +256,7 @@ describe('an entry', () => {
   });
 });
 
-describe('the log tells', () => {
+describe('EntryApplier logging', () => {
   const apply = (request: object): (typeof lines)[number] | undefined => {
     lines = [];
     applier.apply(foreign(request), Infinity);
@@ -265,7 +265,7 @@ describe('the log tells', () => {
   };
   const put = { put: { key: Buffer.from('k') } };
 
-  it('of a slow entry and the size of its answer; a login’s is not looked at, which would sign its token', () => {
+  it('logs a slow entry with its response size, without reading an Authenticate response', () => {
     const slowly = (request: object): unknown => ((now += 101), apply(request));
     outcome = { ...done(), body: [new Uint8Array(3), new Uint8Array(4)] };
     expect(slowly(put)).toMatchObject({ message: 'apply request took too long', took: '101ms', response: 'size:7' });
@@ -276,7 +276,7 @@ describe('the log tells', () => {
     expect(slowly(put)).toMatchObject({ response: '', error: errors.compacted.message });
   });
 
-  it('of a failed one, but not of a read at a compacted revision', () => {
+  it('logs a failed entry unless the error is a compacted revision', () => {
     expect(apply(put)).toBeUndefined();
     outcome = done(errors.leaseNotFound);
     expect(apply(put)).toMatchObject({ message: 'failed to apply request', error: errors.leaseNotFound.message });
@@ -284,7 +284,7 @@ describe('the log tells', () => {
     expect(apply(put)).toBeUndefined();
   });
 
-  it('of another version of the cluster', () => {
+  it('logs changes of the cluster version', () => {
     const told = (ver: string): string[] => {
       lines = [];
       applier.apply(foreign({ clusterVersionSet: { ver } }), Infinity);
@@ -303,7 +303,7 @@ describe('the log tells', () => {
   });
 });
 
-it('a write that finds the store full raises the alarm, unless it is raised', () => {
+it('EntryApplier proposes a NOSPACE alarm on a no-space error unless one is active', () => {
   outcome = done(errors.noSpace);
   const alarmsProposed = (): number => {
     applier.apply(foreign({ put: { key: Buffer.from('x') } }), Infinity);
@@ -319,7 +319,7 @@ it('a write that finds the store full raises the alarm, unless it is raised', ()
   expect(alarmsProposed()).toBe(1);
 });
 
-describe('a request of the former API', () => {
+describe('EntryApplier with v2 API requests', () => {
   const former = (method: string, path: string): Entry =>
     entryOf(
       Buffer.concat([
@@ -332,7 +332,7 @@ describe('a request of the former API', () => {
     );
 
   it.each(['/0/members/8e9e05c52164694d/attributes', '/0/members/1/attributes', '/0/version'])(
-    'that etcd 3.5 wrote itself is left out: %s',
+    'skips etcd 3.5’s internal PUT to %s',
     (path) => {
       expect(applier.apply(former('PUT', path), Infinity)).toBe(true);
       expect([effects, applier.answer()]).toEqual([[], false]);
@@ -348,14 +348,14 @@ describe('a request of the former API', () => {
     ['PUT', '/0/members/1a/attributes/more'],
     ['PUT', '/0/members/11112222333344445/attributes'],
     ['PUT', '/0/versions'],
-  ])('that changed what is gone ends the member, with the reason: %s %s', (method, path) => {
+  ])('throws an error that names the unsupported request %s %s', (method, path) => {
     expect(() => applier.apply(former(method, path), Infinity)).toThrow(
       expect.objectContaining({ code: 'former-request', message: mentioning(`${method} "${path}"`) }),
     );
     expect(effects).toEqual([]);
   });
 
-  it('that is damaged ends it too', () => {
+  it('throws on a corrupt v2 request', () => {
     expect(() => applier.apply(entryOf(Buffer.of(0x08, 7, 0x12, 9, 0x50)), Infinity)).toThrow('v2 API');
   });
 });

@@ -35,7 +35,7 @@ beforeEach(() => {
   proposals = new ForwardedProposalQueue(raft, electionMs);
 });
 
-it('without a leader they wait, and go to the next one in their order, each once', () => {
+it('ForwardedProposalQueue holds proposals until there is a leader, then sends each once in order', () => {
   for (const name of ['a', 'b', 'c']) proposals.offer(proposal(name), 0);
   proposals.retry(100, true);
   expect(taken).toEqual([]);
@@ -47,7 +47,7 @@ it('without a leader they wait, and go to the next one in their order, each once
   expect(proposals.takeDropped()).toBe(0);
 });
 
-it('a leader that hands over may go on: they are offered again with each tick, not each turn', () => {
+it('ForwardedProposalQueue retries only once per tick during a leadership transfer', () => {
   lead = 1n;
   takes = false;
   proposals.offer(proposal('a'), 0);
@@ -59,7 +59,7 @@ it('a leader that hands over may go on: they are offered again with each tick, n
   expect(taken).toEqual(['a']);
 });
 
-it('one whose client has been told of a timeout is let go, and must not take effect', () => {
+it('ForwardedProposalQueue drops a proposal after the request timeout', () => {
   proposals.offer(proposal('a'), 0);
   proposals.offer(proposal('b'), 50);
   lead = 3n;
@@ -69,7 +69,7 @@ it('one whose client has been told of a timeout is let go, and must not take eff
   expect(proposals.takeDropped()).toBe(0);
 });
 
-it('holds no more than so many, and so many bytes', () => {
+it('ForwardedProposalQueue drops proposals beyond its count and byte limits', () => {
   for (let i = 0; i < 4100; i++) proposals.offer(proposal('a'), 0);
   expect(proposals.takeDropped()).toBe(4);
   lead = 3n;
@@ -84,7 +84,7 @@ it('holds no more than so many, and so many bytes', () => {
   expect(taken).toHaveLength(31);
 });
 
-it('waits for the next tick while the leader is the one that took none', () => {
+it('ForwardedProposalQueue retries before the next tick only if the leader has changed', () => {
   lead = 1n;
   takes = false;
   proposals.offer(proposal('a'), 0);
@@ -96,7 +96,7 @@ it('waits for the next tick while the leader is the one that took none', () => {
   expect(taken).toEqual(['a']);
 });
 
-it('counts the bytes of those that wait, each once, up to 32 MiB', () => {
+it('ForwardedProposalQueue counts each queued proposal once against its 32 MiB limit', () => {
   const mebibyte = 1 << 20;
   const offer = (count: number): number => {
     for (let i = 0; i < count; i++) proposals.offer(proposal('a', mebibyte - 1), 0);

@@ -57,15 +57,15 @@ class Bench {
   }
 }
 
-describe('a member alone', () => {
-  it('campaigns at once', () => {
+describe('InitialCampaign for a sole voter', () => {
+  it('campaigns immediately at startup', () => {
     const { ticks, campaigns, wakes, clock } = new Bench({ members: 1, soleVoter: true }).start();
     expect([ticks, campaigns, wakes]).toEqual([9, 1, 1]);
     // It looks for nobody else.
     expect(clock.step()).toBe(false);
   });
 
-  it('that is not yet told so waits for the configuration, and for nobody when there is a leader', () => {
+  it('waits for the configuration to be applied, and does not campaign if there is a leader', () => {
     const bench = new Bench({}).start();
     expect(bench.campaigns).toBe(0);
     bench.election.votersChanged();
@@ -86,7 +86,7 @@ describe('a member alone', () => {
     expect(bench.runFor(0).campaigns).toBe(0);
   });
 
-  it('that was stopped does not campaign', () => {
+  it('does not campaign after it is stopped', () => {
     const bench = new Bench({}).start();
     bench.soleVoter = true;
     bench.election.votersChanged();
@@ -95,8 +95,8 @@ describe('a member alone', () => {
   });
 });
 
-describe('a member among others', () => {
-  it('shortens its first timeout once another can be talked to', () => {
+describe('InitialCampaign with peers', () => {
+  it('shortens the first election timeout once a peer is connected', () => {
     const bench = new Bench({ members: 3 }).start().runFor(1000);
     expect(bench.ticks).toBe(0);
     bench.active.add(1n);
@@ -107,21 +107,21 @@ describe('a member among others', () => {
   });
 
   it.each<[string, Start]>([
-    ['in a new cluster, of which its store does not tell yet', { initialCluster: 3 }],
-    ['with one other', { members: 2 }],
+    ['in a new three-member cluster with an empty store', { initialCluster: 3 }],
+    ['in a two-member cluster', { members: 2 }],
     ['in a cluster that it joins', { initialCluster: 3, state: 'existing' }],
-  ])('takes its time %s', (_, start) => {
+  ])('does not campaign early %s', (_, start) => {
     const bench = new Bench({ ...start, soleVoter: true }).start().runFor(1000);
     expect([bench.ticks, bench.campaigns]).toEqual([0, 0]);
   });
 
-  it('leaves its first timeout alone when it is told to', () => {
+  it('keeps the first election timeout if tick advance is disabled', () => {
     const bench = new Bench({ members: 3, advance: false }).start();
     bench.active.add(2n);
     expect(bench.runFor(1000).ticks).toBe(0);
   });
 
-  it('looks twenty times a second, for five seconds', () => {
+  it('checks for a connected peer every 50 ms for 5 seconds', () => {
     const early = new Bench({ members: 3 }).start();
     early.active.add(3n);
     expect([early.runFor(49).ticks, early.runFor(1).ticks]).toEqual([0, 8]);
@@ -130,7 +130,7 @@ describe('a member among others', () => {
     expect(last.runFor(50).ticks).toBe(8);
   });
 
-  it('gives up looking after five seconds, or when it is stopped', () => {
+  it('stops checking for peers after 5 seconds or when stopped', () => {
     const late = new Bench({ members: 3 }).start().runFor(5100);
     late.active.add(2n);
     expect(late.runFor(1000).ticks).toBe(0);
@@ -140,7 +140,7 @@ describe('a member among others', () => {
     expect(stopped.runFor(1000).ticks).toBe(0);
   });
 
-  it('of which the others were removed is alone, whatever its first configuration said', () => {
+  it('campaigns immediately if all peers were removed and the cluster state is "existing"', () => {
     expect(new Bench({ members: 1, initialCluster: 3, state: 'existing', soleVoter: true }).start().campaigns).toBe(1);
     expect(new Bench({ members: 1, initialCluster: 3, state: 'new', soleVoter: true }).start().campaigns).toBe(0);
   });

@@ -23,8 +23,8 @@ const runFor = (ms: number): void => {
   clock.now = end;
 };
 
-describe('a wait for a leader', () => {
-  it('is over at once when there is one, and when one is found', () => {
+describe('LeaderTracker.wait', () => {
+  it('calls back once, as soon as a leader is known', () => {
     leadership.wait(500, (lead) => told.push(lead));
     expect(follow(0n)).toBe(false);
     expect(told).toEqual([]);
@@ -37,7 +37,7 @@ describe('a wait for a leader', () => {
     expect(told).toEqual([2n, 2n]);
   });
 
-  it('ends with its time, and with the member', () => {
+  it('calls back with no leader on timeout or stop', () => {
     leadership.wait(500, (lead) => told.push(lead));
     runFor(499);
     expect(told).toEqual([]);
@@ -50,7 +50,7 @@ describe('a wait for a leader', () => {
   });
 });
 
-it('changes of the leader are counted, and those of the last hour', () => {
+it('LeaderTracker counts leader changes in total and for the last hour', () => {
   for (const lead of [1n, 1n, 2n]) follow(lead);
   clock.now += 3_600_001;
   follow(1n);
@@ -59,8 +59,8 @@ it('changes of the leader are counted, and those of the last hour', () => {
   expect(leadership.changesLastHour).toBe(100);
 });
 
-describe('streams that want a leader', () => {
-  it('are told when three checks in a row have found none, and once', () => {
+describe('LeaderTracker.onLost', () => {
+  it('notifies each listener once after three consecutive checks without a leader', () => {
     leadership.onLost(() => told.push('lost'));
     const keep = leadership.onLost(() => told.push('gone before'));
     keep();
@@ -82,7 +82,7 @@ describe('streams that want a leader', () => {
   });
 });
 
-it('changes are to another leader; the time of an election is that of the own one', () => {
+it('LeaderTracker counts only newly found leaders and records when this member was elected', () => {
   expect([leadership.isLeader, leadership.lead]).toEqual([false, 0n]);
   expect([follow(2n), follow(2n), follow(0n), follow(2n)]).toEqual([true, false, false, true]);
   expect([leadership.changes, leadership.isLeader, leadership.electedMs]).toEqual([2, false, -Infinity]);

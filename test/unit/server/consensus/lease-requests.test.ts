@@ -85,8 +85,8 @@ const runFor = (ms: number): void => {
   clock.now = end;
 };
 
-describe('a leader', () => {
-  it('lists very many keys of a lease over several turns, and stops with the member', () => {
+describe('LeaseRequestRouter on the leader', () => {
+  it('lists the keys of a large lease in time slices and aborts on stop', () => {
     keys = Array.from({ length: 1000 }, (_, i) => Buffer.from(String(i).padStart(4, '0')));
     const { mono } = clock;
     // Each look at the clock is a millisecond later.
@@ -102,7 +102,7 @@ describe('a leader', () => {
     clock.mono = mono;
   });
 
-  it('answers at once', () => {
+  it('answers renewals and TimeToLive requests immediately', () => {
     renew();
     renew(8n);
     timeToLive(7n, true);
@@ -122,7 +122,7 @@ describe('a leader', () => {
     expect(answers.slice(5)).toEqual([0, { ttl: 0, grantedTtl: 60, keys: [] }]);
   });
 
-  it('can be held up before it renews a lease that there is', () => {
+  it('pauses at a failpoint before renewing an existing lease', () => {
     const held: [string, () => void][] = [];
     setFailpoints({ hit: () => undefined, pass: (name, next) => held.push([name, () => next(undefined)]) });
     renew(8n);
@@ -137,7 +137,7 @@ describe('a leader', () => {
     expect(answers).toEqual([errors.leaseNotFound, 60, errors.leaseNotFound]);
   });
 
-  it('asks the others when it was away, until they have confirmed it', () => {
+  it('requires quorum confirmation while its leadership is in doubt', () => {
     requests.doubt();
     renew();
     expect([quorum.length, answers]).toEqual([1, []]);
@@ -154,7 +154,7 @@ describe('a leader', () => {
     expect(answers.at(-1)).toBe(errors.timeout);
   });
 
-  it('asks the others when its raft has not ticked for three heartbeats', () => {
+  it('requires quorum confirmation if raft has not ticked for three heartbeats', () => {
     clock.now = 299;
     renew();
     clock.now = 300;
@@ -162,7 +162,7 @@ describe('a leader', () => {
     expect([answers, quorum.length]).toEqual([[60], 1]);
   });
 
-  it('has first applied what was committed when it was asked', () => {
+  it('waits for committed entries to be applied before renewing, or times out', () => {
     raft.commit = 12;
     renew();
     requests.appliedTo(11);
@@ -184,7 +184,7 @@ describe('a leader', () => {
     expect(answers).toHaveLength(2);
   });
 
-  it('lets the revoke of an ended lease come first', () => {
+  it('delays the renewal of an expired lease until it is revoked', () => {
     ended = true;
     renew();
     expect(answers).toEqual([]);
@@ -194,8 +194,8 @@ describe('a leader', () => {
   });
 
   it.each([
-    ['has a checkpoint forgotten before it renews', { remainingTtl: 1 }],
-    ['does so with one that is still on its way', { remainingTtl: 0, isCheckpointComing: true }],
+    ['clears an applied checkpoint before renewing', { remainingTtl: 1 }],
+    ['clears a pending checkpoint before renewing', { remainingTtl: 0, isCheckpointComing: true }],
   ])('%s', (_, told) => {
     lease = { id: 7n, ttl: 60, ...told };
     renew();
@@ -213,7 +213,7 @@ describe('a leader', () => {
     expect(requests.renewals).toBe(1);
   });
 
-  it('that has not taken its leases over yet, or leads no more, is asked again', () => {
+  it('retries if the lessor is not yet primary or leadership is lost', () => {
     isPrimary = false;
     renew();
     expect(answers).toEqual([]);
@@ -231,10 +231,10 @@ describe('a leader', () => {
   });
 });
 
-describe('a follower', () => {
+describe('LeaseRequestRouter on a follower', () => {
   beforeEach(() => leadership.update({ lead: 2n, state: StateType.Follower }));
 
-  it('asks the leader, again while it gets no answer', () => {
+  it('forwards requests to the leader and retries after a timeout', () => {
     renew();
     timeToLive(7n, true);
     expect(asked.map((a) => a.lead)).toEqual([2n, 2n]);
@@ -248,7 +248,7 @@ describe('a follower', () => {
     expect(answers).toEqual(['info', 60, errors.leaseNotFound]);
   });
 
-  it('gives up when the request’s time is over', () => {
+  it('stops retrying at the request timeout', () => {
     renew();
     while (answers.length === 0) {
       asked.shift()?.answer(errors.notLeader, 0);
@@ -263,7 +263,7 @@ describe('a follower', () => {
     expect(asked).toHaveLength(1);
   });
 
-  it('answers by itself when it is elected meanwhile', () => {
+  it('answers locally if it becomes leader while waiting', () => {
     leadership.update({ lead: 0n, state: StateType.Candidate });
     renew();
     leadership.update({ lead: 1n, state: StateType.Leader });
@@ -281,7 +281,7 @@ describe('a follower', () => {
   });
 });
 
-it('a stop answers all', () => {
+it('LeaseRequestRouter fails pending and new requests after stop', () => {
   raft.commit = 12;
   renew();
   requests.stop();
@@ -289,7 +289,7 @@ it('a stop answers all', () => {
   expect(answers).toEqual([errors.stopped, errors.stopped]);
 });
 
-it('one that waits for a leader is told of the stop, not that there is none', () => {
+it('LeaseRequestRouter returns "stopped", not "no leader", if stopped while awaiting a leader', () => {
   leadership.update({ lead: 0n, state: StateType.Follower });
   renew();
   timeToLive(7n, false);
@@ -298,7 +298,7 @@ it('one that waits for a leader is told of the stop, not that there is none', ()
   expect(answers).toEqual([errors.stopped, errors.stopped]);
 });
 
-it('one that waits for a leader has no longer than its own time', () => {
+it('LeaseRequestRouter does not wait for a leader beyond the request timeout', () => {
   leadership.update({ lead: 2n, state: StateType.Follower });
   renew();
   runFor(6500);
@@ -311,7 +311,7 @@ it('one that waits for a leader has no longer than its own time', () => {
   expect([answers, clock.now]).toEqual([[errors.noLeader], 7000]);
 });
 
-it('a renewal that waited for a revoke goes to the next leader, who has not made it', () => {
+it('LeaseRequestRouter forwards a renewal that awaited a revoke to the new leader', () => {
   ended = true;
   renew();
   leadership.update({ lead: 2n, state: StateType.Follower });

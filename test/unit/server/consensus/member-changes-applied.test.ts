@@ -130,11 +130,11 @@ const lastProposed = (): unknown => {
   return { type, nodeId, ...(bytes.length === 0 ? {} : decodeMemberContext(bytes)) };
 };
 
-describe('what is proposed', () => {
+describe('MembershipChanger: proposals', () => {
   it.each([
     ['a voter', false, T.ConfChangeAddNode],
     ['a learner', true, T.ConfChangeAddLearnerNode],
-  ])('%s has an id by its URLs and the second in which it was added', (_, isLearner, type) => {
+  ])('derives the ID of %s from its peer URLs and the current time', (_, isLearner, type) => {
     const peerUrls = ['http://new:2', 'http://new:1'];
     changes.add(peerUrls, isLearner, done);
     const id = computeMemberId({ peerUrls, clusterToken: '', addedAtSeconds: 62 });
@@ -142,7 +142,7 @@ describe('what is proposed', () => {
     expect(lastProposed()).toEqual({ type, nodeId: id, member: added, isPromote: false });
   });
 
-  it('names the member that is removed, updated or promoted', () => {
+  it('puts the target member’s ID in remove, update and promote proposals', () => {
     config.strictReconfigCheck = false;
     changes.remove(2n, done);
     expect(lastProposed()).toEqual({ type: T.ConfChangeRemoveNode, nodeId: 2n });
@@ -164,7 +164,7 @@ describe('what is proposed', () => {
     expect(proposed.map((change) => change.id)).toEqual([1n, 2n, 3n]);
   });
 
-  it('waits for a leader, and is not proposed when its time was over before, or none came', () => {
+  it('waits for a leader and does not propose a change that has timed out', () => {
     leadership.update({ lead: 0n, state: StateType.Follower });
     changes.remove(3n, done);
     changes.remove(3n, done);
@@ -179,45 +179,45 @@ describe('what is proposed', () => {
   });
 });
 
-describe('an applied change', () => {
+describe('applying a ConfChange', () => {
   const late = member(4n, { name: '' });
   it.each<[string, Partial<ConfChange>, string[]]>([
     [
-      'of a new voter connects it',
+      'that adds a voter connects to it',
       { nodeId: 4n, context: context(late) },
       ['raft 0 4', 'store configuration', 'add 4 http://m4:2380'],
     ],
     [
-      'that promotes one knows its connection',
+      'that promotes a learner keeps its connection',
       { nodeId: 3n, context: context(member(3n), true) },
       ['raft 0 3', 'store configuration'],
     ],
     [
-      'that removes one closes its connection',
+      'that removes a peer closes its connection',
       { type: T.ConfChangeRemoveNode, nodeId: 2n },
       ['raft 1 2', 'store configuration', 'remove 2'],
     ],
     [
-      'that removes this member tells it',
+      'that removes this member reports the removal',
       { type: T.ConfChangeRemoveNode, nodeId: 1n },
       ['raft 1 1', 'store configuration', 'gone, may be needed: true'],
     ],
     [
-      'of another’s URLs connects it anew',
+      'that updates a peer’s URLs updates its connection',
       { type: T.ConfChangeUpdateNode, nodeId: 2n, context: context(member(2n, { peerUrls: ['http://b:1'] })) },
       ['raft 2 2', 'store configuration', 'update 2 http://b:1'],
     ],
     [
-      'of the own URLs connects nobody',
+      'that updates this member’s URLs opens no connection',
       { type: T.ConfChangeUpdateNode, nodeId: 1n, context: context(member(1n, { peerUrls: ['http://b:1'] })) },
       ['raft 2 1', 'store configuration'],
     ],
     [
-      'that adds this member connects nobody',
+      'that adds this member opens no connection',
       { nodeId: 1n, context: context(member(1n)) },
       ['raft 0 1', 'store configuration'],
     ],
-    ['that was refused has no effect, and raft is told so', { type: T.ConfChangeRemoveNode, nodeId: 8n }, ['raft 1 0']],
+    ['that is invalid passes a no-op change to raft', { type: T.ConfChangeRemoveNode, nodeId: 8n }, ['raft 1 0']],
   ])('%s', (what, change, expected) => {
     if (what.startsWith('that adds this member')) cluster = Object.assign(cluster, { validate: () => undefined });
     changes.apply(entry(change));
@@ -225,11 +225,11 @@ describe('an applied change', () => {
   });
 
   it.each<[string, boolean, boolean, bigint[]]>([
-    ['led', true, true, [2n, 4n]],
+    ['was the leader', true, true, [2n, 4n]],
     ['was one of two voters', true, false, [2n]],
-    ['was one of three', false, false, [2n, 4n]],
+    ['was one of three voters', false, false, [2n, 4n]],
   ])(
-    'that removes this member, which %s: the others may need its vote once more: %s',
+    'that removes this member, which %s, reports whether its vote is still needed (%s)',
     (_, mayBeNeeded, leads, left) => {
       voters = left;
       if (!leads) raft.state = StateType.Follower;
@@ -238,7 +238,7 @@ describe('an applied change', () => {
     },
   );
 
-  it('that removes a learner does not keep it: it has no vote', () => {
+  it('that removes this member as a learner reports that its vote is not needed', () => {
     raft.state = StateType.Follower;
     voters = [2n];
     cluster.add(member(1n, { isLearner: true }));
@@ -246,14 +246,14 @@ describe('an applied change', () => {
     expect(calls.at(-1)).toBe('gone, may be needed: false');
   });
 
-  it('is told to the one that was removed only once the store has it', () => {
+  it('marks a removal as durable only in the completion callback', () => {
     const tell = changes.apply(entry({ type: T.ConfChangeRemoveNode, nodeId: 2n }));
     expect([cluster.isRemoved(2n), cluster.isDurablyRemoved(2n)]).toEqual([true, false]);
     tell();
     expect(cluster.isDurablyRemoved(2n)).toBe(true);
   });
 
-  it('stands in the members, and is answered with them when its index has moved', () => {
+  it('updates the member list and returns it to the proposer on completion', () => {
     const tell = (change: Partial<ConfChange>): unknown => {
       const id = BigInt(Math.max(0, ...waiting.keys()));
       const answer = changes.apply(entry({ ...change, id }));
@@ -281,7 +281,7 @@ describe('an applied change', () => {
     expect([tell({ nodeId: 4n, context: context(late) }), cluster.member(4n)]).toEqual([undefined, late]);
   });
 
-  it('takes no more learners than are allowed', () => {
+  it('rejects a learner beyond maxLearners', () => {
     const another = member(4n, { isLearner: true });
     const add = { type: T.ConfChangeAddLearnerNode, nodeId: 4n, context: context(another) };
     changes.apply(entry(add));
@@ -292,22 +292,22 @@ describe('an applied change', () => {
   });
 
   it.each<[string, ConfChangeType, bigint, boolean]>([
-    ['a voter that is there', T.ConfChangeAddNode, 2n, true],
-    ['a voter that stayed a learner', T.ConfChangeAddNode, 3n, false],
-    ['a voter that nobody is', T.ConfChangeAddNode, 8n, false],
-    ['a learner that is there', T.ConfChangeAddLearnerNode, 3n, true],
-    ['a learner that nobody is', T.ConfChangeAddLearnerNode, 8n, false],
-    ['the removal of one that is gone', T.ConfChangeRemoveNode, 8n, true],
-    ['the removal of one that is there', T.ConfChangeRemoveNode, 2n, false],
-    ['another address', T.ConfChangeUpdateNode, 2n, true],
-  ])('that came with a received store: raft follows %s', (_, type, nodeId, took) => {
+    ['adds a voter to raft if the store has it', T.ConfChangeAddNode, 2n, true],
+    ['skips a promotion if the member is still a learner', T.ConfChangeAddNode, 3n, false],
+    ['skips a voter that the store lacks', T.ConfChangeAddNode, 8n, false],
+    ['adds a learner to raft if the store has it', T.ConfChangeAddLearnerNode, 3n, true],
+    ['skips a learner that the store lacks', T.ConfChangeAddLearnerNode, 8n, false],
+    ['removes a member from raft if the store lacks it', T.ConfChangeRemoveNode, 8n, true],
+    ['skips a removal if the store still has the member', T.ConfChangeRemoveNode, 2n, false],
+    ['passes a member update to raft', T.ConfChangeUpdateNode, 2n, true],
+  ])('already contained in a received snapshot %s', (_, type, nodeId, took) => {
     changes.applyToRaft(entry({ type, nodeId }));
     expect(calls).toEqual([`raft ${type} ${took ? nodeId : 0n}`]);
   });
 });
 
-describe('a promotion', () => {
-  it('is up to the leader: another one is asked, and one that comes', () => {
+describe('learner promotion', () => {
+  it('is routed to the leader, waiting for one until the request timeout', () => {
     leadership.update({ lead: 2n, state: StateType.Follower });
     changes.promote(3n, done);
     expect(asked).toMatchObject([{ lead: 2n, id: 3n }]);
@@ -325,7 +325,7 @@ describe('a promotion', () => {
     expect([asked.length, proposed.length]).toEqual([0, 1]);
   });
 
-  it('is counted, and its failures by their reason', () => {
+  it('counts successes, and failures by reason', () => {
     for (const error of [errors.learnerNotReady, errors.learnerNotReady, undefined, errors.memberNotFound, undefined]) {
       leadership.update({ lead: 2n, state: StateType.Follower });
       changes.promote(3n, done);
@@ -339,18 +339,22 @@ describe('a promotion', () => {
   });
 
   it.each<[string, () => void, Status | undefined]>([
-    ['of one with nine tenths of the log is proposed', () => raft.progress.set(3n, { match: 90 }), undefined],
-    ['of one with less is refused', () => raft.progress.set(3n, { match: 89 }), errors.learnerNotReady],
-    ['of one that raft does not know is left to the members', () => raft.progress.delete(3n), undefined],
-    ['by a leader that was removed is left to the members', () => raft.progress.delete(1n), undefined],
-    ['by one that leads no more is refused', () => (raft.state = StateType.Follower), errors.notLeader],
+    ['is proposed if the learner has 90 percent of the log', () => raft.progress.set(3n, { match: 90 }), undefined],
+    [
+      'is rejected if the learner has under 90 percent of the log',
+      () => raft.progress.set(3n, { match: 89 }),
+      errors.learnerNotReady,
+    ],
+    ['is proposed if raft has no progress for the learner', () => raft.progress.delete(3n), undefined],
+    ['is proposed if raft has no progress for the leader', () => raft.progress.delete(1n), undefined],
+    ['is rejected after leadership is lost', () => (raft.state = StateType.Follower), errors.notLeader],
     [
       'with too few started members is refused',
       () => [4n, 5n, 6n].forEach(unstarted),
       errors.memberNotEnoughStartedUnknown,
     ],
     [
-      'with too few is proposed when nobody checks',
+      'with too few started members is proposed if strictReconfigCheck is off',
       () => ((config.strictReconfigCheck = false), [4n, 5n, 6n].forEach(unstarted)),
       undefined,
     ],
@@ -362,8 +366,8 @@ describe('a promotion', () => {
   const unstarted = (id: bigint): void => cluster.add(member(id, { name: '' }));
 });
 
-describe('a transfer of leadership', () => {
-  it('is over when the other leads', () => {
+describe('MembershipChanger.moveLeader', () => {
+  it('succeeds once the transferee is the leader', () => {
     changes.moveLeader(2n, (error) => answers.push(error));
     expect([calls, answers]).toEqual([['transfer 2', 'wake'], []]);
     leadership.update({ lead: 2n, state: StateType.Follower });
@@ -372,7 +376,7 @@ describe('a transfer of leadership', () => {
     expect(clock.step()).toBe(false);
   });
 
-  it('fails with the request’s time', () => {
+  it('fails after the request timeout', () => {
     changes.moveLeader(2n, (error) => answers.push(error));
     runFor(timeoutMs - 1);
     expect(answers).toEqual([]);
@@ -383,15 +387,15 @@ describe('a transfer of leadership', () => {
 
   it.each([
     ['a learner', 3n],
-    ['a stranger', 8n],
-  ])('to %s is refused', (_, to) => {
+    ['an unknown member', 8n],
+  ])('rejects %s as the transferee', (_, to) => {
     changes.moveLeader(to, (error) => answers.push(error));
     expect([answers, calls]).toEqual([[errors.badLeaderTransferee], []]);
   });
 });
 
-describe('what is let through while members are missing', () => {
-  it('is a learner that comes or goes, not a voter', () => {
+describe('the strict reconfiguration check', () => {
+  it('allows learner changes but no new voter while members are unstarted or down', () => {
     cluster.add(member(4n, { name: '' }));
     active.set(4n, 0);
     changes.add(['http://new:1'], false, done);
@@ -408,7 +412,7 @@ describe('what is let through while members are missing', () => {
   });
 });
 
-it('a quorum counts this member, and others that have been connected since then; no learner', () => {
+it('connectedToQuorumSince counts this member and voters connected since the given time', () => {
   const connected = (): boolean => changes.connectedToQuorumSince(60_000);
   expect(connected()).toBe(true);
   active.set(2n, 60_000);

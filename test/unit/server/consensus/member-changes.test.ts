@@ -67,9 +67,12 @@ it.each([
   [5, 3, 5n, true],
   [4, 3, 2n, true],
   [4, 2, 2n, false],
-])('of %d voters, %d up, removing %s: %s', (voters, up, id, allowed) => {
-  expect(removal(voters, up, id)).toEqual(allowed ? undefined : errors.unhealthy);
-});
+])(
+  'MembershipChanger protects quorum with %d voters, %d up, on removing %s (allowed: %s)',
+  (voters, up, id, allowed) => {
+    expect(removal(voters, up, id)).toEqual(allowed ? undefined : errors.unhealthy);
+  },
+);
 
 it.each([
   [1, 1, true],
@@ -78,11 +81,14 @@ it.each([
   [3, 2, false],
   [5, 4, true],
   [5, 3, false],
-])('of %d voters, %d up, adding one: %s', (voters, up, allowed) => {
-  expect(addition(voters, up)).toEqual(allowed ? undefined : errors.unhealthy);
-});
+])(
+  'MembershipChanger protects quorum with %d voters, %d up, on adding a voter (allowed: %s)',
+  (voters, up, allowed) => {
+    expect(addition(voters, up)).toEqual(allowed ? undefined : errors.unhealthy);
+  },
+);
 
-it('a member counts once it has been connected for five seconds', () => {
+it('MembershipChanger counts a peer as healthy once it has been connected for 5 seconds', () => {
   for (const [since, allowed] of [
     [minute - 5000, true],
     [minute - 4999, false],
@@ -94,7 +100,7 @@ it('a member counts once it has been connected for five seconds', () => {
   }
 });
 
-it('a change goes to raft at once when there is a leader, and one that raft drops is answered', () => {
+it('MembershipChanger proposes at once if there is a leader, and fails a change that raft drops', () => {
   for (const result of ['ok', 'dropped'] as const) {
     const calls: string[] = [];
     const changes = new MembershipChanger({
@@ -114,7 +120,7 @@ it('a change goes to raft at once when there is a leader, and one that raft drop
   }
 });
 
-it('a member is not removed when too few of those that stay have ever started', () => {
+it('MembershipChanger rejects a removal that would leave too few started members', () => {
   const { changes, proposed } = bench(3, 3, undefined, [2n, 3n]);
   const refused: (Status | undefined)[] = [];
   for (const id of [1n, 3n]) changes.remove(id, (error) => refused.push(error));
@@ -124,7 +130,7 @@ it('a member is not removed when too few of those that stay have ever started', 
   ]);
 });
 
-it('a learner may always go, whoever is away', () => {
+it('MembershipChanger allows removing a learner even while a voter is down', () => {
   const { changes, proposed } = bench(2, 1, undefined, [], [3n]);
   changes.remove(3n, () => expect.unreachable());
   expect(proposed()).toBe(1);

@@ -139,7 +139,7 @@ const propose = (request: object): Status | undefined => {
   return refused;
 };
 
-it('writes are turned away while 5000 committed entries wait; the end of a lease while 10,000 do', () => {
+it('Member rejects writes above 5,000 unapplied entries, and lease revokes above 10,000', () => {
   const put = { put: { key: Buffer.from('k') } };
   const revoke = { leaseRevoke: { ID: 7n } };
   const encoded = (): Status | undefined => {
@@ -162,7 +162,7 @@ it('writes are turned away while 5000 committed entries wait; the end of a lease
   expect(member.proposals.failed).toBe(3 + 3 + 1);
 });
 
-it('writes are turned away as well while 256 MiB of committed entries wait; the end of a lease while 512 MiB do', () => {
+it('Member rejects writes above 256 MiB of unapplied entries, and lease revokes above 512 MiB', () => {
   let bytes = 0;
   Object.defineProperty(member.loop, 'unappliedBytes', { get: () => bytes });
   const refusedAt = (mebibytes: number, more: number): boolean[] => {
@@ -179,7 +179,7 @@ it('writes are turned away as well while 256 MiB of committed entries wait; the 
   ]);
 });
 
-describe('an orderly stop hands leadership over', () => {
+describe('leadership transfer on graceful shutdown', () => {
   const handOver = (): { done: boolean } => {
     const outcome = { done: false };
     member.handOver(() => {
@@ -189,7 +189,7 @@ describe('an orderly stop hands leadership over', () => {
     return outcome;
   };
 
-  it('to the voter that has been connected longest, and waits until it leads', () => {
+  it('picks the longest-connected voter and waits until it is the leader', () => {
     follow(1n);
     active = new Map([
       [2n, 50],
@@ -203,7 +203,7 @@ describe('an orderly stop hands leadership over', () => {
     expect(outcome.done).toBe(true);
   });
 
-  it('and does not wait for longer than an election takes', () => {
+  it('waits at most one election timeout', () => {
     follow(1n);
     active.set(2n, 5);
     const outcome = handOver();
@@ -216,7 +216,7 @@ describe('an orderly stop hands leadership over', () => {
     runFor(50);
   });
 
-  it('unless there is nothing to hand over, or nobody to take it', () => {
+  it('is skipped if the member is not the leader or no other voter is connected', () => {
     expect(handOver().done).toBe(true);
     follow(1n);
     // The others are away.
@@ -230,11 +230,11 @@ describe('an orderly stop hands leadership over', () => {
   });
 });
 
-describe('leases end by this member', () => {
+describe('the member’s lessor', () => {
   const first = (term: number): boolean =>
     member.applyNormal({ Type: 0, Term: term, Index: 5, Data: new Uint8Array(0) }, Infinity);
 
-  it('from its first commit as a leader on, and no longer than it leads', () => {
+  it('is promoted at the leader’s first commit and demoted when leadership is lost', () => {
     follow(1n);
     expect([first(3), lessor]).toEqual([true, []]);
     first(4);
@@ -244,7 +244,7 @@ describe('leases end by this member', () => {
     expect(lessor).toEqual([`promote ${electionMs}`, 'demote']);
   });
 
-  it('not while another leads', () => {
+  it('is not promoted on a follower', () => {
     follow(2n);
     first(4);
     expect(lessor).toEqual([]);
@@ -254,7 +254,7 @@ describe('leases end by this member', () => {
 describe('a member that was removed', () => {
   const remove = (): void => member.applyConfChange(removal(1n));
 
-  it('goes a second later', () => {
+  it('shuts down after one second', () => {
     remove();
     runFor(999);
     expect(removed).toBe(0);
@@ -262,7 +262,7 @@ describe('a member that was removed', () => {
     expect(removed).toBe(1);
   });
 
-  it('and led stays for five minutes, so that the others learn of it', () => {
+  it('keeps running for five minutes if it was the leader', () => {
     follow(1n);
     remove();
     runFor(300_999);
@@ -271,7 +271,7 @@ describe('a member that was removed', () => {
     expect(removed).toBe(1);
   });
 
-  it('and is stopped meanwhile has gone already', () => {
+  it('cancels its delayed shutdown if it is stopped first', () => {
     remove();
     member.stop();
     runFor(1000);
@@ -279,7 +279,7 @@ describe('a member that was removed', () => {
   });
 });
 
-describe('a write that timed out says why', () => {
+describe('Member request timeouts', () => {
   /** After the request's time, 5 s and two election timeouts. */
   const outcomeAfter = (change: () => void): Status | undefined => {
     let error: Status | undefined;
@@ -292,26 +292,49 @@ describe('a write that timed out says why', () => {
   };
 
   it.each<[string, () => void, () => void, Status]>([
-    ['nobody led', () => undefined, () => undefined, errors.timeout],
-    ['the leader was connected all the time', () => (active.set(2n, 0), follow(2n)), () => undefined, errors.timeout],
-    ['the leader was away', () => follow(2n), () => undefined, errors.timeoutDueToConnectionLost],
+    ['a plain timeout if there was no leader', () => undefined, () => undefined, errors.timeout],
     [
-      'the leader was away for a time',
+      'a plain timeout if the leader stayed connected',
+      () => (active.set(2n, 0), follow(2n)),
+      () => undefined,
+      errors.timeout,
+    ],
+    [
+      'a connection-lost timeout if the leader was unreachable',
+      () => follow(2n),
+      () => undefined,
+      errors.timeoutDueToConnectionLost,
+    ],
+    [
+      'a connection-lost timeout if the leader reconnected in the meantime',
       () => follow(2n),
       () => active.set(2n, clock.now + 1),
       errors.timeoutDueToConnectionLost,
     ],
-    ['this leader had no quorum', () => follow(1n), () => undefined, errors.timeoutDueToConnectionLost],
-  ])('%s', (_, before, during, expected) => {
+    [
+      'a connection-lost timeout if this leader had no quorum',
+      () => follow(1n),
+      () => undefined,
+      errors.timeoutDueToConnectionLost,
+    ],
+  ])('a write fails with %s', (_, before, during, expected) => {
     before();
     expect(outcomeAfter(during)).toBe(expected);
   });
 
   it.each([
-    ['a leader fell shortly after it came', 2 * electionMs - 1, errors.timeoutDueToLeaderFail],
-    ['this member was elected long after it came', 2 * electionMs, errors.timeoutDueToConnectionLost],
-    ['this member was elected as it came', 0, errors.timeoutDueToConnectionLost],
-  ])('%s', (_, ms, expected) => {
+    [
+      'a leader-failure timeout if an election followed shortly after it',
+      2 * electionMs - 1,
+      errors.timeoutDueToLeaderFail,
+    ],
+    [
+      'a connection-lost timeout if this member was elected much later',
+      2 * electionMs,
+      errors.timeoutDueToConnectionLost,
+    ],
+    ['a connection-lost timeout if this member was elected as it arrived', 0, errors.timeoutDueToConnectionLost],
+  ])('a write fails with %s', (_, ms, expected) => {
     follow(2n);
     const change = (): void => {
       clock.now += ms;
@@ -320,7 +343,7 @@ describe('a write that timed out says why', () => {
     expect(outcomeAfter(change)).toBe(expected);
   });
 
-  it('by the clock, five seconds and two election timeouts after it came', () => {
+  it('a write times out after 5 seconds plus two election timeouts', () => {
     let error: Status | undefined;
     member.start(() => undefined);
     member.propose({ put: { key: Buffer.from('k') } }, undefined, { complete: (e) => (error = e) });
@@ -330,7 +353,7 @@ describe('a write that timed out says why', () => {
     expect(error).toBe(errors.timeout);
   });
 
-  it('as a read does, and a stream that wants a leader', () => {
+  it('without a leader, a linearizable read times out and onLeaderLost fires', () => {
     const told: unknown[] = [];
     member.start(() => undefined);
     member.onLeaderLost(() => told.push('lost'));
@@ -344,12 +367,12 @@ describe('a write that timed out says why', () => {
 });
 
 describe('a member that starts', () => {
-  it('connects to all others, also to those that only the cluster it joins knows of', () => {
+  it('connects to all peers, including those reported only by the cluster it joins', () => {
     member.start(() => undefined);
     expect(calls).toEqual(['add 7 http://m7', 'add 2 http://m2', 'add 3 http://m3', 'add 9 http://m9']);
   });
 
-  it('publishes itself to the first leader, once, and is ready when that is done', () => {
+  it('publishes its attributes once when a leader is known, then becomes ready', () => {
     let ready = 0;
     const publish = vi.spyOn(member.duties, 'publish');
     member.start(() => ready++);
@@ -368,7 +391,7 @@ describe('a member that starts', () => {
     expect([publish.mock.calls.length, ready]).toEqual([1, 1]);
   });
 
-  it('looks at the versions of the others as soon as it leads', () => {
+  it('queries peer versions as soon as it becomes leader', () => {
     follow(2n);
     runFor(0);
     expect(calls).toEqual([]);
@@ -394,20 +417,20 @@ describe('a linearizable read', () => {
   });
 
   it.each<[string, () => void]>([
-    ['has others', () => undefined],
-    ['is no voter', () => make([2n])],
+    ['has other voters', () => undefined],
+    ['is not a voter', () => make([2n])],
     [
       'is about to be the only voter',
       () => (make([1n]), member.confChangeInStore(removal(8n, { votersOutgoing: [1n, 2n] }))),
     ],
-    ['is held up', () => (make([1n]), Object.defineProperty(member.loop, 'held', { get: () => true }))],
-  ])('asks the others when the leader %s', (_, before) => {
+    ['has a blocked Ready loop', () => (make([1n]), Object.defineProperty(member.loop, 'held', { get: () => true }))],
+  ])('needs a ReadIndex round when the leader %s', (_, before) => {
     before();
     follow(1n);
     expect([read(), answers]).toEqual([1, []]);
   });
 
-  it('is told of another leader, and put again when the leader has committed first', () => {
+  it('is retried at the leader’s first commit and fails when the leader changes', () => {
     follow(2n);
     expect(read()).toBe(1);
     member.applyNormal({ Type: 0, Term: 4, Index: 5, Data: new Uint8Array(0) }, Infinity);
@@ -427,12 +450,12 @@ describe('a linearizable read', () => {
   });
 });
 
-describe('the renewal of a lease', () => {
+describe('a lease renewal', () => {
   let answers: unknown[];
   const renew = (): void => member.renewLease(7n, (error, ttl) => answers.push(error ?? ttl));
   beforeEach(() => (answers = []));
 
-  it('waits for what is committed, at most until the stop', () => {
+  it('waits for committed entries to be applied and fails if the member stops', () => {
     follow(1n);
     raft.commit = 12;
     renew();
@@ -448,9 +471,9 @@ describe('the renewal of a lease', () => {
   });
 
   it.each([
-    ['asks the others first', [1n, 2n], []],
-    ['that is alone is sure of itself', [1n], [60]],
-  ])('by a leader whose process was away %s', (_, voters, expected) => {
+    ['waits for quorum confirmation', [1n, 2n], []],
+    ['succeeds immediately if it is the sole voter', [1n], [60]],
+  ])('on a leader whose process was suspended %s', (_, voters, expected) => {
     make(voters);
     follow(1n);
     member.suspended(5000);
@@ -459,7 +482,7 @@ describe('the renewal of a lease', () => {
   });
 });
 
-it('what a leader proposed is known by its id when another leads: that one may commit it', () => {
+it('Member tracks its pending proposals by request ID after losing leadership', () => {
   follow(1n);
   const before = member.nextId();
   propose({ put: { key: Buffer.from('k') } });
@@ -479,8 +502,8 @@ const removal = (nodeId: bigint, conf: Partial<ConfState> = {}): Entry => {
   };
 };
 
-describe('a change of the configuration', () => {
-  it('is durable before it is answered, once', () => {
+describe('a ConfChange', () => {
+  it('triggers exactly one backend commit when it is applied', () => {
     member.applyConfChange(removal(3n));
     const entry = removal(3n);
     member.entryApplied(entry);
@@ -490,8 +513,8 @@ describe('a change of the configuration', () => {
 
   it.each([
     ['applied', (entry: Entry) => member.applyConfChange(entry)],
-    ['found in a received store', (entry: Entry) => member.confChangeInStore(entry)],
-  ])('that leaves this member alone has it campaign: %s', (_, apply) => {
+    ['found in a received snapshot', (entry: Entry) => member.confChangeInStore(entry)],
+  ])('that leaves this member as the sole voter starts a campaign when %s', (_, apply) => {
     make([1n]);
     members = members.filter((m) => m.id === 1n);
     member.confChangeInStore(removal(8n, { voters: [1n, 2n] }));
@@ -504,7 +527,7 @@ describe('a change of the configuration', () => {
   });
 });
 
-it('a received store brings its members: they are connected, those that are gone are not', () => {
+it('Member.installSnapshot connects the snapshot’s members and disconnects removed ones', () => {
   let done = 0;
   const backend = { consistentIndex: 9 } as unknown as Backend;
   member.installSnapshot({ data: new Uint8Array(0), metadata: undefined }, () => done++);
@@ -523,14 +546,14 @@ it.each<[string, (done: () => void) => void, string]>([
   ['remove', (done) => member.removeMember(3n, done), 'propose 1 3'],
   ['update', (done) => member.updateMember(3n, ['http://n'], done), 'propose 2 3'],
   ['promote', (done) => member.promoteMember(9n, done), 'propose 0 9'],
-  ['lead', (done) => member.moveLeader(3n, done), 'transfer 3'],
-])('a request to %s a member goes to raft', (_, ask, expected) => {
+  ['transfer leadership to', (done) => member.moveLeader(3n, done), 'transfer 3'],
+])('Member passes a request to %s a member on to raft', (_, ask, expected) => {
   follow(1n);
   ask(() => undefined);
   expect([...calls, ...transferred.map((to) => `transfer ${to}`)].join()).toContain(expected);
 });
 
-it('publishes itself again after a received store, which may contain the entry that did so', () => {
+it('Member publishes its attributes again after installing a snapshot', () => {
   const publish = vi.spyOn(member.duties, 'publish');
   member.start(() => undefined);
   follow(2n);
@@ -540,7 +563,7 @@ it('publishes itself again after a received store, which may contain the entry t
   expect(publish).toHaveBeenCalledTimes(2);
 });
 
-it('tells those who want to know when it stops, and all that wait', () => {
+it('Member.stop notifies stop listeners and fails pending requests', () => {
   const told: unknown[] = [];
   member.onStop(() => told.push('stop'));
   member.onStop(() => told.push('never'))();
@@ -552,7 +575,7 @@ it('tells those who want to know when it stops, and all that wait', () => {
   expect(told.at(-1)).toBe('late');
 });
 
-it('counts late heartbeats and slow entries, and knows when it began the newest one', () => {
+it('Member counts late heartbeats and slow applies, and records when the last apply began', () => {
   member.heartbeatLate(2n, 5);
   member.slowApplies += 2;
   member.beginApplySlice(50);
@@ -564,14 +587,14 @@ it('counts late heartbeats and slow entries, and knows when it began the newest 
   expect([member.heartbeatFailures, member.slowApplies, member.applyBeganMs]).toEqual([1, 2, 50]);
 });
 
-it('tells of a lease that is gone', () => {
+it('Member.leaseTimeToLive returns TTL -1 for an unknown lease', () => {
   follow(1n);
   let info: unknown;
   member.leaseTimeToLive(8n, true, (_, found) => (info = found));
   expect(info).toEqual({ ttl: -1, grantedTtl: 0, keys: [] });
 });
 
-it('is a learner when the members say so', () => {
+it('Member.isLearner reflects the current member list', () => {
   expect(member.isLearner).toBe(false);
   members = members.map((m) => ({ ...m, isLearner: true }));
   expect(member.isLearner).toBe(true);
@@ -579,7 +602,7 @@ it('is a learner when the members say so', () => {
   expect(member.isLearner).toBe(false);
 });
 
-it('a member that has stopped has nothing left to do', () => {
+it('Member.stop leaves no timers running', () => {
   // Of several, one that is started looks for the others; one that leads has leases and versions to see to.
   member.start(() => undefined);
   follow(1n);
@@ -591,10 +614,10 @@ it('a member that has stopped has nothing left to do', () => {
 });
 
 it.each([
-  ['was cut off', 60_000, 0, true],
-  ['was paused, which the monotonic clock does not count', 0, 60_000, true],
-  ['heard from its leader all the time', 100, 0, false],
-])('a member that %s knows that what it applies then may be old', (_, passedMs, pausedMs, isLate) => {
+  ['true after a minute without leader contact', 60_000, 0, true],
+  ['true after a suspension that only the wall clock shows', 0, 60_000, true],
+  ['false with continuous leader contact', 100, 0, false],
+])('Member.isLate is %s', (_, passedMs, pausedMs, isLate) => {
   let asleepMs = 0;
   clock.wall = () => clock.now + asleepMs;
   const hear = (commit: number): void => member.step(message(MessageType.MsgApp, 2, 1, { term: 4, commit }));
@@ -610,7 +633,7 @@ it.each([
   expect(member.isLate).toBe(isLate);
 });
 
-it('what a follower applies after a pause is old also before it hears its leader again', () => {
+it('Member.isLate is true on a follower after a pause, before the next leader message', () => {
   follow(2n);
   raft.lastIndex = 20;
   member.step(message(MessageType.MsgHeartbeat, 2, 1, { term: 4 }));
@@ -623,7 +646,7 @@ it('what a follower applies after a pause is old also before it hears its leader
   expect(member.isLate).toBe(false);
 });
 
-it('what a leader applies after a pause is old: the others may have committed it long ago', () => {
+it('Member.isLate is true on a leader after a process pause', () => {
   follow(1n);
   raft.lastIndex = 20;
   runFor(100);
@@ -633,7 +656,7 @@ it('what a leader applies after a pause is old: the others may have committed it
   expect(member.isLate).toBe(true);
 });
 
-it('what a heartbeat commits after a pause is old, too', () => {
+it('Member.isLate is true for entries that a heartbeat commits after a pause', () => {
   const hear = (commit: number): void => member.step(message(MessageType.MsgHeartbeat, 2, 1, { term: 4, commit }));
   follow(2n);
   raft.lastIndex = 20;
@@ -649,7 +672,7 @@ it('what a heartbeat commits after a pause is old, too', () => {
   expect(member.isLate).toBe(true);
 });
 
-it('what is written some time after a pause is not old', () => {
+it('Member.isLate is false for entries committed long after a pause', () => {
   const hear = (type: MessageType, commit: number): void => member.step(message(type, 2, 1, { term: 4, commit }));
   follow(2n);
   raft.lastIndex = 20;
@@ -665,7 +688,7 @@ it('what is written some time after a pause is not old', () => {
   expect(member.isLate).toBe(false);
 });
 
-it('what waited in the connection while a member was paused may be old, too', () => {
+it('Member.isLate is true for messages that were buffered during a pause', () => {
   const hear = (commit: number): void => member.step(message(MessageType.MsgApp, 2, 1, { term: 4, commit }));
   follow(2n);
   raft.lastIndex = 20;
@@ -682,7 +705,7 @@ it('what waited in the connection while a member was paused may be old, too', ()
 it.each([
   [9, true],
   [10, false],
-])('the entry after %i, which arrives when 10 are committed, may be old: %j', (index, isLate) => {
+])('Member.isLate for the entry after index %i, received with commit index 10, is %j', (index, isLate) => {
   follow(2n);
   raft.lastIndex = 20;
   for (let i = 0; i < 20; i++) {
@@ -693,7 +716,7 @@ it.each([
   expect(member.isLate).toBe(isLate);
 });
 
-it('what a disk has held up for an election timeout may be old', () => {
+it('Member.isLate is true once committed entries stay unapplied for an election timeout', () => {
   follow(2n);
   raft.lastIndex = 20;
   const late: boolean[] = [];
@@ -707,7 +730,7 @@ it('what a disk has held up for an election timeout may be old', () => {
   expect([late[24], late[30]]).toEqual([false, true]);
 });
 
-it('reads nothing old any more when another leader has replaced the end of its log by fewer entries', () => {
+it('Member.isLate turns false when the log found at startup is truncated', () => {
   raft.lastIndex = 10;
   make();
   expect(member.isLate).toBe(true);

@@ -10,11 +10,11 @@ import {
 import type { BackendView } from '../../../../src/store/backend.ts';
 
 it.each([
-  ['with keys is compared where both are compacted to the same revision', false, 5, 5],
-  ['without any key is compared with none', true, 5, emptyKeyspaceCompactRev],
-  ['at the first revision that can be compacted as well', true, 0, emptyKeyspaceCompactRev],
-  ['of a store that was never compacted can be made in one way only', true, -1, -1],
-])('a hash %s', (_, bare, compactRevision, shown) => {
+  ['keeps the compact revision of a store with keys', false, 5, 5],
+  ['reports emptyKeyspaceCompactRev for a compacted store without keys', true, 5, emptyKeyspaceCompactRev],
+  ['reports emptyKeyspaceCompactRev for an empty store compacted at revision 0', true, 0, emptyKeyspaceCompactRev],
+  ['keeps compact revision -1 for an empty store that was never compacted', true, -1, -1],
+])('toPeerKvHash %s', (_, bare, compactRevision, shown) => {
   expect(toPeerKvHash({ hash: 1, hashRevision: 2, compactRevision, bare }, 3)).toEqual({
     hash: 1,
     hashRevision: 2,
@@ -23,7 +23,7 @@ it.each([
   });
 });
 
-it('a member alone has nobody to ask, and lets go of what it would have sent', () => {
+it('nullPeerTransport releases snapshots, reports no peers and fails forwarded requests', () => {
   const told: unknown[] = [];
   nullPeerTransport.sendSnapshot(newRaftMessage(MessageType.MsgSnap, 2n), {
     release: () => told.push('released'),

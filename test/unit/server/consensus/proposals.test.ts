@@ -69,7 +69,7 @@ function applyFromOther(data: Uint8Array): void {
   proposals.claim(InternalRaftRequest.decode(copy).header?.ID ?? 0n)?.complete(undefined, result);
 }
 
-it('a leader knows its own entries without a look at their ids', () => {
+it('ProposalTracker on a leader matches its own entries without decoding their IDs', () => {
   propose('a');
   propose('b');
   for (const data of log) {
@@ -81,7 +81,7 @@ it('a leader knows its own entries without a look at their ids', () => {
   expect(proposals.pending).toBe(0);
 });
 
-it('what the next leader commits is answered by the one that proposed it', () => {
+it('ProposalTracker answers a proposal that the next leader commits, and times out a lost one', () => {
   propose('a');
   propose('b');
   raft.state = StateType.Follower;
@@ -99,7 +99,7 @@ it('what the next leader commits is answered by the one that proposed it', () =>
   expect([proposals.pending, proposals.failed]).toEqual([0, 1]);
 });
 
-it('without a leader a proposal waits, and is never proposed once it has timed out', () => {
+it('ProposalTracker queues proposals without a leader and never submits timed-out ones', () => {
   raft.lead = 0n;
   propose('a');
   now = 7000;
@@ -112,7 +112,7 @@ it('without a leader a proposal waits, and is never proposed once it has timed o
   expect(log.map((d) => String(InternalRaftRequest.decode(d).put?.key))).toEqual(['b']);
 });
 
-it('one for a single term is refused in any other', () => {
+it('ProposalTracker rejects a term-bound proposal unless it is the leader in that term', () => {
   propose('a', 2);
   expect(log.length).toBe(1);
   propose('b', 1);
@@ -131,8 +131,8 @@ const gather = (key: string, valueBytes = 1): void =>
     completionFromCallback((error, applied) => answers.push(error ?? applied)),
   );
 
-describe('a stop', () => {
-  it('answers what was proposed, what waits for a leader and what comes later; nothing of it is proposed any more', () => {
+describe('ProposalTracker.stop', () => {
+  it('fails submitted, queued and later proposals, and submits nothing more', () => {
     propose('a');
     gather('b');
     proposals.wait(
@@ -152,8 +152,8 @@ describe('a stop', () => {
   });
 });
 
-describe('a turn’s proposals', () => {
-  it('go to raft together, in their order', () => {
+describe('ProposalTracker batching', () => {
+  it('submits queued proposals to raft together and in order', () => {
     for (const key of ['a', 'b', 'c']) gather(key);
     expect([log.length, wakes, proposals.pending]).toEqual([0, 3, 3]);
     proposals.feed();
@@ -161,7 +161,7 @@ describe('a turn’s proposals', () => {
     expect(keysOf(log)).toEqual(['a', 'b', 'c']);
   });
 
-  it('are refused one by one when raft does not take them together', () => {
+  it('retries proposals individually when raft rejects the batch', () => {
     verdict = (data) =>
       ({ b: 'dropped', c: 'log-lost' } as Readonly<Record<string, StepResult>>)[keysOf([data])[0] as string] ?? 'ok';
     for (const key of ['a', 'b', 'c', 'd']) gather(key);
@@ -172,7 +172,7 @@ describe('a turn’s proposals', () => {
     expect(log.map((data) => proposals.claimLed(data)?.data)).toEqual(log);
   });
 
-  it('are turned away when they are too large, alone or together', () => {
+  it('rejects proposals that exceed the request size limit or the queue limit', () => {
     gather('a', 1 << 20);
     expect(answers).toEqual([errors.requestTooLarge]);
     raft.lead = 0n;
@@ -189,7 +189,7 @@ describe('a turn’s proposals', () => {
   });
 });
 
-it('a request that travels as it came is the entry that decoding and encoding it would make', () => {
+it('ProposalTracker.proposeEncoded builds entries that decode to the original requests', () => {
   const user = { username: 'u', revision: 3 };
   // Small ones share memory: none may reach into the next.
   const sizes = Array.from({ length: 700 }, (_, i) => [0, 100, 127, 128, 4000, 5000, 20_000][i % 7] as number);
@@ -221,7 +221,7 @@ it('a request that travels as it came is the entry that decoding and encoding it
   expect(ids.has(0n)).toBe(false);
 });
 
-it('one whose entry is built elsewhere waits for its id, and may be abandoned', () => {
+it('ProposalTracker.wait registers a request ID that can be completed or abandoned', () => {
   const ids = new RequestIdGenerator(1n, 0);
   for (const low of [5, 6])
     proposals.wait(
@@ -240,7 +240,7 @@ it('one whose entry is built elsewhere waits for its id, and may be abandoned', 
   ]);
 });
 
-it('each waits from when it came, also when nothing was proposed for a while', () => {
+it('ProposalTracker measures each timeout from the arrival of the proposal', () => {
   propose('a');
   now = 1000;
   propose('b');
@@ -258,7 +258,7 @@ it('each waits from when it came, also when nothing was proposed for a while', (
   expect([answered, proposals.pending]).toEqual([[0, 1, 1, 2, 2, 4], 0]);
 });
 
-it('an entry may be as large as is allowed, and 64 MiB of them may wait', () => {
+it('ProposalTracker accepts entries of exactly the size limit and queues up to 64 MiB', () => {
   const max = 1 << 20;
   gather('a', max - 100);
   proposals.feed();
@@ -275,14 +275,14 @@ it('an entry may be as large as is allowed, and 64 MiB of them may wait', () => 
   expect(log.slice(1).map((data) => data.length)).toEqual(Array.from({ length: 64 }, () => max));
 });
 
-it('one that raft refuses by itself is not offered again', () => {
+it('ProposalTracker does not retry a single proposal that raft drops', () => {
   const verdicts: StepResult[] = ['dropped', 'ok'];
   verdict = () => verdicts.shift() ?? 'ok';
   propose('a');
   expect([answers.length, log.length, proposals.claimLed(new Uint8Array(0))]).toEqual([1, 0, undefined]);
 });
 
-it('one that travels as it came is known by its field and message, unless a user stands in it', () => {
+it('ProposalTracker marks a decoded request as reusable only if it carries no user', () => {
   const message = { key: utf8Bytes('k') };
   const encoded = PutRequest.encode({ key: utf8Bytes('k') });
   const users = [undefined, { username: '', revision: 3 }, { username: 'u', revision: 3 }];
@@ -300,7 +300,7 @@ it('one that travels as it came is known by its field and message, unless a user
   ]);
 });
 
-it('one that has timed out is still known as the own entry, without its request', () => {
+it('ProposalTracker still recognizes a timed-out entry but releases its request', () => {
   proposals.proposeEncoded(
     raftRequestFieldNumber.put,
     PutRequest.encode({ key: utf8Bytes('k') }),
@@ -316,7 +316,7 @@ it('one that has timed out is still known as the own entry, without its request'
   expect(proposals.pending).toBe(0);
 });
 
-it('spans of sampled writes are told when an entry goes to raft, and when it will not be answered', () => {
+it('ProposalTracker reports proposed and dropped writes to their trace spans', () => {
   const span = {} as TraceSpan;
   for (const onlyInTerm of [0, 1]) {
     proposals.propose(
@@ -335,7 +335,7 @@ it('spans of sampled writes are told when an entry goes to raft, and when it wil
   expect([answers.length, spans.slice(2)]).toEqual([3, [`dropped ${size}`]]);
 });
 
-it('the time on a request does not count towards its size', () => {
+it('ProposalTracker excludes the header timestamp from the request size limit', () => {
   const max = 1 << 20;
   gather('a', max - 100);
   proposals.feed();

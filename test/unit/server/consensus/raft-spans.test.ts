@@ -22,7 +22,7 @@ beforeEach(() => {
   spans = new RaftTraceSpans();
 });
 
-it('a write is followed from its proposal to its answer', () => {
+it('RaftTraceSpans records raft, WAL and apply spans for a write', () => {
   expect(spans.idle).toBe(true);
   const [one, other] = [entry('one'), entry('other')];
   spans.proposed(one.Data, work);
@@ -40,7 +40,7 @@ it('a write is followed from its proposal to its answer', () => {
   ]);
 });
 
-it('apply begins when it began, if the write was committed before, or is not followed', () => {
+it('RaftTraceSpans starts the apply span no earlier than the commit of a tracked write', () => {
   const { Data } = entry('one');
   spans.proposed(Data, work);
   spans.committed([entry('one')], 10);
@@ -51,14 +51,14 @@ it('apply begins when it began, if the write was committed before, or is not fol
   }
 });
 
-it('one that is dropped is followed no more', () => {
+it('RaftTraceSpans stops tracking a dropped proposal', () => {
   const { Data } = entry('one');
   spans.proposed(Data, work);
   spans.dropped(Data);
   expect(spans.idle).toBe(true);
 });
 
-it('writes are told apart by their last 48 bytes, which hold the id, and by their length', () => {
+it('RaftTraceSpans identifies an entry by its length and its last 48 bytes', () => {
   const tail = 'x'.repeat(48);
   spans.proposed(entry(`ab${tail}`).Data, work);
   const found = (data: string): boolean => spans.saving([entry(data)]) !== undefined;
@@ -71,7 +71,7 @@ it('writes are told apart by their last 48 bytes, which hold the id, and by thei
   ]);
 });
 
-it('4096 writes are followed at a time; those beyond show their call alone', () => {
+it('RaftTraceSpans tracks at most 4096 writes at a time', () => {
   for (let i = 0; i < 4097; i++) spans.proposed(entry(`${i}`).Data, work);
   expect(take().filter((line) => line.startsWith('raft'))).toHaveLength(4096);
 });

@@ -39,13 +39,13 @@ const read = (): number => {
   return rounds;
 };
 
-it('at once, when all that is committed is applied', () => {
+it('ReadIndex on a sole voter answers immediately if all committed entries are applied', () => {
   expect([read(), answers, wakes]).toEqual([0, [undefined], 0]);
   raft.commit = applied = 0;
   expect([read(), answers.length]).toEqual([0, 2]);
 });
 
-it('as soon as it has applied what was committed when each came', () => {
+it('ReadIndex on a sole voter answers each read once its commit index is applied', () => {
   raft.commit = 6;
   read();
   read();
@@ -64,9 +64,9 @@ it('as soon as it has applied what was committed when each came', () => {
 
 it.each<[string, () => void]>([
   ['there are other voters', () => (soleVoter = false)],
-  ['it leads no more', () => (raft.state = StateType.Follower)],
-  ['it has committed nothing in its term', () => (raft.committedTerm = 1)],
-])('not while %s', (_, change) => {
+  ['the member is no longer the leader', () => (raft.state = StateType.Follower)],
+  ['the leader has committed nothing in its term', () => (raft.committedTerm = 1)],
+])('ReadIndex does not use the sole-voter shortcut if %s', (_, change) => {
   change();
   expect([read(), answers, wakes]).toEqual([1, [], 1]);
 });

@@ -39,12 +39,12 @@ beforeEach(() => {
   wakes = 0;
 });
 
-describe('a reader behind a round', () => {
+describe('a read queued behind a ReadIndex round', () => {
   it.each<[string, () => void, string]>([
     ['is answered', () => reads.readStates([{ index: 5, context: asked[0] as Uint8Array }]), 'read'],
     ['loses its leader', () => reads.leaderChanged(), errors.leaderChanged.message],
     ['times out', () => ((now = 8000), reads.expire()), errors.timeout.message],
-  ])('that %s goes next, at once', (_, end, first) => {
+  ])('starts the next round as soon as the current one %s', (_, end, first) => {
     end();
     expect(answers).toEqual([`first: ${first}`]);
     expect(wakes).toBe(1);
@@ -59,7 +59,7 @@ it.each<[string, () => void, number]>([
   ['is answered', () => reads.readStates([{ index: 5, context: asked[0] as Uint8Array }]), 0],
   ['loses its leader', () => reads.leaderChanged(), 1],
   ['times out', () => ((now = 8000), reads.expire()), 1],
-])('a round that %s wakes nobody when no reader is behind it', (_, end, failed) => {
+])('a ReadIndex round that %s does not wake the loop if no read is queued', (_, end, failed) => {
   reads.leaderChanged();
   reads.feed();
   [wakes, reads.failed] = [0, 0];
@@ -69,7 +69,7 @@ it.each<[string, () => void, number]>([
   expect([answers.length, wakes, reads.failed]).toEqual([2, 0, failed]);
 });
 
-it('a question is put again half a second after the last time, and at the first commit of a leader', () => {
+it('ReadIndex resends a request after 500 ms and at the leader’s first commit', () => {
   const askedAt = (ms: number): number => {
     now = 1000 + ms;
     reads.expire();
@@ -89,7 +89,7 @@ it('a question is put again half a second after the last time, and at the first 
   expect([asked.length, wakes]).toEqual([6, 3]);
 });
 
-it('an answer counts once the entries before it are applied', () => {
+it('ReadIndex completes a read only once the confirmed index is applied', () => {
   reads.readStates([{ index: 9, context: asked[0] as Uint8Array }]);
   reads.appliedTo(8);
   expect(answers).toEqual([]);
@@ -97,7 +97,7 @@ it('an answer counts once the entries before it are applied', () => {
   expect(answers).toEqual(['first: read']);
 });
 
-it('what a leader has confirmed holds when another one leads; a question to it does not', () => {
+it('ReadIndex keeps confirmed reads and fails unconfirmed ones when the leader changes', () => {
   reads.readStates([{ index: 9, context: asked[0] as Uint8Array }]);
   reads.feed();
   reads.leaderChanged();
@@ -117,7 +117,7 @@ it('what a leader has confirmed holds when another one leads; a question to it d
   ]);
 });
 
-it('a stop answers all, once', () => {
+it('ReadIndex.stop fails every pending and later read exactly once', () => {
   // The first waits for entries, the second has asked, the third has not.
   reads.readStates([{ index: 9, context: asked[0] as Uint8Array }]);
   reads.feed();

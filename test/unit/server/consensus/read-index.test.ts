@@ -38,7 +38,7 @@ beforeEach(() => {
   reads.feed();
 });
 
-it('a round that took long shows its steps', () => {
+it('ReadIndex logs a trace with step durations for a slow round', () => {
   now = 20;
   reads.readStates([{ index: 9, context: asked[0] as Uint8Array }]);
   expect(answers).toEqual([]);
@@ -61,14 +61,14 @@ it('a round that took long shows its steps', () => {
   });
 });
 
-it('a round that was fast shows nothing', () => {
+it('ReadIndex logs nothing for a fast round', () => {
   now = 20;
   reads.readStates([{ index: 5, context: asked[0] as Uint8Array }]);
   expect(answers).toEqual([undefined]);
   expect(lines).toEqual([]);
 });
 
-it('a question without an answer is put again, and given up', () => {
+it('ReadIndex retries an unanswered request, times out and ignores the late response', () => {
   now = 499;
   reads.expire();
   expect(asked.length).toBe(1);
@@ -111,7 +111,7 @@ function learnRoundTrip(ms: number): void {
   [asked, answers] = [asked.slice(-1), []];
 }
 
-it('fails a confirmed read whose index is not applied within the timeout', () => {
+it('ReadIndex fails a confirmed read whose index is not applied within the timeout', () => {
   confirm(0, 9);
   now = 7000;
   reads.expire();
@@ -122,13 +122,13 @@ it.each([
   { roundTripMs: 1, rounds: 1 },
   { roundTripMs: 20, rounds: 8 },
   { roundTripMs: 400, rounds: 3 },
-])('begins $rounds rounds within 100 ms at a round trip of $roundTripMs ms', ({ roundTripMs, rounds }) => {
+])('ReadIndex starts $rounds rounds within 100 ms at a round trip of $roundTripMs ms', ({ roundTripMs, rounds }) => {
   learnRoundTrip(roundTripMs);
   for (let i = 0; i < 100; i++) readAfter(1);
   expect(asked).toHaveLength(rounds);
 });
 
-it('a response confirms its own round and earlier ones, but no later round', () => {
+it('a ReadIndex response confirms its own round and earlier ones, but no later round', () => {
   learnRoundTrip(20);
   readAfter(5);
   readAfter(5);

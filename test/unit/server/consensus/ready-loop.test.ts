@@ -255,8 +255,8 @@ const applyOne = (e: Entry): void => {
   turn();
 };
 
-describe('a Ready', () => {
-  it('D-1, D-2: messages leave before the sync, acknowledgements and the own vote after it', () => {
+describe('ReadyLoop: handling a Ready', () => {
+  it('D-1, D-2: sends appends before the WAL sync and acknowledgements after it', () => {
     readies.push(
       ready({
         token: 1,
@@ -272,7 +272,7 @@ describe('a Ready', () => {
     expect(steps).toEqual(['send 3', 'wal 1 hs0 durable', 'appendDone 1', 'send 4']);
   });
 
-  it('is told of in order, also when a later one has nothing to write', () => {
+  it('completes Readys in order, even if a later one has nothing to write', () => {
     readies.push(
       ready({ token: 1, entries: [entry(1)] }),
       ready({ token: 2, messagesAfterAppend: [message(MessageType.MsgAppResp)] }),
@@ -283,7 +283,7 @@ describe('a Ready', () => {
     expect(steps).toEqual(['wal 1 durable', 'appendDone 1', 'appendDone 2', 'send 4']);
   });
 
-  it('does not sync for a commit index: it travels with the next batch', () => {
+  it('defers a commit-only HardState to the next WAL write', () => {
     readies.push(ready({ token: 1, hardState: { term: 1, vote: 1n, commit: 5 } }));
     turn();
     expect(disk).toEqual([]);
@@ -292,7 +292,7 @@ describe('a Ready', () => {
     expect(disk.map((d) => d.what)).toEqual(['wal 1 hs5']);
   });
 
-  it('D-4, D-5: effect, then consistent index, then the answer', () => {
+  it('D-4, D-5: applies an entry, then sets the consistent index, then responds', () => {
     readies.push(ready({ token: 1, committedEntries: [entry(1), { ...entry(2), Type: 1 }] }));
     turn();
     expect(steps).toEqual([
@@ -307,13 +307,13 @@ describe('a Ready', () => {
     ]);
   });
 
-  it('refuses a gap in what is to be applied', () => {
+  it('throws on a gap in the committed entries', () => {
     readies.push(ready({ token: 1, committedEntries: [entry(2)] }));
     expect(turn).toThrow(/one after the other/);
   });
 });
 
-it('whose log has lost what it acknowledged says no word any more', () => {
+it('ReadyLoop sends no more messages after raft reports lost log entries', () => {
   readies.push(ready({ token: 1, entries: [entry(1)], messagesAfterAppend: [message(MessageType.MsgVoteResp)] }));
   turn();
   stepResult = 'log-lost';
@@ -326,7 +326,7 @@ it('whose log has lost what it acknowledged says no word any more', () => {
   expect(steps).toEqual(['lost 7', 'wal 1 durable']);
 });
 
-it('applies in slices: other work of the loop comes between', () => {
+it('ReadyLoop applies a large batch in time slices and yields between them', () => {
   applyMs = 1;
   readies.push(ready({ token: 1, committedEntries: Array.from({ length: 40 }, (_, i) => entry(i + 1)) }));
   loop.wake();
@@ -338,7 +338,7 @@ it('applies in slices: other work of the loop comes between', () => {
   expect(steps.filter((s) => s.startsWith('apply '))).toHaveLength(40);
 });
 
-it('applies nothing while the store waits for its disk, and counts what piles up; all else goes on', () => {
+it('ReadyLoop pauses applying but keeps writing the WAL under backend backpressure', () => {
   const waiting: (() => void)[] = [];
   behind = waiting;
   const entries = Array.from({ length: 20 }, (_, i) => entry(i + 1));
@@ -363,7 +363,7 @@ it('applies nothing while the store waits for its disk, and counts what piles up
   expect(loop.unappliedBytes).toBe(0);
 });
 
-describe('an entry that takes several turns', () => {
+describe('ReadyLoop: an entry that spans several time slices', () => {
   const begin = (): void => {
     parts = 3;
     readies.push(ready({ token: 1, committedEntries: [entry(1), entry(2)] }));
@@ -371,7 +371,7 @@ describe('an entry that takes several turns', () => {
     deferred.shift()!();
   };
 
-  it('D-4: holds what is behind it, and the consistent index moves at its end; the rest of the loop goes on', () => {
+  it('D-4: blocks later entries and the consistent index, but not raft messages', () => {
     begin();
     expect(steps).toEqual(['appendDone 1', 'apply 1', 'open', 'applied 0']);
     readies.push(ready({ token: 2, messages: [message(MessageType.MsgHeartbeatResp)] }));
@@ -393,7 +393,7 @@ describe('an entry that takes several turns', () => {
     ]);
   });
 
-  it('is finished before a stop: the store that is closed then has whole entries', () => {
+  it('is fully applied before the loop stops', () => {
     begin();
     steps = [];
     loop.stop();
@@ -401,8 +401,8 @@ describe('an entry that takes several turns', () => {
   });
 });
 
-describe('snapshots', () => {
-  it('D-8: file, WAL record, hard state, acknowledgement, then the swap, then the release; nothing is taken meanwhile', () => {
+describe('ReadyLoop: snapshots', () => {
+  it('D-8: persists, acknowledges and installs a received snapshot before applying more entries', () => {
     readies.push(
       ready({
         token: 1,
@@ -437,7 +437,7 @@ describe('snapshots', () => {
     ]);
   });
 
-  it('what gathered while a database was imported is applied in slices that wait for no timer', () => {
+  it('applies the backlog after a snapshot install in time slices without timer delays', () => {
     state = StateType.Follower;
     readies.push(ready({ token: 1, snapshot: snapshot(10), hardState: { term: 1, vote: 0n, commit: 10 } }));
     turn();
@@ -453,14 +453,14 @@ describe('snapshots', () => {
     expect(told.filter((what) => what.startsWith('slice')).length).toBeGreaterThan(5);
   });
 
-  it('D-9: an older one never comes', () => {
+  it('D-9: throws on a snapshot that is not newer than the applied index', () => {
     readies.push(ready({ token: 1, committedEntries: [entry(1)] }));
     turn();
     readies.push(ready({ token: 2, snapshot: snapshot(1) }));
     expect(turn).toThrow(/newer than what is applied/);
   });
 
-  it('D-7: own ones stand on a durable backend: commit, file, WAL record, release; one at a time', () => {
+  it('D-7: commits the backend, writes the file and WAL record, then releases the WAL', () => {
     build({ snapshotCount: 2 });
     readies.push(ready({ token: 1, committedEntries: [entry(1), entry(2), entry(3)] }));
     turn();
@@ -476,7 +476,7 @@ describe('snapshots', () => {
     expect(loop.snapshotIndex).toBe(3);
   });
 
-  it('own ones wait as long as the next start needs the log before them', () => {
+  it('postpones a local snapshot while the next start still needs the earlier log', () => {
     build({ snapshotCount: 2, keepsLog: ({ Index }) => Index < 8 });
     [instant] = [true];
     for (const last of [4, 7]) {
@@ -492,7 +492,7 @@ describe('snapshots', () => {
     expect(loop.snapshotIndex).toBe(11);
   });
 
-  it('D-7: the commit index that covers an own one goes to the log before it', () => {
+  it('D-7: writes the commit index to the WAL before the snapshot record', () => {
     build({ snapshotCount: 2 });
     readies.push(
       ready({ token: 1, entries: [entry(1), entry(2), entry(3)], hardState: { term: 1, vote: 1n, commit: 2 } }),
@@ -513,9 +513,9 @@ describe('snapshots', () => {
   });
 
   it.each([
-    ['arrived, for half a minute after it', true],
-    ['was lost, no longer than that', false],
-  ])('keeps a window of the log in memory, and all of it while a snapshot is on its way; when that %s', (_what, ok) => {
+    ['30 seconds after it succeeds', true],
+    ['as soon as it fails', false],
+  ])('suspends log compaction during a snapshot transfer and resumes %s', (_what, ok) => {
     build({ catchup: 50 });
     let last = 0;
     /** What is compacted when 120 more entries are applied. */
@@ -543,7 +543,7 @@ describe('snapshots', () => {
   });
 });
 
-it('has an entry follow a snapshot for an etcd, which serves nobody before one comes', () => {
+it('ReadyLoop proposes an empty entry after delivering a snapshot, as etcd followers need one', () => {
   const sendTo = (to: bigint): void => {
     readies.push(ready({ token: 1, messages: [{ ...message(MessageType.MsgSnap), to, snapshot: snapshot(0) }] }));
     turn();
@@ -563,7 +563,7 @@ it('has an entry follow a snapshot for an etcd, which serves nobody before one c
   expect(steps).toEqual(['report 2 true']);
 });
 
-it('leaves the members to a received database that is ahead of its snapshot, and has raft follow', () => {
+it('ReadyLoop applies a ConfChange only to raft if the received database already contains it', () => {
   readies.push(ready({ token: 1, committedEntries: [{ ...entry(1), Type: 1 }, entry(2), { ...entry(3), Type: 1 }] }));
   consistent = 2;
   turn();
@@ -579,7 +579,7 @@ it('leaves the members to a received database that is ahead of its snapshot, and
   ]);
 });
 
-describe('the wait for the WAL', () => {
+describe('ReadyLoop: measured WAL wait time', () => {
   const ticks = (n: number): void => {
     for (let i = 0; i < n; i++) {
       now += 100;
@@ -613,7 +613,7 @@ describe('the wait for the WAL', () => {
   });
 });
 
-it('a process was away when more than an election timeout lies between two ticks; the time before the start is none', () => {
+it('ReadyLoop reports a suspension when two ticks are more than an election timeout apart', () => {
   now = 5000;
   loop.start();
   for (const ms of [100, 1000, 1001]) {
@@ -623,7 +623,7 @@ it('a process was away when more than an election timeout lies between two ticks
   expect(steps).toEqual(['suspended 1001']);
 });
 
-it('takes nothing more after it was stopped', () => {
+it('ReadyLoop ignores a WAL write that completes after stop', () => {
   readies.push(ready({ token: 1, entries: [entry(1)], messagesAfterAppend: [message(MessageType.MsgAppResp)] }));
   turn();
   loop.stop();
@@ -631,8 +631,8 @@ it('takes nothing more after it was stopped', () => {
   expect(steps).toEqual(['wal 1 durable']);
 });
 
-describe('a turn', () => {
-  it('runs once for all that woke the loop, and not after a stop', () => {
+describe('ReadyLoop: an iteration', () => {
+  it('runs once for several wake-ups, and not after stop', () => {
     loop.wake();
     loop.wake();
     loop.step(message(MessageType.MsgApp));
@@ -652,7 +652,7 @@ describe('a turn', () => {
     expect([deferred.length, counts]).toEqual([0, { stepped: 1, ticks: 0, feeds: 4, cancelled: 1 }]);
   });
 
-  it('takes 4096 messages; those that are dropped are counted in the log, once', () => {
+  it('accepts 4096 messages and logs the number of dropped ones once', () => {
     loop.start();
     for (let i = 0; i < 4100; i++) loop.step(message(MessageType.MsgApp));
     turn();
@@ -664,7 +664,7 @@ describe('a turn', () => {
     ]);
   });
 
-  it('of a tick moves raft on, takes what is ready, and says when it was', () => {
+  it('ticks raft, handles the Ready and records the tick time when the timer fires', () => {
     loop.start();
     now = 1000;
     readies.push(ready({ token: 1 }));
@@ -672,7 +672,7 @@ describe('a turn', () => {
     expect([counts.ticks, loop.lastTickMs, steps]).toEqual([1, 1000, ['appendDone 1']]);
   });
 
-  it('tells of a new state and of reads', () => {
+  it('reports SoftState changes and read states', () => {
     readies.push(
       ready({ token: 1, softState: { lead: 1n, state }, readStates: [{ index: 1, context: new Uint8Array(8) }] }),
     );
@@ -680,7 +680,7 @@ describe('a turn', () => {
     expect(steps).toEqual(['softState', 'readStates', 'appendDone 1']);
   });
 
-  it('keeps the order of what it takes when the disk answers at once', () => {
+  it('handles Readys in order when the disk completes synchronously', () => {
     instant = true;
     readies.push(
       ready({ token: 1, entries: [entry(1)], committedEntries: [entry(1)] }),
@@ -691,7 +691,7 @@ describe('a turn', () => {
   });
 });
 
-it('a proposal of another member that nobody takes waits for the next tick, or the next leader', () => {
+it('ReadyLoop retries a dropped forwarded proposal on the next tick or leader change', () => {
   loop.start();
   turn();
   stepResult = 'dropped';
@@ -706,17 +706,17 @@ it('a proposal of another member that nobody takes waits for the next tick, or t
   expect(counts.stepped).toBe(3);
 });
 
-describe('the hard state', () => {
+describe('ReadyLoop: HardState', () => {
   const hardState = (commitIndex: number): HardState => ({ term: 1, vote: 1n, commit: commitIndex });
   const asked = (): string[] => disk.map((d) => d.what);
 
-  it('is synced when term or vote is another, without an entry', () => {
+  it('is synced without any entries when mustSync is set', () => {
     readies.push(ready({ token: 1, hardState: hardState(0), mustSync: true }));
     turn();
     expect(asked()).toEqual(['wal  hs0']);
   });
 
-  it('travels once', () => {
+  it('is written only once, with the next batch of entries', () => {
     readies.push(ready({ token: 1, hardState: hardState(5) }));
     turn();
     readies.push(ready({ token: 2, entries: [entry(1)] }), ready({ token: 3, entries: [entry(2)] }));
@@ -726,7 +726,7 @@ describe('the hard state', () => {
     expect(asked()).toHaveLength(2);
   });
 
-  it('is written at a stop, and not by one whose log has lost something', () => {
+  it('is flushed on stop unless raft reported lost log entries', () => {
     for (const lost of [false, true]) {
       build();
       readies.push(ready({ token: 1, hardState: hardState(5) }));
@@ -741,7 +741,7 @@ describe('the hard state', () => {
   });
 });
 
-it('heartbeats are late when there are more than two intervals between them, to each member', () => {
+it('ReadyLoop reports a late heartbeat per peer after a gap of more than two intervals', () => {
   const late: string[] = [];
   for (const [at, to] of [
     [10, 2n],
@@ -766,10 +766,10 @@ it('heartbeats are late when there are more than two intervals between them, to 
   expect(late).toEqual(['heartbeat to 3 late by 10']);
 });
 
-describe('slices', () => {
+describe('ReadyLoop: applying in time slices', () => {
   const applied = (): number => loop.applied;
 
-  it('end after five milliseconds, looked at every eight entries, and the rest has another turn', () => {
+  it('checks the 5 ms budget every 8 entries and defers the rest', () => {
     applyMs = 0.5;
     readies.push(
       ready({ token: 1, committedEntries: entries(1, 20) }),
@@ -785,14 +785,14 @@ describe('slices', () => {
     ]);
   });
 
-  it('go on at five milliseconds, and end beyond them', () => {
+  it('continues at exactly 5 ms and yields after that', () => {
     applyMs = 5 / 8;
     readies.push(ready({ token: 1, committedEntries: entries(1, 20) }));
     oneTurn();
     expect([applied(), now]).toEqual([16, 10]);
   });
 
-  it('that end with their batch have another turn only when there is more', () => {
+  it('schedules another iteration only if entries remain', () => {
     applyMs = 1;
     readies.push(
       ready({ token: 1, committedEntries: entries(1, 8) }),
@@ -806,7 +806,7 @@ describe('slices', () => {
     expect([applied(), deferred.length]).toEqual([17, 0]);
   });
 
-  it('wait for the store’s disk each time that it falls behind', () => {
+  it('pauses each time the backend falls behind, and then resumes', () => {
     const waiting: (() => void)[] = [];
     for (const index of [1, 2]) {
       behind = waiting;
@@ -821,7 +821,7 @@ describe('slices', () => {
   });
 });
 
-describe('what the log in memory keeps', () => {
+describe('ReadyLoop: log retention', () => {
   const mebibyte = 1 << 20;
   /** Which entry is let go of after which, when entries of so many bytes are applied one by one. */
   const cuts = (last: number, bytes: number, first = 1): string[] => {
@@ -834,18 +834,18 @@ describe('what the log in memory keeps', () => {
     return found;
   };
 
-  it('is cut after every hundred entries', () => {
+  it('compacts the in-memory log every 100 entries', () => {
     build({ catchup: 50 });
     expect(cuts(250, 1)).toEqual(['100: 50', '200: 150']);
   });
 
-  it('is nothing that was applied once a member without others has let go of its first entries: only a snapshot helps whoever is added', () => {
+  it('keeps no applied entries on a single member after its first log compaction', () => {
     build({ catchup: 150 });
     isLone = true;
     expect(cuts(400, 1)).toEqual(['200: 50', '300: 300', '400: 400']);
   });
 
-  it('is cut with each own snapshot', () => {
+  it('compacts the in-memory log at each local snapshot', () => {
     build({ snapshotCount: 2, catchup: 1 });
     expect(cuts(5, 1)).toEqual(['3: 2']);
   });
@@ -855,13 +855,13 @@ describe('what the log in memory keeps', () => {
     turn();
   };
 
-  it('is 256 MiB while a store is sent', () => {
+  it('keeps up to 256 MiB in memory during a snapshot transfer', () => {
     build({ catchup: 1 });
     send();
     expect(cuts(66, 4 * mebibyte)).toEqual(['65: 1', '66: 2']);
   });
 
-  it('stays on the disk as well while a store is sent, in half of the free space', () => {
+  it('retains the WAL during a snapshot transfer, up to half of the free space', () => {
     build({ snapshotCount: 2 });
     [instant, free] = [true, 10];
     send();
@@ -876,7 +876,7 @@ describe('what the log in memory keeps', () => {
     expect(steps).toContain('release 9');
   });
 
-  it('stays on the disk only since the last attempt, for a member that refuses every store', () => {
+  it('retains the WAL only since the last attempt if snapshot transfers keep failing', () => {
     build({ snapshotCount: 2 });
     [instant, free] = [true, Infinity];
     for (let applied = 0; applied < 12; applied += 3) {
@@ -889,11 +889,11 @@ describe('what the log in memory keeps', () => {
   });
 
   it.each([
-    ['the store when it has nothing', 0, 2 ** 30, false],
-    ['the store when that is small', 3, 2 ** 27, false],
-    ['the store when that takes less', 3, 2 ** 28, false],
-    ['entries when the store is large', 3, 2 ** 30, true],
-  ])('is not all that is there: a member that needs more gets %s', (_, end, bytes, expected) => {
+    ['a snapshot if its log is empty', 0, 2 ** 30, false],
+    ['a snapshot if the store is small', 3, 2 ** 27, false],
+    ['a snapshot if that is cheaper than WAL entries', 3, 2 ** 28, false],
+    ['WAL entries if the store is large', 3, 2 ** 30, true],
+  ])('sends a follower that is behind the in-memory log %s', (_, end, bytes, expected) => {
     const asked: number[] = [];
     build({
       history: (from) => (asked.push(from), { next: () => new Promise(() => undefined), close: () => undefined }),
@@ -910,7 +910,7 @@ describe('what the log in memory keeps', () => {
     expect(asked).toEqual([20]);
   });
 
-  it('is counted from a received snapshot on', () => {
+  it('restarts the compaction interval at a received snapshot', () => {
     build({ catchup: 50 });
     readies.push(ready({ token: 1, snapshot: snapshot(10) }));
     turn();
@@ -918,32 +918,32 @@ describe('what the log in memory keeps', () => {
     expect(cuts(110, 1, 11)).toEqual(['110: 60']);
   });
 
-  it('may be what was applied before the start', () => {
+  it('compacts entries that were applied before startup', () => {
     build({ applied: 100 });
     isLone = true;
     expect(cuts(102, 4 * mebibyte, 101)).toEqual(['101: 100', '102: 102']);
   });
 
-  it('is cut after every four megabytes', () => {
+  it('compacts the in-memory log every 4 MiB', () => {
     build({ catchup: 1 });
     expect(cuts(9, mebibyte)).toEqual(['4: 3', '8: 7']);
   });
 
   it.each([
-    ['with others 64 MiB', false, ['17: 1', '18: 2', '19: 3']],
-    ['alone 4 MiB until the first ones are gone', true, ['2: 1', '3: 3', '4: 4']],
-  ])('are at most so many entries, and %s', (_, lone, expected) => {
+    ['64 MiB on a member with peers', false, ['17: 1', '18: 2', '19: 3']],
+    ['4 MiB on a single member until the first compaction', true, ['2: 1', '3: 3', '4: 4']],
+  ])('limits the in-memory log to %s', (_, lone, expected) => {
     build({ catchup: 5000 });
     isLone = lone;
     expect(cuts(19, 4 * mebibyte).slice(0, 3)).toEqual(expected);
   });
 });
 
-describe('an own snapshot', () => {
+describe('ReadyLoop: a local snapshot', () => {
   const save = (index: number): void => ['backend', `file ${index}`, `wal snapshot ${index}`].forEach(answer);
   const asked = (): number => disk.filter((d) => d.what === 'backend').length;
 
-  it('is due when more entries than so many are behind the last one', () => {
+  it('is taken after more than snapshotCount entries', () => {
     build({ snapshotCount: 2 });
     for (const [index, due] of [
       [1, 0],
@@ -963,7 +963,7 @@ describe('an own snapshot', () => {
     ]);
   });
 
-  it('is due when more than 16 MiB are behind the last one', () => {
+  it('is taken after more than 16 MiB of entries', () => {
     const due: number[] = [];
     for (let i = 1; i <= 10; i++) {
       applyOne(large(i, 4 << 20));
@@ -974,7 +974,7 @@ describe('an own snapshot', () => {
     expect(due).toEqual([5, 10]);
   });
 
-  it('is written when it is asked for, unless there is nothing new; one more after that which is being written', () => {
+  it('is taken on request if there are new entries, one at a time', () => {
     loop.snapshotNow();
     expect(asked()).toBe(0);
     applyOne(entry(1));
@@ -991,7 +991,7 @@ describe('an own snapshot', () => {
     expect(asked()).toBe(0);
   });
 
-  it('is not written by a loop that has stopped', () => {
+  it('is not written after the loop has stopped', () => {
     applyOne(entry(1));
     loop.snapshotNow();
     loop.stop();
@@ -1000,14 +1000,14 @@ describe('an own snapshot', () => {
   });
 });
 
-describe('a received snapshot', () => {
+describe('ReadyLoop: snapshot transfer', () => {
   const receive = (index: number): void => {
     readies.push(ready({ token: 1, snapshot: snapshot(index), hardState: { term: 1, vote: 0n, commit: index } }));
     turn();
     for (const what of [`file ${index}`, `wal snapshot ${index}`, `wal  hs${index}`]) answer(what);
   };
 
-  it('is the newest one from then on, and nothing from before waits', () => {
+  it('advances the snapshot and applied indexes and clears the backlog on install', () => {
     readies.push(ready({ token: 1, entries: entries(1, 3) }));
     turn();
     answer('wal 1,2,3');
@@ -1023,7 +1023,7 @@ describe('a received snapshot', () => {
     expect(disk).toEqual([]);
   });
 
-  it('leaves no pauses when nothing had gathered behind it', () => {
+  it('applies later entries without delay if no backlog built up during the install', () => {
     state = StateType.Follower;
     receive(10);
     commit = 10;
@@ -1034,7 +1034,7 @@ describe('a received snapshot', () => {
     expect([later.length, loop.applied]).toEqual([0, 40]);
   });
 
-  it('that is sent goes by itself, with the store as it is', () => {
+  it('sends MsgSnap with the current store, separately from other messages', () => {
     applyOne(entry(1));
     steps = [];
     readies.push(
@@ -1048,7 +1048,7 @@ describe('a received snapshot', () => {
   });
 });
 
-describe('failpoints', () => {
+describe('ReadyLoop: failpoints', () => {
   let asleep: Map<string, () => void>;
   const sleepAt = (...names: string[]): void => {
     asleep = new Map();
@@ -1059,7 +1059,7 @@ describe('failpoints', () => {
     });
   };
 
-  it('before a save hold up the loop, its time too', () => {
+  it('raftBeforeSave blocks WAL writes and ticks until it is released', () => {
     sleepAt('raftBeforeSave');
     loop.start();
     readies.push(ready({ token: 1, entries: [entry(1)] }), ready({ token: 2 }));
@@ -1073,7 +1073,7 @@ describe('failpoints', () => {
     expect([loop.held, disk.map((d) => d.what), readies.length]).toEqual([false, ['wal 1'], 0]);
   });
 
-  it('that outlast the loop let nothing be written', () => {
+  it('nothing is written if raftBeforeSave is released after stop', () => {
     sleepAt('raftBeforeSave');
     readies.push(ready({ token: 1, entries: [entry(1)], committedEntries: [entry(1)] }));
     turn();
@@ -1085,7 +1085,7 @@ describe('failpoints', () => {
   it.each([
     ['beforeApplyOneEntryNormal', 0],
     ['beforeApplyOneConfChange', 1],
-  ])('%s holds up what is applied, and nothing else', (name, Type) => {
+  ])('%s blocks applying but not the handling of Readys', (name, Type) => {
     sleepAt(name);
     consistent = 1;
     readies.push(ready({ token: 1, committedEntries: [entry(1), { ...entry(2), Type }, entry(3)] }));
@@ -1099,7 +1099,7 @@ describe('failpoints', () => {
   });
 });
 
-it('spans of sampled writes are told of log and commit', () => {
+it('ReadyLoop ends a traced write’s raft span on commit and its WAL span on sync', () => {
   const events: string[] = [];
   const span = (name: string): TraceSpan => ({
     child: (part) => span(part),

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { RequestIdGenerator } from '../../../../src/server/consensus/request-id.ts';
 
-it('an id is two bytes of the member, five of the moment it started and one that counts', () => {
+it('a request ID has 2 bytes of member ID, 5 bytes of timestamp and 1 counter byte', () => {
   const ids = new RequestIdGenerator(0x1234_5678_9abc_def0n, 0xab_0123_4567_89 + 0.9, 0);
   const low = ids.nextLow();
   expect(ids.id(low).toString(16)).toBe('def0012345678901');
@@ -9,20 +9,20 @@ it('an id is two bytes of the member, five of the moment it started and one that
   expect(ids.id(ids.nextLow()).toString(16)).toBe('def0012345678a01');
 });
 
-it('counts on behind the last one of its 48 bits', () => {
+it('RequestIdGenerator wraps around at 48 bits', () => {
   const ids = new RequestIdGenerator(1n, 2 ** 40 - 1, 0);
   for (let i = 0; i < 255; i++) ids.nextLow();
   expect([ids.nextLow(), ids.nextLow()]).toEqual([0, 1]);
 });
 
-it('a member knows its own ids', () => {
+it('RequestIdGenerator.lowOf recognizes only the IDs of its own member', () => {
   const ids = new RequestIdGenerator(0x8001n, 1_700_000_000_000);
   const low = ids.nextLow();
   expect(ids.lowOf(ids.id(low))).toBe(low);
   for (const bit of [48n, 49n, 62n, 63n]) expect(ids.lowOf(ids.id(low) ^ (1n << bit))).toBe(-1);
 });
 
-it('no id is given twice when the clock goes back', () => {
+it('RequestIdGenerator issues no duplicate ID when the clock goes backwards', () => {
   const start = 1_790_000_000_000;
   const ids = new RequestIdGenerator(7n, start, 0);
   const given = new Set<number>();
@@ -48,7 +48,7 @@ it('no id is given twice when the clock goes back', () => {
   expect(after.nextLow()).toBe(((start + 700_000) % 2 ** 40) * 256 + 1);
 });
 
-it('ids keep growing while the clock catches up with them after a start', () => {
+it('RequestIdGenerator issues increasing IDs while the clock catches up after a restart', () => {
   const start = 1_790_000_000_000;
   const ids = new RequestIdGenerator(7n, start, start - 1000);
   let last = 0;
@@ -80,7 +80,7 @@ it.each([
   }
 });
 
-it('ids are no further ahead after many quick restarts than after one', () => {
+it('RequestIdGenerator does not drift further ahead of the clock with repeated restarts', () => {
   let wall = 1_790_000_000_000;
   let saved = wall;
   for (let i = 0; i < 20; i++) {

@@ -92,11 +92,11 @@ async function run(after: number): Promise<boolean> {
   return result as boolean;
 }
 
-describe('a member that is behind', () => {
+describe('WalCatchUpSender', () => {
   test.each([
-    ['gets what it lacks', 20, 0],
-    ['that has acknowledged all it has gets no question first', 20, 20],
-    ['gets no entry twice when it has more than expected', 11, 0],
+    ['sends a lagging follower its missing entries', 20, 0],
+    ['skips the probe if the follower’s last index is already acknowledged', 20, 20],
+    ['sends no entry twice if the follower has more than expected', 11, 0],
   ])('%s', async (_, after, match) => {
     raft.match = match;
     expect(await run(after)).toBe(true);
@@ -109,13 +109,13 @@ describe('a member that is behind', () => {
     for (const m of sent) expect(m.commit).toBe(m.index + m.entries.length);
   });
 
-  test('needs the store when its log does not agree', async () => {
+  test('falls back to a snapshot if the follower’s log conflicts', async () => {
     member = { log: all.slice(0, 20).map((e) => ({ ...e, Term: 7 })), commit: 10, answers: true };
     expect(await run(20)).toBe(false);
     expect(sent.length).toBe(1);
   });
 
-  test('needs the store when it is silent, or the disk has too little', async () => {
+  test('falls back to a snapshot if the WAL lacks entries or the follower does not respond', async () => {
     onDisk = 60;
     expect(await run(20)).toBe(false);
     expect(member.log.length).toBe(60);
@@ -125,7 +125,7 @@ describe('a member that is behind', () => {
   });
 });
 
-test('a leader of the past sends nothing more, not even the store', async () => {
+test('WalCatchUpSender sends neither entries nor a snapshot after the term changes', async () => {
   messagesInTerm = 3;
   expect(await run(20)).toBe(true);
   expect(sent.map((m) => m.term)).toEqual([3, 3, 3]);

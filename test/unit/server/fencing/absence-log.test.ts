@@ -53,7 +53,7 @@ const written = (): string => {
   return bytes.toString().replace(/\n+$/, '\n');
 };
 
-it('the note of the first version that wrote one is read', () => {
+it('AbsenceLog reads the first version of its file format', () => {
   clock.now = startMs + 20_000;
   const file = disk.open(`member/${absenceLogFileName}`, { write: true, create: true });
   file.write(sample, 0);
@@ -62,7 +62,7 @@ it('the note of the first version that wrote one is read', () => {
   expect(agos(start())).toEqual([20, 9]);
 });
 
-it('the last time with a leader and without a member is known after a kill, to five seconds', () => {
+it('AbsenceLog keeps when each peer was last absent across a crash, to within 5 seconds', () => {
   clock.now = startMs;
   start();
   clock.step();
@@ -79,7 +79,7 @@ it('the last time with a leader and without a member is known after a kill, to f
   expect(agos(start())).toEqual([50, 50]);
 });
 
-it('an orderly stop writes it as it is', () => {
+it('AbsenceLog writes its current state on close', () => {
   clock.now = startMs;
   const gone = start();
   clock.step();
@@ -89,7 +89,7 @@ it('an orderly stop writes it as it is', () => {
   expect(written()).toContain('c0ffee 1798099555\n');
 });
 
-it('nothing is noted without a leader, nor of members that a young one has not met', () => {
+it('AbsenceLog records nothing without a leader, or for unseen peers just after startup', () => {
   met = [third];
   const gone = start();
   [isLed, connected] = [false, new Set()];
@@ -101,7 +101,7 @@ it('nothing is noted without a leader, nor of members that a young one has not m
   expect(agos(gone)).toEqual([0, 0]);
 });
 
-it('a member that is connected again, or was removed, is forgotten, also after a restart', () => {
+it('AbsenceLog forgets a reconnected or removed member, including after a restart', () => {
   const gone = start();
   clock.step();
   connected.clear();
@@ -113,7 +113,7 @@ it('a member that is connected again, or was removed, is forgotten, also after a
   expect(agos(start())).toEqual([undefined, undefined]);
 });
 
-it('a clock that was set back does not make a time later than now', () => {
+it('AbsenceLog reports no future times after the clock is set back', () => {
   clock.now = startMs;
   const gone = start();
   clock.step();
@@ -123,7 +123,7 @@ it('a clock that was set back does not make a time later than now', () => {
   expect(agos(start())).toEqual([0, 0]);
 });
 
-it('a full disk does not keep a member from noting them: it has taken the room before', () => {
+it('AbsenceLog preallocates its file, so that updates need no disk space', () => {
   clock.now = startMs;
   const gone = start();
   clock.step();
@@ -138,7 +138,7 @@ it('a full disk does not keep a member from noting them: it has taken the room b
   expect([written().split('\n').length, [...sizes], disk.list('member')]).toEqual([4, [size], [absenceLogFileName]]);
 });
 
-it('is incomplete if the member has served with others without it, and is created when they have a leader', () => {
+it('AbsenceLog is incomplete if a clustered member lacks the file, until there is a leader', () => {
   [clientUrls, isLed] = [['http://a:1'], false];
   expect(start().isComplete).toBe(false);
   clock.step();
@@ -151,7 +151,7 @@ it('is incomplete if the member has served with others without it, and is create
   expect([start().isComplete, disk.list('member')]).toEqual([true, [absenceLogFileName]]);
 });
 
-it('is removed when it cannot be renewed: outdated times would stop the member', () => {
+it('AbsenceLog deletes its file when it cannot be updated', () => {
   const gone = start();
   disk.open = () => {
     throw new DiskError({ code: 'ENOSPC', op: 'open', path: absenceLogFileName });
@@ -161,7 +161,7 @@ it('is removed when it cannot be renewed: outdated times would stop the member',
   expect(disk.list('member')).toEqual([]);
 });
 
-it('tells for how long there has been a leader since the start', () => {
+it('AbsenceLog.secondsWithLeader counts up and resets when the leader is lost', () => {
   const gone = start();
   clock.step();
   const first = gone.secondsWithLeader;
@@ -173,7 +173,7 @@ it('tells for how long there has been a leader since the start', () => {
   expect(gone.secondsWithLeader).toBe(0);
 });
 
-it('a disk that takes no note is reported once', () => {
+it('AbsenceLog warns only once about repeated write failures', () => {
   const gone = start();
   clock.step();
   disk.removeTree('member');

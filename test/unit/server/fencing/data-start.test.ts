@@ -67,8 +67,8 @@ async function start(
   refuseStartIf(await checkDataStart(options, me, otherInitialPeerUrls(config)));
 }
 
-describe('a copy of the data of a member', () => {
-  it('is refused while that member runs, at its old address or a new one', async () => {
+describe('checkDataStart with a copied data directory', () => {
+  it('refuses to start while the original member runs at its old or a new address', async () => {
     await expect(start({ running: { 'http://10.0.0.1:2380': 1n } })).rejects.toThrow(
       withReason('dataDirCopied', 'member 1', 'http://10.0.0.1:2380', 'and copy '),
     );
@@ -78,12 +78,12 @@ describe('a copy of the data of a member', () => {
     );
   });
 
-  it('starts when nobody answers there, or another member', async () => {
+  it('allows the start if nothing, or a different member, answers at the original address', async () => {
     await start({});
     await start({ now: [one, two], running: { 'http://10.0.0.1:2380': 2n } });
   });
 
-  it('starts as a cluster of its own', async () => {
+  it('allows the start if forced, if fencing is skipped, or as a sole member without --join', async () => {
     const running = { 'http://10.0.0.1:2380': 1n };
     await start({ running, args: ['--force-new-cluster'] });
     await start({ running, args: ['--unsafe-skip-fencing'] });
@@ -93,23 +93,23 @@ describe('a copy of the data of a member', () => {
     );
   });
 
-  it('is not looked for where this process listens itself', async () => {
+  it('does not probe an address that this process listens on', async () => {
     const asked: string[] = [];
     await start({ asked, args: ['--listen-peer-urls=http://10.0.0.1:2380'], running: { 'http://10.0.0.1:2380': 1n } });
     expect(asked).toEqual([]);
   });
 });
 
-describe('with --join', () => {
+describe('checkDataStart with --join', () => {
   const alone = { memberId: 1n, clusterId: computeClusterId([1n]) };
 
-  it('data is refused when its member has answered at an endpoint', async () => {
+  it('refuses to start if the same member answers at a --join endpoint', async () => {
     await expect(start({ members: [one], found: alone }, alone)).rejects.toThrow(
       withReason('dataDirCopied', 'endpoints of --join'),
     );
   });
 
-  it('what is left of a cluster of one is refused: it would go on alone', async () => {
+  it('rejects the data of a different single-member cluster', async () => {
     // A member that refuses the login tells no ids.
     for (const found of [
       { memberId: 2n, clusterId: 7n },
@@ -120,7 +120,7 @@ describe('with --join', () => {
       );
   });
 
-  it('the first member of a cluster that others have joined starts', async () => {
+  it('allows the first member of a cluster that others have since joined', async () => {
     for (const found of [
       { memberId: 2n, clusterId: 7n },
       { memberId: 0n, clusterId: 0n },
@@ -128,7 +128,7 @@ describe('with --join', () => {
       await start({ found }, alone);
   });
 
-  it('a member that has joined before starts, whoever has the address of its endpoint now', async () => {
+  it('allows a member that has already joined, whoever now answers at the endpoint', async () => {
     await start({ found: { memberId: 2n, clusterId: 7n } });
     await start({ found: { memberId: 2n, clusterId: own.clusterId } });
     // Ids come from addresses, so a new cluster there may have a member with the same one.
@@ -136,7 +136,7 @@ describe('with --join', () => {
   });
 });
 
-describe('a member that went on alone, and is started to join its former cluster', () => {
+describe('checkDataStart after a forced new cluster', () => {
   const args = [
     '--name=m1',
     '--initial-advertise-peer-urls=http://10.0.0.1:2380',
@@ -144,18 +144,18 @@ describe('a member that went on alone, and is started to join its former cluster
     '--initial-cluster-state=existing',
   ];
 
-  it('is refused when that waits for a new member at its address', async () => {
+  it('refuses to start if the former cluster expects a new member at this address', async () => {
     await expect(start({ members: [one], now: [two, memberOf(3n, 'http://10.0.0.1:2380')], args })).rejects.toThrow(
       withReason('memberReplaced', 'http://10.0.0.1:2380', 'copy', 'member 1'),
     );
   });
 
-  it('is refused with the flags of a founder, too', async () => {
+  it('rejects a replaced member even when it is started with bootstrap flags', async () => {
     const now = [two, memberOf(3n, 'http://10.0.0.1:2380')];
     await expect(start({ members: [one], now, args: args.slice(0, -1) })).rejects.toThrow(withReason('memberReplaced'));
   });
 
-  it('starts when the others wait for a member that this one has replaced: they have lost their data', async () => {
+  it('only warns if the peers expect a member that was already removed here', async () => {
     for (const members of [[one], [one, two]]) {
       const warned: unknown[] = [];
       await start({ members, now: [two, memberOf(3n, 'http://10.0.0.1:2380')], removed: [3n], args, warned });
@@ -163,7 +163,7 @@ describe('a member that went on alone, and is started to join its former cluster
     }
   });
 
-  it('starts otherwise: its flags may be those of its first day', async () => {
+  it('allows the start if no new member is expected at this address', async () => {
     await start({ members: [one], args });
     for (const now of [[one, two], [two], [two, memberOf(3n, 'http://10.0.0.3:2380')]])
       await start({ members: [one], now, args });

@@ -18,7 +18,7 @@ const change = (type: ConfChangeType, nodeId: bigint): Entry => ({
   Data: ConfChangeCodec.encode({ id: 0n, type, nodeId, context: new Uint8Array(0) }),
 });
 
-it('each forced start adds those that it removed', () => {
+it('recordForcedRemovals adds the members removed by each forced start to the marker file', () => {
   const disk = new MemoryDisk(clock);
   disk.mkdir('member', 0o700);
   const markers = new Markers(disk, 'member', silentLog);
@@ -38,7 +38,7 @@ it('each forced start adds those that it removed', () => {
   ]);
 });
 
-it('those that the log removes by force are known before that is applied', () => {
+it('findUnappliedForcedRemovals returns forced removals that are committed but not applied', () => {
   const { ConfChangeAddNode, ConfChangeRemoveNode } = ConfChangeType;
   const changes = [
     change(ConfChangeRemoveNode, 2n),

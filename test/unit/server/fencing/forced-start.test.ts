@@ -77,14 +77,14 @@ function start(how: Case): Promise<void> {
   ).then(refuseStartIf);
 }
 
-it('is refused: it would remove them', async () => {
+it('checkForcedStart rejects --force-new-cluster while other members are serving', async () => {
   await expect(start({})).rejects.toThrow(withReason('othersServing', url(2n), '--force-new-cluster'));
 });
 
 const nobody = { serving: 'nobody', running: [] };
 const rescued: Case = { flags: [], left: all.slice(1) };
 
-it('is refused after a rescue, too, and names the directory that joins them again', async () => {
+it('checkForcedStart rejects a rescued member while peers serve, and names the pre-rescue copy', async () => {
   await expect(start(rescued)).rejects.toThrow(
     withReason('othersServingAfterRescue', url(2n), ' /data.before-rescue,'),
   );
@@ -92,7 +92,7 @@ it('is refused after a rescue, too, and names the directory that joins them agai
   await expect(start({ ...rescued, now: all.slice(1) })).rejects.toThrow(withReason('othersServingWithoutMember'));
 });
 
-it('is refused when the store does not know them any more, or nobody tells their members', async () => {
+it('checkForcedStart detects running peers even if the store or member list omits them', async () => {
   await expect(start({ ...rescued, known: all.slice(0, 1) })).rejects.toThrow(withReason('othersServingAfterRescue'));
   await expect(start({ ...rescued, known: all.slice(0, 1), serving: 'nobody', running: [3n] })).rejects.toThrow(
     withReason('quorumPossible'),
@@ -100,7 +100,7 @@ it('is refused when the store does not know them any more, or nobody tells their
   await expect(start({ ...rescued, running: [] })).rejects.toThrow(withReason('othersServingAfterRescue'));
 });
 
-it('is refused after a rescue when the others have founded the cluster again, without its data', async () => {
+it('checkForcedStart rejects a rescued member if its peers bootstrapped again without data', async () => {
   const now = all.map((m) => ({ ...m, clientUrls: [] }));
   await expect(start({ ...rescued, now })).rejects.toThrow(
     withReason('othersServingWithoutData', '--force-new-cluster'),
@@ -108,7 +108,7 @@ it('is refused after a rescue when the others have founded the cluster again, wi
 });
 
 it.each([{}, rescued])(
-  'is refused again while nobody answers, since that may be the network, until that is overridden',
+  'checkForcedStart keeps refusing when the peers become unreachable, until overridden',
   async (how) => {
     const disk = newDisk();
     await expect(start({ ...how, disk })).rejects.toThrow(
@@ -128,7 +128,7 @@ it.each([{}, rescued])(
   },
 );
 
-it('succeeds with the flag when those that ran are stopped, although another machine is down', async () => {
+it('checkForcedStart passes once the peers seen running are stopped, even if another is down', async () => {
   const disk = newDisk();
   await expect(start({ disk, serving: 'nobody', running: [2n] })).rejects.toThrow(withReason('quorumPossible'));
   const stopped = (id: bigint): Case => ({
@@ -143,7 +143,7 @@ it('succeeds with the flag when those that ran are stopped, although another mac
   expect(disk.list('member')).toEqual([]);
 });
 
-it('is refused by a note that was stored by the first version with notes', async () => {
+it('checkForcedStart refuses to start on a version 1 others-ran marker file', async () => {
   const disk = newDisk();
   const note = disk.open('member/others-ran', { write: true, create: true });
   note.write(readFileSync(join(import.meta.dirname, '../../../data/stores/others-ran-1.txt')), 0);
@@ -151,14 +151,14 @@ it('is refused by a note that was stored by the first version with notes', async
   await expect(start({ ...rescued, ...nobody, disk })).rejects.toThrow(withReason('othersRanEarlier'));
 });
 
-it('names the copy of the log, too, when that lies elsewhere', async () => {
+it('checkForcedStart names the pre-rescue WAL copy in its error if --wal-dir is set', async () => {
   for (const dataDir of ['/data', '/data/', '/data.before-rescue', '/data.before-rescue.2/'])
     await expect(start({ ...rescued, flags: ['--wal-dir=/wal'], dataDir })).rejects.toThrow(
       withReason('othersServingAfterRescue', ' /data.before-rescue,', '--wal-dir', '/data.before-rescue.wal'),
     );
 });
 
-it('names the copy of a copy that was rescued in its turn', async () => {
+it('checkForcedStart names the right pre-rescue copy when a copy was itself rescued', async () => {
   const disk = newDisk();
   disk.mkdir('/data.before-rescue.before-rescue', 0o700);
   await expect(start({ ...rescued, disk, dataDir: '/data.before-rescue' })).rejects.toThrow(
@@ -166,19 +166,19 @@ it('names the copy of a copy that was rescued in its turn', async () => {
   );
 });
 
-it('is refused at the former address, whatever the flags advertise', async () => {
+it('checkForcedStart rejects a member reachable at its old address, whatever it advertises', async () => {
   await expect(start({ at: 'http://localhost:2380', reached: url(1n) })).rejects.toThrow(
     withReason('othersServing', '--force-new-cluster'),
   );
 });
 
-it('says why it waits, since members that are gone may take long to give no answer', async () => {
+it('checkForcedStart logs that it is checking the other members', async () => {
   const said: unknown[] = [];
   await start({ serving: 'nobody', running: [], said });
   expect(said).toEqual(['checkingOtherMembers']);
 });
 
-it('asks everything at once, since each question to a machine that is gone takes seconds', async () => {
+it('checkForcedStart runs all its peer probes concurrently', async () => {
   const asked = new Set<string>();
   let answer: (() => void) | undefined;
   const together = new Promise<void>((resolve) => (answer = resolve));
@@ -205,26 +205,29 @@ it.each<[string, Case]>([
   ['one of two others starts', { ...nobody, starting: [3n] }],
   ['the second of two runs', { ...nobody, running: [2n], known: [own, second] }],
   ['a learner runs', { ...nobody, running: [2n], known: [own, { ...second, isLearner: true }] }],
-])('is refused when %s, which needs only this one to serve', async (_, how) => {
+])('checkForcedStart refuses with quorumPossible when %s', async (_, how) => {
   await expect(start(how)).rejects.toThrow(withReason('quorumPossible'));
 });
 
 it.each<[string, Case]>([
-  ['without the flag', { flags: [] }],
+  ['without --force-new-cluster', { flags: [] }],
   ['when nobody else runs', nobody],
   ['after a rescue when nobody else runs', { ...rescued, ...nobody }],
-  ['when those that run are no majority with this one', { ...nobody, running: [3n], known: [...all, member(4n)] }],
+  [
+    'when the running peers and this member are not a majority',
+    { ...nobody, running: [3n], known: [...all, member(4n)] },
+  ],
   [
     'when a learner runs, which has no vote',
     { ...nobody, running: [3n], known: [own, second, { ...third, isLearner: true }] },
   ],
   [
-    'when one runs that was started again with an empty directory',
+    'when the only running peer was restarted with an empty directory',
     { ...nobody, running: [3n], now: all.map((m) => ({ ...m, clientUrls: [] })) },
   ],
-  ['when one runs that has removed this one', { ...nobody, running: [2n], now: all.slice(1) }],
+  ['when the only running peer has removed this member', { ...nobody, running: [2n], now: all.slice(1) }],
   ['of a copy at another address', { at: url(9n) }],
-  ['of a member that they have removed', { now: all.slice(1) }],
-])('a start goes on %s', async (_, how) => {
+  ['of a member that its peers have removed', { now: all.slice(1) }],
+])('checkForcedStart allows a start %s', async (_, how) => {
   await expect(start(how)).resolves.toBeUndefined();
 });

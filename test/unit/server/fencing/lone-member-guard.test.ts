@@ -66,9 +66,9 @@ class World {
   }
 }
 
-describe('a member that is alone by its data', () => {
+describe('LoneMemberGuard', () => {
   it.each(['before it knows its ids', 'before it has applied its log'])(
-    'has asked those that call %s when it has started',
+    'waits until it has started to query a peer that connects %s',
     async (when) => {
       const w = new World();
       if (when.endsWith('log')) w.recovered();
@@ -81,7 +81,7 @@ describe('a member that is alone by its data', () => {
     },
   );
 
-  it('learns it once from each later caller, and takes none of their messages', async () => {
+  it('refuses peers that connect after startup and requests a stop once for each', async () => {
     const w = new World();
     w.recovered();
     await w.lone.started();
@@ -91,7 +91,7 @@ describe('a member that is alone by its data', () => {
     expect(w.stops).toBe(2);
   });
 
-  it('asks again while a caller gives no answer, or does not know that it has served', async () => {
+  it('queries a peer again, without stopping, while its answers are inconclusive', async () => {
     const answers = [
       undefined,
       { clusterId: 12n, members: [member(1n, { clientUrls: [] }), member(2n)] },
@@ -108,7 +108,7 @@ describe('a member that is alone by its data', () => {
     expect(w.stops).toBe(0);
   });
 
-  it('lets in other clusters, itself, removed members, and requests without a sender', async () => {
+  it('passes requests from other clusters, itself, removed members or no sender', async () => {
     const w = new World();
     w.removed.add(3n);
     w.recovered();
@@ -118,7 +118,7 @@ describe('a member that is alone by its data', () => {
     expect(w.asked).toEqual([]);
   });
 
-  it('lets in all when its log or somebody else has added a member', async () => {
+  it('stops refusing peers once a second member has been added', async () => {
     const w = new World();
     w.recovered();
     expect(w.lone.refuses(call('2'))).toBe(true);
@@ -130,7 +130,7 @@ describe('a member that is alone by its data', () => {
     expect(w.asked).toEqual([]);
   });
 
-  it('refuses members of its former cluster also when it is not alone any more', () => {
+  it('keeps refusing members of its former cluster after new members are added', () => {
     const markers = newMarkers();
     markers.write('sole-by-choice', new Set([3n]));
     const w = new World(grown, markers);
@@ -139,7 +139,7 @@ describe('a member that is alone by its data', () => {
     expect(['2', '3', '4'].map((from) => w.lone.refuses(call(from)))).toEqual([false, true, false]);
   });
 
-  it('is no member that joins, or founds a cluster with others, or knows another one only', () => {
+  it('is inactive on a member that joins, bootstraps with peers or knows another member', () => {
     for (const [members, founders, isAlone] of [
       [[], 1, true],
       [[], 3, false],
@@ -160,13 +160,17 @@ const election = entry(new Uint8Array(0));
 const put = entry(InternalRaftRequest.encode({ ...InternalRaftRequest.create(), put: PutRequest.create() }));
 
 it.each([
-  ['new', {}, [1, 1, 1]],
-  ['with data', { snapshotTerm: 4 }, [1, 1, 1]],
-  ['restored', { snapshotTerm: 1 }, [1, 0, 0]],
-  ['restored, and was refused before', { snapshotTerm: 1, entries: [election] }, [1, 0, 0]],
-  ['restored, and has served', { snapshotTerm: 1, entries: [election, put] }, [0, 0, 0]],
-  ['forced', { isForced: true }, [0, 0, 0]],
-])('stops for a caller before it serves, after that, and after a restart, if it is %s', async (_, how, expected) => {
+  ['always stops a new member', {}, [1, 1, 1]],
+  ['always stops a member with data', { snapshotTerm: 4 }, [1, 1, 1]],
+  ['stops a restored member only before it serves', { snapshotTerm: 1 }, [1, 0, 0]],
+  [
+    'stops a restored, previously refused member only before it serves',
+    { snapshotTerm: 1, entries: [election] },
+    [1, 0, 0],
+  ],
+  ['never stops a restored member that has served', { snapshotTerm: 1, entries: [election, put] }, [0, 0, 0]],
+  ['never stops a member that forced a new cluster', { isForced: true }, [0, 0, 0]],
+])('when a former peer connects, LoneMemberGuard %s', async (_, how, expected) => {
   const markers = newMarkers();
   const stopsFor = async (w: World, from: string): Promise<number> => {
     w.stops = 0;

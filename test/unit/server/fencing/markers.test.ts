@@ -18,7 +18,7 @@ it.each([
   ['split-off', 1, [0xc0ffeen, 0x8e9e05c52164694dn]],
   ['sole-by-choice', 1, [0xbn, 0xc0ffeen]],
   ['others-ran', 2, [0xbn, 0xc0ffeen]],
-] as const)('%s is read and written as stored by version %i', (name, version, ids) => {
+] as const)('Markers reads and writes the %s file in format version %i', (name, version, ids) => {
   const sample = readFileSync(join(import.meta.dirname, `../../../data/stores/${name}-${version}.txt`));
   const disk = newDisk();
   disk.open(`member/${name}`, { write: true, create: true }).write(sample, 0);
@@ -31,7 +31,7 @@ it.each([
 });
 
 it.each(['split-off', 'forced-out', 'gone-on-without'] as const)(
-  'an unreadable %s does not prevent a start',
+  'Markers treats an unreadable %s file as empty and warns',
   (name) => {
     const disk = newDisk();
     disk.mkdir(`member/${name}`, 0o700);
@@ -41,13 +41,13 @@ it.each(['split-off', 'forced-out', 'gone-on-without'] as const)(
   },
 );
 
-it('an unreadable list of refused members does', () => {
+it('Markers throws on an unreadable sole-by-choice file', () => {
   const disk = newDisk();
   disk.mkdir('member/sole-by-choice', 0o700);
   expect(() => new Markers(disk, 'member', silentLog).read('sole-by-choice')).toThrow();
 });
 
-it('times are sent as they are stored, and other lines are skipped', () => {
+it('parseMemberTimes reads the output of formatMemberTimes and skips malformed lines', () => {
   const times = new Map([
     [0xc0ffeen, 70],
     [2n, 0],

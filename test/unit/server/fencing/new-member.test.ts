@@ -12,14 +12,18 @@ const entry = (Term: number, Index: number): Entry => ({
 const founded = [entry(1, 1), entry(1, 2)];
 
 it.each([
-  ['has just started', { term: 1, entries: founded }, true],
-  ['was alone with --pre-vote=false, and started again', { term: 7, vote: 1n, entries: founded }, true],
-  ['was restored, and alone like that', { term: 7, vote: 1n, snapshotTerm: 1 }, true],
-  ['has voted for another one', { term: 2, vote: 2n, entries: founded }, false],
-  ['has the entry of a leader, even its own', { term: 2, vote: 1n, entries: [...founded, entry(2, 3)] }, false],
-  ['has a snapshot of its cluster', { term: 2, vote: 1n, snapshotTerm: 2 }, false],
-  ['joins a cluster', { term: 0 }, false],
-])('a member that %s', (_, { term, vote = 0n, entries = [], snapshotTerm = 0 }: Case, expected) => {
+  ['true for a newly bootstrapped member', { term: 1, entries: founded }, true],
+  ['true for a member that only campaigned alone with --pre-vote=false', { term: 7, vote: 1n, entries: founded }, true],
+  ['true for a restored member that only campaigned alone', { term: 7, vote: 1n, snapshotTerm: 1 }, true],
+  ['false for a member that voted for a peer', { term: 2, vote: 2n, entries: founded }, false],
+  [
+    'false for a member with a leader’s entry, even its own',
+    { term: 2, vote: 1n, entries: [...founded, entry(2, 3)] },
+    false,
+  ],
+  ['false for a member with a snapshot from a later term', { term: 2, vote: 1n, snapshotTerm: 2 }, false],
+  ['false for a member that joins a cluster', { term: 0 }, false],
+])('hasNeverSeenLeader is %s', (_, { term, vote = 0n, entries = [], snapshotTerm = 0 }: Case, expected) => {
   const confState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
   const initial = {
     hardState: { term, vote, commit: 2 },

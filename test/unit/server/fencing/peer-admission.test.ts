@@ -90,8 +90,8 @@ class Member {
 }
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-describe('a new member', () => {
-  it('hands on messages in their order when the peer does not know it as one that served', async () => {
+describe('PeerAdmission on a new member', () => {
+  it('delivers held messages in order once the peer lists this member as unstarted', async () => {
     const m = new Member({ past: 'new' });
     m.answers[2] = [list()];
     for (const index of [1, 2]) m.send(2, MsgPreVote, { index });
@@ -102,7 +102,7 @@ describe('a new member', () => {
     expect(m.stepped.map(({ index }) => index)).toEqual([1, 2, 4]);
   });
 
-  it('stops once, and takes nothing more, when it has served before', async () => {
+  it('stops the member once and drops messages if peers list it as already started', async () => {
     const m = new Member({ past: 'new' });
     m.answers[2] = m.answers[3] = [all];
     for (const peer of [2, 3]) m.send(peer, MsgPreVote);
@@ -112,12 +112,12 @@ describe('a new member', () => {
     expect([m.stepped, m.stops]).toEqual([[], 1]);
   });
 
-  it('asks again while there is no answer, and gives up after some seconds', async () => {
+  it('admits a peer after 5 seconds of unanswered member list queries', async () => {
     expect(await new Member({ past: 'new' }).fates(2, MsgPreVote, [0, 4999, 5000])).toBe('wait wait accept');
   });
 
   it.each([MsgPreVote, MsgApp, MsgAppResp, MsgHeartbeatResp])(
-    'holds back message %d of a former member, whether it arrives before or after the first leader',
+    'holds message type %d from a peer with pre-restore data, even once there is a leader',
     async (type) => {
       const m = new Member({ past: 'new', own: list() });
       m.answers[2] = [list()];
@@ -130,21 +130,21 @@ describe('a new member', () => {
     },
   );
 
-  it('holds back a former member after a restart, if it was restored and has not served yet', async () => {
+  it('holds messages from a peer with pre-restore data when a restored member restarts', async () => {
     const m = new Member({ past: 'restored', own: list() });
     m.answers[2] = [list()];
     expect(await m.fates(3, MsgPreVote, [0, 60_000], all)).toBe('wait wait');
     expect(await m.fates(2, MsgApp, [60_000], list())).toBe('accept');
   });
 
-  it('after a restore, holds back a peer that knows it as having served, until a majority confirms that', async () => {
+  it('after a restore, blocks a peer that lists this member as started until a majority agrees', async () => {
     const m = new Member({ past: 'restored', own: list(), isFreshRestore: true });
     expect(await m.fates(3, MsgPreVote, [0, 60_000], all)).toBe('wait wait');
     m.answers[2] = [all];
     expect(await m.fates(3, MsgPreVote, [61_000], all)).toBe('accept');
   });
 
-  it('does not stop once there is a leader: its name is known to all soon', async () => {
+  it('delivers held messages and does not stop the member once there is a leader', async () => {
     const m = new Member({ past: 'new' });
     m.answers[2] = [all];
     m.send(2, MsgPreVote);
@@ -154,7 +154,7 @@ describe('a new member', () => {
     expect([m.asked, m.stepped.map(({ from }) => from), m.stops]).toEqual([[2], [3n, 2n], 0]);
   });
 
-  it('does nothing with an answer that comes after it was closed', async () => {
+  it('ignores a response that arrives after close', async () => {
     const m = new Member({ past: 'new' });
     m.answers[2] = [list()];
     m.send(2, MsgPreVote);
@@ -164,8 +164,8 @@ describe('a new member', () => {
   });
 });
 
-describe('a member that returns with its data', () => {
-  it('asks leaders and voters only, and follows a leader that knows it', async () => {
+describe('PeerAdmission on a restarted member', () => {
+  it('checks only leaders and granted votes, and admits a leader that knows this member', async () => {
     const m = new Member();
     m.answers[3] = [all];
     m.send(2, MsgVote, { index: 1 });
@@ -177,23 +177,23 @@ describe('a member that returns with its data', () => {
     expect(m.stepped.map(({ index }) => index)).toEqual([1, 2, 3, 4, 5, 6]);
   });
 
-  it('gives a leader some seconds to learn of it, and stops for one that does not', async () => {
+  it('stops the member if the leader still lists it as unstarted after 5 seconds', async () => {
     expect(await new Member().fates(2, MsgHeartbeat, [0, 4999, 5000], list(2, 3))).toBe('wait wait stop');
   });
 
-  it('follows a leader that does not list it, or that gives no answer for some seconds', async () => {
+  it('admits a leader that does not list this member or does not respond for 5 seconds', async () => {
     expect(await new Member().fates(2, MsgHeartbeat, [0], [])).toBe('accept');
     expect(await new Member().fates(2, MsgHeartbeat, [0, 5000])).toBe('wait accept');
   });
 });
 
-describe('the vote for a member that returns with its data', () => {
-  it('counts if the voter knows it, or is new itself', async () => {
+describe('PeerAdmission of votes for a restarted member', () => {
+  it('accepts a vote if the voter lists this member as started, or is new itself', async () => {
     expect(await new Member().fates(2, MsgVoteResp, [0], all)).toBe('accept');
     expect(await new Member({ own: list(1, 3) }).fates(2, MsgVoteResp, [0], list())).toBe('accept');
   });
 
-  it('counts only when no leader appears if the voter has served, and does not know that this one has', async () => {
+  it('delays a vote for 30 seconds if a started voter does not list this member as started', async () => {
     for (const theirs of [list(2), list(2).slice(1)]) {
       const m = new Member();
       expect(await m.fates(2, MsgPreVoteResp, [0, 29_999, 30_000], theirs)).toBe('wait wait accept');
@@ -201,41 +201,86 @@ describe('the vote for a member that returns with its data', () => {
     }
   });
 
-  it('does not count when a voter that gave reason for doubt is silent', async () => {
+  it('keeps holding the vote of a suspect voter that stops responding', async () => {
     expect(await new Member().fates(2, MsgVoteResp, [0, 5000, 40_000], list(2), undefined)).toBe('wait wait wait');
   });
 
   /** The others have no name until they serve, as members that were added. */
   const added = list(2).map((m) => (m.id === 2n ? m : { ...m, name: '' }));
   it.each<[string, PeerNewestWrite, (Members | undefined)[], string]>([
-    ['is here', { revision: 5, row: row('fifth') }, [list(2)], 'wait accept'],
-    ['is the empty store', { revision: 1, row: undefined }, [list(2)], 'wait accept'],
-    ['has no row, as on an etcd', { revision: 4, row: undefined }, [list(2)], 'wait accept'],
-    ['has a higher revision', { revision: 10, row: undefined }, [list(2)], 'stop stop'],
-    ['is another one', { revision: 5, row: row('other') }, [list(2)], 'stop stop'],
-    ['may be from after it caught up', { revision: 10, row: undefined }, [list(2), all], 'accept accept'],
-    ['is followed by silence', { revision: 10, row: undefined }, [list(2), undefined], 'wait wait'],
-    ['is compacted here', { revision: 4, row: row('fourth') }, [list(2)], 'wait wait'],
-    ['is corrupt here', { revision: 6, row: row('sixth') }, [list(2)], 'wait wait'],
     [
-      'is compacted here, and it does not list this member',
+      'eventually accepts a suspect voter whose newest write exists locally',
+      { revision: 5, row: row('fifth') },
+      [list(2)],
+      'wait accept',
+    ],
+    [
+      'eventually accepts a suspect voter with an empty store',
+      { revision: 1, row: undefined },
+      [list(2)],
+      'wait accept',
+    ],
+    [
+      'eventually accepts a suspect voter that reports only a lower revision, as etcd does',
+      { revision: 4, row: undefined },
+      [list(2)],
+      'wait accept',
+    ],
+    [
+      'stops the member if a suspect voter has a higher revision',
+      { revision: 10, row: undefined },
+      [list(2)],
+      'stop stop',
+    ],
+    [
+      'stops the member if a suspect voter’s newest write differs from the local one',
+      { revision: 5, row: row('other') },
+      [list(2)],
+      'stop stop',
+    ],
+    [
+      'accepts a suspect voter with a higher revision that has caught up in the meantime',
+      { revision: 10, row: undefined },
+      [list(2), all],
+      'accept accept',
+    ],
+    [
+      'blocks a suspect voter that reports a higher revision and then stops responding',
+      { revision: 10, row: undefined },
+      [list(2), undefined],
+      'wait wait',
+    ],
+    [
+      'blocks a suspect voter whose newest write is compacted locally',
+      { revision: 4, row: row('fourth') },
+      [list(2)],
+      'wait wait',
+    ],
+    [
+      'blocks a suspect voter whose newest write is corrupt locally',
+      { revision: 6, row: row('sixth') },
+      [list(2)],
+      'wait wait',
+    ],
+    [
+      'blocks a voter that does not list this member if its newest write is compacted locally',
       { revision: 4, row: row('fourth') },
       [added.slice(1)],
       'wait wait',
     ],
     [
-      'is compacted here, and it saw this member being added',
+      'eventually accepts a voter that saw this member added if its newest write is compacted',
       { revision: 4, row: row('fourth') },
       [added],
       'wait accept',
     ],
-  ])('of a voter that missed its first start, and whose newest write %s', async (_, newest, answers, expected) => {
+  ])('%s', async (_, newest, answers, expected) => {
     const m = new Member();
     m.newest = newest;
     expect(await m.fates(2, MsgPreVoteResp, [0, 60_000], ...answers)).toBe(expected);
   });
 
-  it('never counts if the voter has lost its data', async () => {
+  it('holds the vote of a voter that lost its data indefinitely', async () => {
     const m = new Member();
     expect(await m.fates(2, MsgVoteResp, [0, 30_000, 90_000], list())).toBe('wait wait wait');
     expect(m.doubted).toEqual([2n]);
@@ -246,29 +291,32 @@ describe('the vote for a member that returns with its data', () => {
     [3, [2, 3, 2], 'wait accept accept'],
     [4, [2, 3], 'wait wait'],
     [5, [2, 3, 4], 'wait wait accept'],
-  ])('unless nobody else has data, or most have lost theirs: of %i members, %j', async (count, peers, expected) => {
-    const m = new Member({ own: listOf(count, 1, 2, 3, 4, 5) });
-    const fates: string[] = [];
-    for (const peer of peers) fates.push(await m.fates(peer, MsgVoteResp, [0], listOf(count)));
-    expect(fates.join(' ')).toBe(expected);
-  });
+  ])(
+    'accepts voters without data only if a majority or all peers lost it (%i members, %j)',
+    async (count, peers, expected) => {
+      const m = new Member({ own: listOf(count, 1, 2, 3, 4, 5) });
+      const fates: string[] = [];
+      for (const peer of peers) fates.push(await m.fates(peer, MsgVoteResp, [0], listOf(count)));
+      expect(fates.join(' ')).toBe(expected);
+    },
+  );
 
-  it('a voter that has its data again is no longer among those that lost it', async () => {
+  it('stops counting a voter as having lost its data once the data is back', async () => {
     const m = new Member();
     expect(await m.fates(3, MsgVoteResp, [0, 1], list(), all)).toBe('wait accept');
     expect(await m.fates(2, MsgVoteResp, [0], list())).toBe('wait');
   });
 });
 
-describe('a member that has served by its own account only, and wants to lead', () => {
+describe('PeerAdmission of a candidate or leader that claims to have served before', () => {
   it.each<[string, Members, Members | undefined, Members | undefined, string]>([
-    ['most voters know that it never did', list(1, 2), list(1, 2), all, 'wait'],
-    ['only this one has missed that', list(1, 2), all, all, 'accept'],
-    ['the other voter gives no answer', list(1, 2), undefined, all, 'accept'],
-    ['it does not say so', list(1, 2), list(1, 2), list(1, 2), 'accept'],
-    ['it has served here', all, undefined, undefined, 'accept'],
-    ['this one does not know it yet', list(1, 2).slice(0, 2), undefined, undefined, 'accept'],
-  ])('when %s', async (_, own, second, third, expected) => {
+    ['blocks it if a majority lists it as unstarted', list(1, 2), list(1, 2), all, 'wait'],
+    ['admits it if only this member lists it as unstarted', list(1, 2), all, all, 'accept'],
+    ['admits it if the other voter does not respond', list(1, 2), undefined, all, 'accept'],
+    ['admits it if it lists itself as unstarted after all', list(1, 2), list(1, 2), list(1, 2), 'accept'],
+    ['admits it if this member lists it as started', all, undefined, undefined, 'accept'],
+    ['admits it if this member does not list it yet', list(1, 2).slice(0, 2), undefined, undefined, 'accept'],
+  ])('%s', async (_, own, second, third, expected) => {
     for (const type of [MsgVote, MsgHeartbeat]) {
       const m = new Member({ own });
       m.hasLeader = true;

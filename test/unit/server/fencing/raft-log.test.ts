@@ -14,7 +14,7 @@ const change = (type: ConfChangeType, nodeId: bigint): Entry => ({
   Data: ConfChangeCodec.encode({ id: 0n, type, nodeId, context: new Uint8Array(0) }),
 });
 
-it('whom it has left is known from the log until something is written', () => {
+it('findRejoinableMembers returns force-removed members until the log has a client write', () => {
   const { ConfChangeAddNode, ConfChangeRemoveNode } = ConfChangeType;
   const member: ClusterMember = {
     id: 3n,

@@ -73,12 +73,12 @@ beforeEach(() => {
   nowMs = 30_000;
 });
 
-it('a notice is ignored while there is another leader, or this member leads, and logged once', () => {
+it('a removal notice from a non-leader is ignored while there is a leader, and logged once', () => {
   for (leader of [3n, 1n]) for (nowMs = 30_000; nowMs < 100_000; nowMs += 1000) notices.received(2n);
   expect([removed, warnings]).toEqual([0, 1]);
 });
 
-it('without a leader, or from it, a majority is believed at once', () => {
+it('removal notices from a majority that includes the leader are accepted immediately', () => {
   notices.received(2n);
   notices.received(2n);
   expect(removed).toBe(0);
@@ -87,7 +87,7 @@ it('without a leader, or from it, a majority is believed at once', () => {
   expect(removed).toBe(1);
 });
 
-it('one of two others is believed when no leader appears for half a minute', () => {
+it('a removal notice from one of two peers is accepted after 30 seconds without a leader', () => {
   notices.received(2n);
   nowMs = 59_000;
   notices.received(2n);
@@ -103,7 +103,7 @@ it('one of two others is believed when no leader appears for half a minute', () 
   expect(removed).toBe(1);
 });
 
-it('the only other voter is believed, and anybody while no members are known', () => {
+it('a removal notice is accepted from the only other voter, or if no members are known', () => {
   members = voters(1n, 2n);
   notices.received(2n);
   members = [];
@@ -111,17 +111,17 @@ it('the only other voter is believed, and anybody while no members are known', (
   expect(removed).toBe(2);
 });
 
-it('a member that has just started believes everybody: its cluster may have been given up while it was down', () => {
+it('a removal notice from a non-leader is accepted in the first 30 seconds after startup', () => {
   [nowMs, leader] = [29_999, 3n];
   notices.received(2n);
   expect([removed, forcedBy]).toEqual([1, noMemberId]);
 });
 
 it.each([
-  ['this one', 20, undefined],
+  ['this member', 20, undefined],
   ['another member', undefined, 20],
-  ['the killed one, which had not saved its last time', 68, undefined],
-])('unless %s had a leader after that peer was forced to go on alone', (_, own, theirs) => {
+  ['this member, allowing for an unsaved timestamp,', 68, undefined],
+])('a removal notice from a peer that forced a new cluster is ignored if %s had a leader since', (_, own, theirs) => {
   [nowMs, forcedAgo, ownAgo, theirAgo] = [0, 60, own, theirs];
   notices.received(2n);
   expect([removed, warnings]).toEqual([0, 1]);
@@ -132,25 +132,25 @@ it.each([
   expect(removed).toBe(0);
 });
 
-it('a peer that was forced to go on alone when the cluster had been lost for a while is believed', () => {
+it('a removal notice is accepted from a peer that forced a new cluster after quorum was lost', () => {
   [nowMs, forcedAgo, ownAgo, theirAgo] = [0, 60, 75, 80];
   notices.received(2n);
   expect([removed, forcedBy]).toEqual([1, 2n]);
 });
 
-it('also if a member that has joined it since, at the address of a former one, is heard first', () => {
+it('a removal is attributed to the peer that forced a new cluster even if another reports it', () => {
   [nowMs, forcedAgo] = [0, 60];
   notices.received(3n);
   expect([removed, forcedBy]).toEqual([1, 2n]);
 });
 
-it('a member that was removed by the others hears nothing of one that split off before', () => {
+it('a regular removal is not attributed to a peer that forced a new cluster earlier', () => {
   [nowMs, forcedAgo, ownAgo] = [0, 60, 20];
   notices.received(3n);
   expect([removed, forcedBy]).toEqual([1, noMemberId]);
 });
 
-it('a clock that is wrong since the restart does not make it so: the dates are right', () => {
+it('a removal notice from a split-off peer is still ignored after a two-hour clock jump', () => {
   // All clocks of the majority are two hours ahead.
   [nowMs, forcedAgo, ownAgo, theirAgo, aheadSeconds] = [0, 60, 7220, 7220, -7200];
   notices.received(2n);
@@ -158,23 +158,23 @@ it('a clock that is wrong since the restart does not make it so: the dates are r
 });
 
 it.each([
-  ['a leader since before that', 62, true, 0],
-  ['a leader only since then', 61, true, 1],
-  ['no absence log, so that it waits for a leader', 0, false, 0],
-])('without any note, this member judges by what it has: %s', (_, led, hasLog, ends) => {
+  ['ignored if there has been a leader since before the forced start', 62, true, 0],
+  ['accepted if there has been a leader only since the forced start', 61, true, 1],
+  ['deferred if the absence log is missing', 0, false, 0],
+])('with no recorded absence, a forced-removal notice is %s', (_, led, hasLog, ends) => {
   [nowMs, forcedAgo, ledSeconds, hasAbsenceLog] = [0, 60, led, hasLog];
   start();
   notices.received(2n);
   expect(removed).toBe(ends);
 });
 
-it('a pause without a leader does not end a member either whose cluster went on', () => {
+it('a removal notice from a split-off peer is ignored during a later leaderless period', () => {
   [forcedAgo, ownAgo] = [600, 20];
   for (nowMs = 100_000; nowMs < 200_000; nowMs += 1000) notices.received(2n);
   expect(removed).toBe(0);
 });
 
-it('an etcd without which the cluster went on may have been forced: the next leader shows that', () => {
+it('a removal notice from a previously absent etcd peer is ignored if a leader appears', () => {
   [nowMs, ownAgo] = [0, 20];
   for (; nowMs < 300_000; nowMs += 1000) notices.received(2n);
   leader = 3n;
@@ -182,7 +182,7 @@ it('an etcd without which the cluster went on may have been forced: the next lea
   expect([removed, warnings]).toEqual([0, 1]);
 });
 
-it('if none appears for ten minutes, or the others agree, it is believed', () => {
+it('an absent peer’s removal notice is accepted after 10 leaderless minutes or if others agree', () => {
   [nowMs, ownAgo] = [0, 20];
   notices.received(2n);
   notices.received(2n);
@@ -199,7 +199,7 @@ it('if none appears for ten minutes, or the others agree, it is believed', () =>
   expect(removed).toBe(2);
 });
 
-it('a member that has split off is not believed when this one restarts, or its cluster pauses', () => {
+it('removal notices from a split-off peer stay ignored after leader loss or a restart', () => {
   leader = 3n;
   for (nowMs = 30_000; nowMs <= 40_000; nowMs += 1000) notices.received(2n);
   leader = noMemberId;
@@ -212,7 +212,7 @@ it('a member that has split off is not believed when this one restarts, or its c
   expect(removed).toBe(1);
 });
 
-it('a member that is back with its former data is believed when it is forced once more', () => {
+it('a removal notice from a split-off peer is accepted again 10 seconds after it rejoins', () => {
   [nowMs, forcedAgo, ownAgo] = [0, 60, 20];
   notices.received(2n);
   [connectedMs, ownAgo] = [0, undefined];

@@ -103,14 +103,14 @@ async function compare({
 
 const lacks = withReason('memberLacksBackup');
 
-describe('a member that has served nobody yet', () => {
-  it('serves at once when the leader has no more than it, and after a while when that gives no answer', async () => {
+describe('findDataMismatch at a member’s first start', () => {
+  it('passes at once if the leader is not ahead, and after retries if it does not respond', async () => {
     expect(await compare({ own: [1], rounds: [[[2n, 1]]] })).toBe(1);
     expect(await compare({ own: [1], rounds: [[], [[2n, undefined]], [[2n, 1]]] })).toBe(3);
     expect(await compare({ own: [1], rounds: [[]] })).toBeGreaterThan(3);
   });
 
-  it('after a restore, ignores the revision of a peer that still has its former data, but not a newer backup', async () => {
+  it('ignores a peer with pre-restore data but rejects one restored from a newer backup', async () => {
     const there = {
       own: [8],
       restoredRev: 8,
@@ -126,30 +126,30 @@ describe('a member that has served nobody yet', () => {
     await expect(compare({ ...there, restoredRev: 0, served: [3n] })).rejects.toThrow(lacks);
   });
 
-  it('serves at once when it is alone', async () => {
+  it('passes immediately for a single member', async () => {
     for (const restoredRev of [0, 8])
       expect(await compare({ own: [8], rounds: [[]], restoredRev, leader: 1n })).toBe(1);
   });
 
-  it('waits for a follower to answer when it leads others', async () => {
+  it('waits for a follower’s response on the leader', async () => {
     expect(await compare({ own: [1], rounds: [[[2n, undefined]], [[2n, 1]]], leader: 1n })).toBe(2);
   });
 
-  it('takes what clients have just written for no backup', async () => {
+  it('does not mistake recent client writes for restored data', async () => {
     expect(await compare({ own: [1, 9], rounds: [[[2n, 8]]] })).toBe(1);
     expect(await compare({ own: [1, 1, 1, 8], reads: [undefined, errors.timeout], rounds: [[[2n, 8]]] })).toBe(2);
   });
 
   // An etcd reads rows only if it has the revision that it is asked for: here data that this member lacks,
   // there the backup that it should have.
-  it('gives an etcd time to read gigabytes if it was not restored itself', async () => {
+  it('uses a 60-second peer read timeout unless this member was restored', async () => {
     const times: unknown[] = [];
     for (const restoredRev of [0, 8])
       await compare({ own: [8], rounds: [[[2n, 8]]], restoredRev, onReadTimeout: (ms) => times.push(ms) });
     expect(times).toEqual([60_000, undefined]);
   });
 
-  it('asks others only when it has what they have written while it was down', async () => {
+  it('queries peers only after this member has caught up', async () => {
     const asked: number[] = [];
     expect(
       await compare({
@@ -162,12 +162,12 @@ describe('a member that has served nobody yet', () => {
     expect(asked).toEqual([9]);
   });
 
-  it('does not take the silence of a leader that is gone for its consent', async () => {
+  it('keeps waiting while there is no leader, and still detects missing data', async () => {
     const leaders = [...Array.from({ length: 200 }, () => 0n), 2n];
     await expect(compare({ own: [1], rounds: [[[2n, 8]]], leaders })).rejects.toThrow(lacks);
   });
 
-  it('is refused when it lacks what no entry brings, or has an older backup', async () => {
+  it('fails if this member lacks its peers’ backup or has an older one', async () => {
     await expect(
       compare({
         own: [1],
@@ -182,7 +182,7 @@ describe('a member that has served nobody yet', () => {
     await expect(compare({ own: [5, 6], rounds: [[[2n, 8]]], restoredRev: 5 })).rejects.toThrow(lacks);
   });
 
-  it('is refused beside a leader with another backup that ends at the same revision', async () => {
+  it('fails if the leader has a different backup with the same revision', async () => {
     const restored: There = { own: [8], rounds: [[[2n, 8]]], restoredRev: 8 };
     await expect(compare({ ...restored, hashes: [1, 2] })).rejects.toThrow(withReason('othersLackBackup'));
     // Such an accident is not to be expected of large ones, which take long to read.
@@ -190,18 +190,18 @@ describe('a member that has served nobody yet', () => {
       expect(await compare({ ...restored, hashes: [1, 2], ...more })).toBe(1);
   });
 
-  it('is refused beside a leader without its backup to which clients have written more than that', async () => {
+  it('fails if the leader lacks the backup but has advanced past its revision', async () => {
     await expect(compare({ own: [8, 28], rounds: [[[2n, 25]]], restoredRev: 8, hashes: [1, 2] })).rejects.toThrow(
       withReason('othersLackBackup'),
     );
   });
 
-  it('gives a leader time to apply what this member has applied, however long the first read took', async () => {
+  it('gives the leader time to catch up, however long the first read took', async () => {
     const reads = Array.from({ length: 200 }, () => errors.timeout);
     expect(await compare({ own: [8], reads, rounds: [[[2n, 7]], [[2n, 8]]], restoredRev: 8 })).toBe(2);
   });
 
-  it('serves with a leader that always applies a little later, if that has the backup', async () => {
+  it('passes with a constantly lagging leader only if the backup hashes match', async () => {
     const busy: There = {
       own: Array.from({ length: 999 }, (_, i) => 20 + i),
       rounds: Array.from({ length: 999 }, (_, i) => [[2n, 18 + i]]),
@@ -210,7 +210,7 @@ describe('a member that has served nobody yet', () => {
     await expect(compare({ ...busy, restoredRev: 8, hashes: [1, 2] })).rejects.toThrow(withReason('othersLackBackup'));
   });
 
-  it('is refused beside a leader without its backup, unless that leader goes soon', async () => {
+  it('fails if the leader’s revision stays below that of the restored backup', async () => {
     await expect(compare({ own: [8], rounds: [[[2n, 1]]], restoredRev: 8 })).rejects.toThrow(
       withReason('othersLackBackup'),
     );
@@ -218,7 +218,7 @@ describe('a member that has served nobody yet', () => {
   });
 
   // Otherwise it would acknowledge writes with a member that is about to be refused.
-  it('leads a restored cluster only when most members have the backup', async () => {
+  it('waits on a restored leader until a majority has the backup', async () => {
     const round = (second?: number, third?: number): There['rounds'][number] => [
       ...new Map([second, third].map((r, i) => [BigInt(i + 2), r])),
     ];

@@ -68,7 +68,7 @@ it.each([
   ['/v3/kv/rangestream', undefined],
   ['/v3/', undefined],
   ['', undefined],
-])('%j leads to its call', async (path, method) => {
+])('JsonGateway routes %j to its RPC, or returns 404 if there is none', async (path, method) => {
   expect(gateway.route(path)).toBe(method);
   if (method === undefined)
     expect(await post(path, '{}')).toMatchObject({
@@ -83,7 +83,7 @@ it.each([
   ['/v3beta/kv/range', true],
   ['/v3', false],
   ['/version', false],
-])('whether %s is its own to answer: %s', (path, own) => {
+])('JsonGateway.owns(%s) returns %s', (path, own) => {
   expect(JsonGateway.owns(path)).toBe(own);
 });
 
@@ -97,7 +97,7 @@ it.each([
   ['POST', { 'content-type': 'application/x-www-form-urlencoded', 'x-http-method-override': 'post' }, 200],
   ['POST', { 'content-type': 'application/x-www-form-urlencoded' }, 200],
   ['GET', { 'content-type': 'application/x-www-form-urlencoded', 'x-http-method-override': 'POST' }, 501],
-])('%s with %j: %i', async (method, headers, status) => {
+])('JsonGateway answers %s with headers %j with status %i', async (method, headers, status) => {
   expect((await post('/v3/kv/range', '{}', { method, headers })).status).toBe(status);
 });
 
@@ -108,21 +108,21 @@ it.each([
   ['5m', 5],
   ['5000u', 5],
   ['6000000n', 6],
-])('a Grpc-Timeout of %s is %i ms', (text, ms) => {
+])('a Grpc-Timeout header of %s is parsed as %i ms', (text, ms) => {
   expect(callOptionsFromHeaders(new Map([['grpc-timeout', text]]))).toEqual({
     metadata: {},
     timeoutMs: expect.closeTo(ms, 6) as number,
   });
 });
 
-it.each(['', 'S', '1', '1s', '-1S', '12345678901234567890S'])('a Grpc-Timeout of %j is refused', (text) => {
+it.each(['', 'S', '1', '1s', '-1S', '12345678901234567890S'])('a Grpc-Timeout header of %j is rejected', (text) => {
   expect(callOptionsFromHeaders(new Map([['grpc-timeout', text]]))).toEqual({
     code: Code.InvalidArgument,
     message: `invalid grpc-timeout: ${text}`,
   });
 });
 
-it('a call knows who asks and with which token, and a certificate is no user', async () => {
+it('JsonGateway forwards the token and client address, but no certificate user', async () => {
   await post('/v3/kv/range', '{}', { headers: { authorization: 'token', 'grpc-metadata-one': '1', 'x-two': '2' } });
   expect([...(ranges[0]?.metadata ?? [])]).toEqual([
     ['authorization', ['token']],
@@ -137,13 +137,13 @@ it('a call knows who asks and with which token, and a certificate is no user', a
   });
 });
 
-describe('a call of one request', () => {
+describe('JsonGateway: unary calls', () => {
   it.each([
     ['{"key":"YWJj"}', '{"count":"3"}'],
     [' {"key":"YWJj"} {"key":"YQ=="}', '{"count":"3"}'],
     ['', '{}'],
     [' \n', '{}'],
-  ])('%j is answered %s', async (body, text) => {
+  ])('answers the body %j with %s', async (body, text) => {
     expect(await post('/v3/kv/range', body)).toMatchObject({ status: 200, headers: answered, text });
   });
 
@@ -171,7 +171,7 @@ describe('a call of one request', () => {
       'proto: (line 1:10): invalid value for int64 field limit: "x"',
     ],
     [Buffer.from('{"key":\xff}', 'latin1'), "invalid character 'ï' looking for beginning of value"],
-  ])('%j is refused: %s', async (body, message) => {
+  ])('rejects the body %j with 400: %s', async (body, message) => {
     expect(await post('/v3/kv/range', body)).toMatchObject({
       status: 400,
       headers: json,
@@ -180,7 +180,7 @@ describe('a call of one request', () => {
     expect(ranges).toHaveLength(0);
   });
 
-  it('may be as large as a message may, and its JSON twice that', async () => {
+  it('limits the message to the request size limit and its JSON to twice that', async () => {
     // Two bytes of the message are tag and length.
     const most = base64('x'.repeat(requestBytesMax - 2));
     expect((await post('/v3/kv/range', `{"key":"${most}"}`)).text).toBe(`{"count":"${requestBytesMax - 2}"}`);
@@ -199,7 +199,7 @@ describe('a call of one request', () => {
     [Code.FailedPrecondition, 400],
     [Code.Unavailable, 503],
     [Code.Unauthenticated, 401],
-  ])('that fails with code %i is answered %i', async (code, status) => {
+  ])('maps gRPC code %i to HTTP status %i', async (code, status) => {
     const { request, response } = begin('/v3/kv/range');
     request.body(`{"key":"${base64('later')}"}`);
     ranges[0]?.fail({ code, message: 'why' });
@@ -207,7 +207,7 @@ describe('a call of one request', () => {
     expect(response).toMatchObject({ status, headers: json, text: `{"code":${code},"message":"why"}` });
   });
 
-  it('is broken off when its client goes', () => {
+  it('cancels the call when the client disconnects', () => {
     const { request } = begin('/v3/kv/range');
     request.body(`{"key":"${base64('later')}"}`);
     expect(ranges[0]?.cancelled).toBe(false);
@@ -220,7 +220,7 @@ describe('a call of one request', () => {
     expect([ranges.length, early.response.headSent]).toEqual([1, false]);
   });
 
-  it('ends with the gateway', async () => {
+  it('ends pending calls with status 499 on close', async () => {
     const { request, response } = begin('/v3/kv/range');
     request.body(`{"key":"${base64('later')}"}`);
     gateway.close();
@@ -229,11 +229,11 @@ describe('a call of one request', () => {
   });
 });
 
-describe('a call that streams', () => {
+describe('JsonGateway: streaming calls', () => {
   const path = '/v3/lease/keepalive';
   const line = (id: number): string => `{"result":{"ID":"${id}"}}\n`;
 
-  it('answers line by line, as requests come', async () => {
+  it('writes one response line per request as requests arrive', async () => {
     const { request, response } = begin(path);
     request.onData?.(Buffer.from('{"ID":1}{"I'));
     await nextTurn();
@@ -245,12 +245,12 @@ describe('a call that streams', () => {
     expect(response.text).toBe(line(1) + line(2));
   });
 
-  it('ends without a line when nothing was asked', async () => {
+  it('returns an empty 200 response for an empty body', async () => {
     expect(await post(path, '')).toMatchObject({ status: 200, headers: {}, text: '' });
     expect(await post('/v3/maintenance/snapshot', '')).toMatchObject({ status: 200, headers: {}, text: '' });
   });
 
-  it('takes one request where the method does', async () => {
+  it('reads only the first request of a server-streaming method', async () => {
     const { request, response } = begin('/v3/election/observe');
     request.body('{"name":"YQ=="}{"name":"Yg=="}', '{', '');
     await nextTurn();
@@ -260,7 +260,7 @@ describe('a call that streams', () => {
     expect(response.status).toBe(200);
   });
 
-  it('reads characters that come in pieces', async () => {
+  it('decodes a UTF-8 character that is split across chunks', async () => {
     const { request, response } = begin(path);
     const body = Buffer.from('{"é":0,"ID":1}');
     request.body(body.subarray(0, 3), body.subarray(3));
@@ -268,7 +268,7 @@ describe('a call that streams', () => {
     expect(response.text).toBe(line(1));
   });
 
-  it('gives no more than its client takes', async () => {
+  it('pauses responses until a slow client drains', async () => {
     const { request, response } = begin(path);
     response.room = false;
     request.onData?.(Buffer.from('{"ID":1}{"ID":2}'));
@@ -282,7 +282,7 @@ describe('a call that streams', () => {
     await response.over;
   });
 
-  it('tells a failure as its last line', async () => {
+  it('writes an error as the last line of the stream', async () => {
     for (const first of ['', '{"ID":1}']) {
       const { request, response } = begin(path);
       request.onData?.(Buffer.from(first));
@@ -304,7 +304,7 @@ describe('a call that streams', () => {
     [Buffer.of(0xff), 400, 'proto: syntax error: invalid UTF-8'],
     [Buffer.from('{"é').subarray(0, 3), 400, 'proto: syntax error: invalid UTF-8'],
     [`{"ID":"${'1'.repeat(200)}`, 400, errors.requestTooLarge.message],
-  ])('is refused for what cannot be understood: %s', async (body, status, message) => {
+  ])('rejects the invalid body %s and cancels the call', async (body, status, message) => {
     const response = await post(path, body);
     expect([response.status, response.headers, (JSON.parse(response.text) as { message: string }).message]).toEqual([
       status,
@@ -315,7 +315,7 @@ describe('a call that streams', () => {
     expect(leases[0]?.cancelled).toBe(true);
   });
 
-  it('takes JSON of up to twice the size of a message before it is whole', async () => {
+  it('buffers incomplete JSON up to twice the request size limit', async () => {
     const { request, response } = begin(path);
     request.onData?.(Buffer.from(`{"ID":1${' '.repeat(193)}`));
     expect(response.headSent).toBe(false);
@@ -324,7 +324,7 @@ describe('a call that streams', () => {
     expect(response.text).toBe(line(1));
   });
 
-  it('answers what came before what cannot be understood, and reads no further', async () => {
+  it('answers the requests before invalid JSON and stops reading', async () => {
     const { request, response } = begin(path);
     request.onData?.(Buffer.from('{"ID":1}x'));
     expect([request.onData, request.onEnd]).toEqual([undefined, undefined]);
@@ -332,7 +332,7 @@ describe('a call that streams', () => {
     expect(response).toMatchObject({ status: 200, text: line(1) });
   });
 
-  it('is answered once, whatever still comes', async () => {
+  it('ignores request data that arrives after the call has failed', async () => {
     const { request, response } = begin(path);
     leases[0]?.fail(errors.noLeader);
     await response.over;
@@ -340,7 +340,7 @@ describe('a call that streams', () => {
     expect(response.text).toContain('no leader');
   });
 
-  it('is broken off when its client goes', async () => {
+  it('cancels the call when the client disconnects', async () => {
     const { request, response } = begin(path);
     request.onAbort?.();
     expect(leases[0]?.cancelled).toBe(true);
@@ -349,7 +349,7 @@ describe('a call that streams', () => {
   });
 });
 
-it('a bug of a handler tells nothing of itself', async () => {
+it('JsonGateway returns a generic 500 error when a handler throws unexpectedly', async () => {
   const table = new GrpcHandlerTable();
   const bugs: unknown[] = [];
   table.addUnary(KV.range, () => {

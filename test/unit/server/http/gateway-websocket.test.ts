@@ -153,8 +153,8 @@ beforeAll(async () => {
   await vi.waitUntil(() => leases.length > 0, { timeout: 30_000 });
 }, 40_000);
 
-describe('an upgrade', () => {
-  it('is taken with the answer to its key', async () => {
+describe('a WebSocket upgrade', () => {
+  it('is answered with 101 and the matching Sec-WebSocket-Accept', async () => {
     const wire = await begin(keepAlive);
     expect(wire.written.toString()).toBe(
       'HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n' +
@@ -164,17 +164,17 @@ describe('an upgrade', () => {
   });
 
   it.each<[string, string, Readonly<Record<string, string>>, number]>([
-    ['a path of others', '/metrics', upgrade, 404],
-    ['another protocol', keepAlive, { ...upgrade, upgrade: 'h2c' }, 400],
-    ['another version', keepAlive, { ...upgrade, 'sec-websocket-version': '8' }, 400],
-    ['no key', keepAlive, { upgrade: 'websocket', 'sec-websocket-version': '13' }, 400],
+    ['a path outside the gateway', '/metrics', upgrade, 404],
+    ['a protocol other than websocket', keepAlive, { ...upgrade, upgrade: 'h2c' }, 400],
+    ['an unsupported WebSocket version', keepAlive, { ...upgrade, 'sec-websocket-version': '8' }, 400],
+    ['a missing Sec-WebSocket-Key', keepAlive, { upgrade: 'websocket', 'sec-websocket-version': '13' }, 400],
   ])('is refused for %s', async (_what, path, headers, status) => {
     const wire = await begin(path, headers);
     expect(wire.written.toString()).toMatch(new RegExp(`^HTTP/1\\.1 ${status} [^]*\r\n\r\n$`));
     expect([wire.ended, leases.length]).toEqual([true, 0]);
   });
 
-  it('may bring a token where browsers can put one', async () => {
+  it('accepts a token in Sec-WebSocket-Protocol or Authorization', async () => {
     const wire = await begin(keepAlive, { ...upgrade, 'sec-websocket-protocol': 'Bearer, abc.1' });
     expect(wire.written.toString()).toContain('\r\nSec-WebSocket-Protocol: Bearer\r\n\r\n');
     expect(leases[0]?.metadata.get('authorization')).toEqual(['Bearer abc.1']);
@@ -183,13 +183,13 @@ describe('an upgrade', () => {
     expect(leases[1]?.metadata.get('authorization')).toEqual(['abc.2']);
   });
 
-  it('may have its first frame with it', async () => {
+  it('processes a frame that arrives together with the handshake', async () => {
     expect(heard(await open(keepAlive, frame(text, '{"ID":7}')))).toEqual([result(7)]);
   });
 });
 
-describe('a message', () => {
-  it('is one request, in whatever pieces it comes', async () => {
+describe('a WebSocket message', () => {
+  it('is reassembled into one request from any frames and chunks', async () => {
     const wire = await open(keepAlive);
     const all = Buffer.concat([
       frame(text, '{"I', { fin: false }),
@@ -212,7 +212,7 @@ describe('a message', () => {
     ['64 bits', requestBytesMax, 8],
     ['the first byte', 50, 0],
   ] as const)(
-    'may be as long as is allowed, and no byte longer, where its length is in %s',
+    'is accepted up to exactly the size limit when its length is encoded in %s',
     async (_where, bytesMax, lengthBytes) => {
       gateway = gatewayOf(bytesMax);
       const wire = await open(keepAlive);
@@ -225,7 +225,7 @@ describe('a message', () => {
     },
   );
 
-  it('may be as long for a call that takes a single one', async () => {
+  it('has the same size limit in a unary call', async () => {
     const whole = await open('/v3/kv/range');
     const [answer] = await say(whole, frame(text, '{"limit":1}'.padEnd(messageBytesMax)));
     expect([answer, ranges.length]).toEqual([expect.not.stringContaining('too large'), 1]);
@@ -234,7 +234,7 @@ describe('a message', () => {
     ]);
   });
 
-  it('is measured with all of its frames, and the next one anew', async () => {
+  it('counts all its fragments towards a per-message size limit', async () => {
     const wire = await open(keepAlive);
     const whole = sized(messageBytesMax);
     const first = frame(text, whole.slice(0, 90), { fin: false });
@@ -243,12 +243,12 @@ describe('a message', () => {
     expect(await say(wire, first, frame(continuation, `${whole.slice(90)} `))).toEqual([`${close} 1009`]);
   });
 
-  it('may not be longer than any number can say', async () => {
+  it('with a declared length of 2^64 - 1 closes the connection with 1009', async () => {
     const wire = await open(keepAlive);
     expect(await say(wire, frame(text, '', { lengthBytes: 8, length: 2n ** 64n - 1n }))).toEqual([`${close} 1009`]);
   });
 
-  it('is the only one of a call that takes one', async () => {
+  it('is ignored after the first one in a unary call', async () => {
     const wire = await open('/v3/kv/range');
     expect(ranges).toHaveLength(0);
     expect(await say(wire, frame(text, '{}'), frame(text, '{}'))).toEqual(['1 {}', `${close} 1000`]);
@@ -256,31 +256,38 @@ describe('a message', () => {
   });
 });
 
-it.each([125, 126, 65_535, 65_536])('an answer of %i bytes comes in one frame', async (bytes) => {
-  const wire = await open('/v3/kv/range');
-  const [answer, end] = await say(wire, frame(text, `{"key":"${Buffer.from(String(bytes)).toString('base64')}"}`));
-  expect([answer?.length, answer?.slice(0, 11), end]).toEqual([2 + bytes, '1 {"code":5', `${close} 1000`]);
-});
+it.each([125, 126, 65_535, 65_536])(
+  'the WebSocket gateway sends a response of %i bytes in one frame',
+  async (bytes) => {
+    const wire = await open('/v3/kv/range');
+    const [answer, end] = await say(wire, frame(text, `{"key":"${Buffer.from(String(bytes)).toString('base64')}"}`));
+    expect([answer?.length, answer?.slice(0, 11), end]).toEqual([2 + bytes, '1 {"code":5', `${close} 1000`]);
+  },
+);
 
-describe('a connection', () => {
+describe('a WebSocket connection', () => {
   it.each<[string, Buffer, number]>([
     ['a frame without a mask', frame(text, '{}', { masked: false }), 1002],
-    ['bits that mean nothing', frame(text, '{}', { reserved: 0x10 }), 1002],
-    ['bits that mean nothing', frame(text, '{}', { reserved: 0x40 }), 1002],
-    ['a kind that there is not', frame(3, '{}'), 1002],
-    ['a control that there is not', frame(11, ''), 1002],
-    ['a ping in pieces', frame(ping, 'a', { fin: false }), 1002],
+    ['reserved bit RSV3', frame(text, '{}', { reserved: 0x10 }), 1002],
+    ['reserved bit RSV1', frame(text, '{}', { reserved: 0x40 }), 1002],
+    ['an unknown data opcode', frame(3, '{}'), 1002],
+    ['an unknown control opcode', frame(11, ''), 1002],
+    ['a fragmented ping', frame(ping, 'a', { fin: false }), 1002],
     ['a ping that is too long', frame(ping, 'a'.repeat(126)), 1002],
-    ['more of what has not begun', frame(continuation, '{}'), 1002],
-    ['a beginning before the end', Buffer.concat([frame(text, '{', { fin: false }), frame(text, '}')]), 1002],
-    ['a goodbye', frame(close, Buffer.of(3, 232)), 1000],
-  ])('ends with %s, and its call with it', async (_what, bytes, code) => {
+    ['a continuation frame without a first frame', frame(continuation, '{}'), 1002],
+    [
+      'a new message inside a fragmented one',
+      Buffer.concat([frame(text, '{', { fin: false }), frame(text, '}')]),
+      1002,
+    ],
+    ['a close frame', frame(close, Buffer.of(3, 232)), 1000],
+  ])('closes and cancels its call on %s', async (_what, bytes, code) => {
     const wire = await open(keepAlive);
     expect(await say(wire, bytes, frame(text, '{"ID":1}'))).toEqual([`${close} ${code}`]);
     expect([wire.ended, leases[0]?.cancelled]).toEqual([true, true]);
   });
 
-  it('may be tried with a ping of any length that is allowed, and with answers to none', async () => {
+  it('answers pings of up to 125 bytes and ignores unsolicited pongs', async () => {
     const wire = await open(keepAlive);
     const long = 'a'.repeat(125);
     expect(await say(wire, frame(ping, long), frame(pong, 'b'), frame(ping, ''))).toEqual([
@@ -302,13 +309,13 @@ describe('a connection', () => {
     expect(heard(wire).at(-1)).toBe(`${pong} ${'999'.padEnd(100)}`);
   });
 
-  it('ends with a message of endless pieces, also when they are empty', async () => {
+  it('closes with 1009 on too many fragments, even empty ones', async () => {
     const wire = await open(keepAlive);
     const pieces = Buffer.concat(Array.from({ length: 20_000 }, () => frame(continuation, '', { fin: false })));
     expect(await say(wire, frame(text, '', { fin: false }), pieces)).toEqual([`${close} 1009`]);
   });
 
-  it.each(['end', 'destroy'] as const)('that its client leaves without a word ends its call: %s', async (how) => {
+  it.each(['end', 'destroy'] as const)('cancels its call on socket %s without a close frame', async (how) => {
     const wire = await open(keepAlive);
     if (how === 'end') wire.push(null);
     else wire.destroy();
@@ -317,7 +324,7 @@ describe('a connection', () => {
     if (how === 'end') expect(wire.ended).toBe(true);
   });
 
-  it('ends with its call, and says why', async () => {
+  it('closes when its call ends, after sending any error', async () => {
     const wire = await open(keepAlive);
     leases[0]?.fail(errors.noLeader);
     await settled();
@@ -329,7 +336,7 @@ describe('a connection', () => {
     expect(heard(other)).toEqual([`${close} 1000`]);
   });
 
-  it('gives no more than its client takes', async () => {
+  it('pauses responses until a slow client drains', async () => {
     const wire = await open(keepAlive);
     wire.slow = true;
     const ids = Array.from({ length: 20 }, (_, i) => i + 1);

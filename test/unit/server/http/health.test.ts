@@ -73,12 +73,12 @@ beforeEach(() => {
   ranged.length = 0;
 });
 
-it('a member that is well passes', () => {
+it('/health, /readyz and /livez return 200 for a healthy member', () => {
   for (const path of ['/health', '/readyz', '/livez']) expect(status(path)).toBe(200);
   expect(get('/health').body).toBe('{"health":"true","reason":""}');
 });
 
-it('/readyz fails when any check does, whichever answers last', () => {
+it('a CORRUPT alarm fails /readyz unless it is excluded, but not /livez', () => {
   alarms = [{ memberId: 1n, alarm: corrupt }];
   expect(status('/readyz')).toBe(503);
   expect(get('/readyz').body).toMatch(/\[-\]data_corruption failed/);
@@ -88,7 +88,7 @@ it('/readyz fails when any check does, whichever answers last', () => {
   expect(status('/livez')).toBe(200);
 });
 
-it('without a leader only serializable reads pass', () => {
+it('without a leader only /livez and the serializable /health check pass', () => {
   leader = 0n;
   readError = errors.noLeader;
   expect(get('/health')).toEqual({ status: 503, body: '{"health":"false","reason":"RAFT NO LEADER"}\n' });
@@ -105,7 +105,7 @@ it('an alarm fails /health unless it is excluded', () => {
   expect(status('/readyz')).toBe(200);
 });
 
-it('a read that fails fails the checks that read, with its reason', () => {
+it('health checks fail with the error message when their read fails', () => {
   rangeError = new CompactedError('compacted');
   expect(get('/health')).toEqual({ status: 503, body: '{"health":"false","reason":"RANGE ERROR:compacted"}\n' });
   expect(get('/livez')).toEqual({ status: 503, body: '[-]serializable_read failed: compacted\n\n' });
@@ -118,17 +118,17 @@ it('a read that fails fails the checks that read, with its reason', () => {
   expect(() => get('/livez')).toThrow('a bug');
 });
 
-it('a member alone whose first key is damaged serves the others, and is well', () => {
+it('health checks pass on a single member whose first key is corrupt', () => {
   rangeError = new CorruptRowError('damaged');
   for (const path of ['/livez', '/readyz', '/health']) expect(status(path)).toBe(200);
 });
 
-it('a check reads the first key that there is', () => {
+it('/health reads only the first key of the keyspace', () => {
   get('/health');
   expect(ranged).toEqual([{ ...openEndedKeyRange(Uint8Array.of(0)), rev: 0, limit: 1, countOnly: false }]);
 });
 
-it('a learner is not ready', () => {
+it('a learner fails /readyz but passes /livez and /health', () => {
   isLearner = true;
   expect(get('/readyz/non_learner')).toEqual({
     status: 503,
@@ -137,7 +137,7 @@ it('a learner is not ready', () => {
   expect([status('/readyz'), status('/livez'), status('/health')]).toEqual([503, 200, 200]);
 });
 
-it('a check can be asked for alone, and the list of them', () => {
+it('/livez and /readyz serve individual checks and a verbose list', () => {
   expect(get('/livez')).toEqual({ status: 200, body: 'ok\n' });
   expect(get('/livez', 'verbose')).toEqual({ status: 200, body: '[+]serializable_read ok\nok\n' });
   expect(get('/readyz', 'verbose').body.split('\n')).toEqual([
@@ -154,7 +154,7 @@ it('a check can be asked for alone, and the list of them', () => {
     expect(ask(path), path).toBeUndefined();
 });
 
-it.each(['/health', '/livez', '/readyz', '/readyz/non_learner'])('%s is only read', (path) => {
+it.each(['/health', '/livez', '/readyz', '/readyz/non_learner'])('%s rejects POST with 405', (path) => {
   expect(ask(path, '', { method: 'POST' })).toMatchObject({
     status: 405,
     headers: { allow: 'GET' },
@@ -162,7 +162,7 @@ it.each(['/health', '/livez', '/readyz', '/readyz/non_learner'])('%s is only rea
   });
 });
 
-it('a member whose client ports are not served is alive, but not ready', () => {
+it('a member that does not serve its client ports passes /livez but fails /readyz', () => {
   servesClients = false;
   expect([status('/readyz'), status('/readyz', 'exclude=linearizable_read'), status('/health')]).toEqual([
     503, 503, 503,

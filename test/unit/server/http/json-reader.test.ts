@@ -63,8 +63,8 @@ function randomJson(r: SeededRandom, depth = 0): string {
   return `{${blank()}${list(() => `"k${r.u32() % 100}"${blank()}:${blank()}${randomJson(r, depth + 1)}`)}}`;
 }
 
-describe('the JSON reader', () => {
-  it('tells a text that is cut off from one that is wrong', () => {
+describe('JsonReader', () => {
+  it('distinguishes truncated JSON from invalid JSON', () => {
     const whole = '{"a":[1,-2.5e3,true,false,null,"\\u00e9\\n\\"x"],"b":{}} ';
     for (let n = 1; n < whole.length - 1; n++)
       expect(() => new JsonReader(whole.slice(0, n)).next(), whole.slice(0, n)).toThrow(IncompleteJsonError);
@@ -88,7 +88,7 @@ describe('the JSON reader', () => {
       }, bad).toThrow(JsonError);
   });
 
-  it('reads what JSON.parse reads, one value after the other', () => {
+  it('parses consecutive random values as JSON.parse does', () => {
     for (let seed = 0; seed < 60; seed++) {
       const r = new SeededRandom(seed);
       const texts = [randomJson(r), randomJson(r), randomJson(r)];
@@ -127,11 +127,11 @@ describe('the JSON reader', () => {
     ['\x7f', "invalid character '\\x7f' looking for beginning of value"],
     // Go shows the first byte of a character.
     ['é', "invalid character 'Ã' looking for beginning of value"],
-  ])('says of %j: %s', (text, message) => {
+  ])('rejects %j with "%s"', (text, message) => {
     expect(() => new JsonReader(text).next()).toThrow(new JsonError(message));
   });
 
-  it('marks a string where the body was not UTF-8, and no other', () => {
+  it('reports invalid UTF-8 only for the string that contains it', () => {
     const text = '["a","b","c"]';
     for (let badAt = 0; badAt < text.length; badAt++) {
       const reader = new JsonReader(text, 0, badAt);
@@ -162,14 +162,14 @@ describe('the JSON reader', () => {
     ],
     ['{"\\ud800aaaaaa":"\\ud800bbbbbb"}', 'proto: syntax error (line 1:2): invalid escape code "aaaaaa" in string'],
     ['{"key":"\\ud83d\\ude00"}', undefined],
-  ])('marks half a surrogate pair in %s', (text, message) => {
+  ])('validates surrogate pairs in %s', (text, message) => {
     const reader = new JsonReader(text);
     reader.next();
     expect(reader.refused?.message).toBe(message);
     expect(reader.atEnd()).toBe(true);
   });
 
-  it('S-082, S-117: bounds nesting', () => {
+  it('S-082, S-117: rejects nesting deeper than jsonDepthMax', () => {
     for (const [open, close] of [
       ['[', ']'],
       ['{"a":', '}'],
@@ -180,12 +180,12 @@ describe('the JSON reader', () => {
     }
   });
 
-  it('takes a number at the end of the text for whole, unless it is in another value', () => {
+  it('treats a number at the end of input as complete only at the top level', () => {
     expect(new JsonReader('12').next()).toEqual({ kind: 'number', at: 0, raw: '12' });
     expect(() => new JsonReader('[12').next()).toThrow(IncompleteJsonError);
   });
 
-  it('counts lines and code points from 1', () => {
+  it('reports positions as 1-based lines and code points', () => {
     expect(formatJsonPosition('\na', 1)).toBe('(line 2:1)');
     const text = 'a\n😀b\n\nc';
     expect(['a', '\n', 'b', 'c'].map((c) => formatJsonPosition(text, text.indexOf(c)))).toEqual([
@@ -210,7 +210,7 @@ describe('the JSON reader', () => {
     ['5E+09x', '5E+09', 5],
     ['5e-90', '5e-90', 5],
     ['1-2', '1', 1],
-  ])('%j begins with the number %s', (text, raw, end) => {
+  ])('parses the start of %j as the number %s', (text, raw, end) => {
     const reader = new JsonReader(text);
     expect([reader.next(), reader.position]).toEqual([{ kind: 'number', at: 0, raw }, end]);
   });
@@ -233,7 +233,7 @@ describe('the JSON reader', () => {
     '{"a":',
     '[1,',
     '{"a":1,',
-  ])('%j may go on', (text) => {
+  ])('reports %j as incomplete', (text) => {
     expect(() => new JsonReader(text).next()).toThrow(IncompleteJsonError);
   });
 
@@ -250,7 +250,7 @@ describe('the JSON reader', () => {
     ['"\\u00/', "invalid character '/' in \\u hexadecimal character escape"],
     ['"\\v"', "invalid character 'v' in string escape code"],
     ['"\\U0041"', "invalid character 'U' in string escape code"],
-  ])('%j is wrong: %s', (text, message) => {
+  ])('reports %j as invalid, not incomplete: %s', (text, message) => {
     let error: unknown;
     try {
       new JsonReader(text).next();
@@ -261,7 +261,7 @@ describe('the JSON reader', () => {
     expect(error).not.toBeInstanceOf(IncompleteJsonError);
   });
 
-  it('takes each escape for its character, and any character from the blank on as it is', () => {
+  it('decodes all string escapes and rejects unescaped control characters', () => {
     const value = (text: string): unknown => valueOf(new JsonReader(text).next());
     expect(value('"\\"\\\\\\/\\b\\f\\n\\r\\t"')).toBe('"\\/\b\f\n\r\t');
     expect(value('"\\u0000\\u001F\\u007f\\uFFFF\\uabCD\\u0041x"')).toBe('\0\x1f\x7f\uffff\uabcdAx');

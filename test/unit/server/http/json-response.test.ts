@@ -52,7 +52,7 @@ function answer(
   return { sending, isOver: () => over === 1 };
 }
 
-it.each([0, 1, 3])('pieces of %d rows joined are the whole text, in a txn too', (rows) => {
+it.each([0, 1, 3])('messageToJsonChunks matches messageToJson for Range and Txn responses with %d keys', (rows) => {
   const range = list(rows);
   const txn = TxnResponse.decode(
     TxnResponse.encode({ succeeded: true, responses: [{ responseRange: range }, { responseRange: range }] }),
@@ -65,7 +65,7 @@ it.each([0, 1, 3])('pieces of %d rows joined are the whole text, in a txn too', 
     expect([...messageToJsonChunks(type, message)].join('')).toBe(messageToJson(type, message));
 });
 
-it('a short answer is one text, which has its length', () => {
+it('ChunkedJsonResponse sends a short response in a single write', () => {
   const client = new Client();
   const reply = list(2);
   const { sending, isOver } = answer(client, new FakeClock(), reply);
@@ -77,7 +77,7 @@ it('a short answer is one text, which has its length', () => {
   ]);
 });
 
-it('a long one waits for its client, who may leave', () => {
+it('ChunkedJsonResponse waits for a slow client and stops if it disconnects', () => {
   const reply = list(500);
   for (const leaves of [false, true]) {
     const client = new Client();
@@ -97,7 +97,7 @@ it('a long one waits for its client, who may leave', () => {
   }
 });
 
-it('lists wait while others hold too much', () => {
+it('ResponseMemoryBudget is full only above its byte limit', () => {
   const held = new ResponseMemoryBudget(1000);
   held.bytes = 1000;
   expect(held.isFull).toBe(false);

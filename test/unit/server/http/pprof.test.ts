@@ -31,7 +31,7 @@ describe('/debug/pprof/', () => {
     ['profile?seconds=-1', 400, 'seconds must be'],
     ['heap?seconds=601', 400, 'seconds must be'],
     ['heap?seconds=x', 400, 'seconds must be'],
-  ])('%s: %i', (kind, status, text) => {
+  ])('answers GET "%s" with %i and POST with 405', (kind, status, text) => {
     const { response } = begin(`/debug/pprof/${kind}`);
     expect(response.seen).toEqual({ status, text: expect.stringContaining(text) as string });
     expect(response.headers['content-type']).toBe(
@@ -44,7 +44,7 @@ describe('/debug/pprof/', () => {
     ['profile', 'tsetcd.cpuprofile', 'samples'],
     ['heap', 'tsetcd.heapprofile', 'head'],
     ['allocs', 'tsetcd.heapprofile', 'head'],
-  ])('%s is taken for as long as somebody waits for it, one at a time', async (kind, file, part) => {
+  ])('records "%s" until the client disconnects, and rejects a concurrent profile', async (kind, file, part) => {
     const { request, response } = begin(`/debug/pprof/${kind}${kind === 'heap' ? '' : '?seconds=600'}`);
     const other = begin('/debug/pprof/heap?seconds=0.01').response;
     expect(other.seen).toEqual({ status: 503, text: 'another profile is being taken\n' });
@@ -64,7 +64,7 @@ describe('/debug/pprof/', () => {
     await new Promise((resolve) => setImmediate(resolve));
   });
 
-  it('a profile ends by itself when its time is up', async () => {
+  it('finishes a profile after the requested duration', async () => {
     const { response } = begin('/debug/pprof/heap?seconds=0.001');
     await response.over;
     expect(response.status).toBe(200);
@@ -72,7 +72,7 @@ describe('/debug/pprof/', () => {
 });
 
 describe('/debug/log/level', () => {
-  it('says the level and changes it', () => {
+  it('returns the log level on GET and changes it on PUT', () => {
     const path = '/debug/log/level';
     expect(begin(path).response).toMatchObject({
       status: 200,
@@ -90,7 +90,7 @@ describe('/debug/log/level', () => {
     expect(begin(path, { method: 'DELETE' }).response.status).toBe(405);
   });
 
-  it.each(['{"level":"loud"}', '{"level":1}', '{}', 'null', '{', ''])('refuses %s', (body) => {
+  it.each(['{"level":"loud"}', '{"level":1}', '{}', 'null', '{', ''])('rejects the body %s with 400', (body) => {
     const { request, response } = begin('/debug/log/level', { method: 'PUT' });
     request.body(body);
     expect(response.seen).toEqual({ status: 400, text: expect.stringContaining('must specify a level') as string });

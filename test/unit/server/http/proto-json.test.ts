@@ -6,7 +6,7 @@ import { messageFromJson, messageToJson } from '../../../../src/server/http/prot
 const range = (text: string): Record<string, unknown> =>
   messageFromJson('etcdserverpb.RangeRequest', new JsonReader(text).next(), text);
 
-describe('messages from JSON', () => {
+describe('messageFromJson', () => {
   it.each([
     ['{"key":"YQ==","limit":1e2}', 100],
     ['{"limit":"1.0"}', 1],
@@ -16,11 +16,11 @@ describe('messages from JSON', () => {
     ['{"limit":"100e-2"}', 1],
     ['{"limit":9223372036854775807}', Number.MAX_SAFE_INTEGER],
     ['{"limit":"-9223372036854775808"}', -Number.MAX_SAFE_INTEGER],
-  ])('%s is a whole number', (text, limit) => {
+  ])('parses the limit in %s as an integer', (text, limit) => {
     expect(range(text)['limit']).toBe(limit);
   });
 
-  it('keeps 64-bit ids exact, as numbers and as text', () => {
+  it('keeps 64-bit IDs exact, whether given as numbers or strings', () => {
     const lease = (text: string): unknown =>
       messageFromJson('etcdserverpb.PutRequest', new JsonReader(text).next(), text)['lease'];
     expect(lease('{"lease":9223372036854775807}')).toBe(2n ** 63n - 1n);
@@ -40,7 +40,7 @@ describe('messages from JSON', () => {
     ['{"serializable":1}', 'proto: (line 1:17): invalid value for bool field serializable: 1'],
     ['[]', 'proto: syntax error (line 1:1): unexpected token ['],
     ['null', 'proto: syntax error (line 1:1): unexpected token null'],
-  ])('%s is refused', (text, message) => {
+  ])('rejects %s', (text, message) => {
     expect(() => range(text)).toThrow(new JsonError(message));
   });
 
@@ -55,7 +55,7 @@ describe('messages from JSON', () => {
       ['2147483647', '-2147483648', '1.0'],
       ['2147483648', '-2147483649', '0.5', 'true'],
     ],
-  ])('%s.%s takes what fits its kind: %j, not %j', (type, field, good, bad) => {
+  ])('range-checks %s.%s, accepting %j and rejecting %j', (type, field, good, bad) => {
     const read = (value: string): unknown => {
       const text = `{"${field}":${value}}`;
       return Object.values(messageFromJson(type, new JsonReader(text).next(), text))[0];
@@ -78,12 +78,12 @@ describe('messages from JSON', () => {
     ['0.0005e3', undefined],
     ['1e19', undefined],
     ['1e99', undefined],
-  ])('%s is the whole number %s', (text, limit) => {
+  ])('accepts %s for an int64 field only if it is a valid integer (result: %s)', (text, limit) => {
     if (limit === undefined) expect(() => range(`{"limit":${text}}`)).toThrow('invalid value for int64');
     else expect(range(`{"limit":${text}}`)['limit']).toBe(limit);
   });
 
-  it('takes one member of a oneof, and no null in a list', () => {
+  it('rejects a second field of a oneof and null in a list', () => {
     const txn = (text: string): unknown =>
       messageFromJson('etcdserverpb.TxnRequest', new JsonReader(text).next(), text);
     expect(() => txn('{"compare":[{"key":"YQ==","version":"1","lease":"2"}]}')).toThrow(
@@ -92,7 +92,7 @@ describe('messages from JSON', () => {
     expect(() => txn('{"success":[null]}')).toThrow('proto: syntax error (line 1:13): unexpected token null');
   });
 
-  it('ignores what it does not know', () => {
+  it('ignores unknown fields, unknown enum names and null values', () => {
     expect(range('{"sort_order":"SIDEWAYS","unknown":{"a":[1,{"b":null}]},"limit":null,"sortTarget":"MOD"}')).toEqual({
       sortTarget: 3,
     });
@@ -113,8 +113,8 @@ describe('messages from JSON', () => {
   });
 });
 
-describe('messages to JSON', () => {
-  it('leave defaults out, write 64 bits as text and enums by name', () => {
+describe('messageToJson', () => {
+  it('omits defaults, and writes 64-bit integers as strings and enums by name', () => {
     const message = {
       header: { clusterId: 2n ** 64n - 1n, memberId: 0n, revision: 5, raftTerm: 0 },
       watchId: -1,
@@ -144,7 +144,7 @@ describe('messages to JSON', () => {
     );
   });
 
-  it('tell a member of a oneof even where it is a default, and what there is of each kind', () => {
+  it('writes a set oneof field or nested message even if it has the default value', () => {
     expect(messageToJson('etcdserverpb.Compare', { result: 0, target: 0, key: Buffer.alloc(0), version: 0 })).toBe(
       '{"version":"0"}',
     );

@@ -59,7 +59,7 @@ async function answer(routes: HttpHandler, path: string, asked?: AskedFor): Prom
 const ask = (path: string, asked?: AskedFor, more: Partial<HttpRoutesOptions> = {}): Promise<FakeResponse> =>
   answer(createClientHttpHandler({ ...options, ...more }), path, asked);
 
-describe('metrics', () => {
+describe('the metrics endpoint', () => {
   // Compressed for those who ask for it, as with etcd: Prometheus always does.
   it.each([
     [undefined, 'plain'],
@@ -69,7 +69,7 @@ describe('metrics', () => {
     ['deflate, GZIP;q=0.5', 'gzip'],
     ['gzip;q=0, br', 'plain'],
     ['gzip; q=0.0', 'plain'],
-  ])('with Accept-Encoding %s are %s', async (accepted, encoding) => {
+  ])('answers Accept-Encoding %s with a %s body', async (accepted, encoding) => {
     const headers = accepted === undefined ? {} : { 'accept-encoding': accepted };
     const sent: (string | Uint8Array)[] = [];
     const response = new FakeResponse();
@@ -83,7 +83,7 @@ describe('metrics', () => {
     expect(String(encoding === 'gzip' ? gunzipSync(sent[0] as Uint8Array) : sent[0])).toBe(metrics);
   });
 
-  it('have a port of their own that serves them and probes, nothing else', async () => {
+  it('serves only metrics and health checks on the metrics port', async () => {
     const routes = createMetricsHttpHandler(options);
     expect((await answer(routes, '/health?exclude=NOSPACE')).text).toBe('well exclude=NOSPACE');
     expect((await answer(routes, '/version')).status).toBe(404);
@@ -92,7 +92,7 @@ describe('metrics', () => {
   });
 });
 
-describe('a request by a name', () => {
+describe('--host-whitelist', () => {
   it.each<[string, readonly string[], boolean]>([
     ['localhost:2379', ['localhost'], true],
     ['LOCALHOST', ['LocalHost'], true],
@@ -103,7 +103,7 @@ describe('a request by a name', () => {
     ['m1:2380', ['m1:2379'], false],
     ['evil.example', ['localhost', '*'], true],
     ['', ['localhost'], false],
-  ])('%j, where the whitelist has %j: %s', async (host, hostWhitelist, good) => {
+  ])('checks Host %j against %j (allowed: %s)', async (host, hostWhitelist, good) => {
     const { status, headers, text } = await ask('/version', { host }, { hostWhitelist });
     expect(status).toBe(good ? 200 : 421);
     if (!good)
@@ -120,7 +120,7 @@ describe('a request by a name', () => {
   });
 });
 
-describe('a page in a browser', () => {
+describe('CORS handling', () => {
   it.each<[string | undefined, readonly string[], boolean, boolean]>([
     [undefined, ['http://a.example'], false, true],
     ['http://a.example', ['http://a.example'], false, true],
@@ -135,7 +135,7 @@ describe('a page in a browser', () => {
     ['https://localhost:2379', ['http://a.example'], false, false],
     ['https://localhost:2379', ['http://a.example'], true, true],
     ['null', ['http://a.example'], false, false],
-  ])('of %s, where --cors is %j (TLS: %s), may ask: %s', async (origin, cors, secure, good) => {
+  ])('checks Origin %s against --cors %j (TLS: %s, allowed: %s)', async (origin, cors, secure, good) => {
     const headers = origin === undefined ? {} : { origin };
     const answered = await ask('/version', { headers, secure }, { cors });
     expect(answered.status).toBe(good ? 200 : 403);
@@ -143,7 +143,7 @@ describe('a page in a browser', () => {
     expect(mayUpgradeToWebSocket(new FakeRequest('/v3/watch', { headers, secure }), { ...options, cors })).toBe(good);
   });
 
-  it('is told what it may do, before it asks and with the answer', async () => {
+  it('adds Access-Control headers to preflight and regular responses', async () => {
     const allowed = (origin: string): object => ({
       'access-control-allow-methods': 'POST, GET, OPTIONS, PUT, DELETE',
       'access-control-allow-origin': origin,
@@ -166,7 +166,7 @@ describe('a page in a browser', () => {
     expect((await ask('/version', {}, { cors })).headers).toEqual({ 'content-type': 'application/json' });
   });
 
-  it('is told so by answers that others write, too', async () => {
+  it('adds Access-Control headers to gateway responses', async () => {
     const raw = new FakeResponse();
     const allowed = expect.objectContaining({ 'access-control-allow-origin': '*' }) as unknown;
     createClientHttpHandler({
@@ -190,7 +190,7 @@ describe('a page in a browser', () => {
   });
 });
 
-describe('a path', () => {
+describe('HTTP routing', () => {
   const gateway: HttpHandler = (request, response) => response.end(`gateway ${request.path}`);
   const profiles: HttpHandler = (request, response) => response.end(`profiles ${request.path}`);
 
@@ -202,7 +202,7 @@ describe('a path', () => {
     ['/../..', '/'],
     ['/v3', '/v3/'],
     ['/v3?a=1', '/v3/?a=1'],
-  ])('%s leads to %s', async (path, location) => {
+  ])('redirects %s to %s', async (path, location) => {
     const page = await ask(path, {}, { gateway, cors: [] });
     expect([page.status, page.headers]).toEqual([307, { 'content-type': 'text/html; charset=utf-8', location }]);
     expect(page.text).toBe(`<a href="${location.replaceAll('&', '&amp;')}">Temporary Redirect</a>.\n\n`);
@@ -219,11 +219,11 @@ describe('a path', () => {
     expect((await ask(path, { method: 'POST' }, { gateway, cors: [] })).headers).toEqual({ location });
   });
 
-  it('cannot bring markup into the page that leads elsewhere', async () => {
+  it('escapes HTML in the body of a redirect', async () => {
     expect((await ask(`//<b a="1" c='2'>`)).text).toContain('"/&lt;b a=&#34;1&#34; c=&#39;2&#39;&gt;"');
   });
 
-  it.each(['/%zz', '/a%2', '/%'])('%s is none', async (path) => {
+  it.each(['/%zz', '/a%2', '/%'])('rejects the malformed path %s with 400', async (path) => {
     const { status, headers, text } = await ask(path);
     expect([status, headers, text]).toEqual([400, { 'content-type': plain, connection: 'close' }, '400 Bad Request']);
     for (const more of [{ method: 'OPTIONS' }, { host: 'evil.example' }])
@@ -237,7 +237,7 @@ describe('a path', () => {
     ['/debug/pprof/heap?seconds=1', 'profiles /debug/pprof/heap?seconds=1'],
     ['/debug/log/level', 'profiles /debug/log/level'],
     ['/health?serializable=true', 'well serializable=true'],
-  ])('%s is served', async (path, text) => {
+  ])('serves %s', async (path, text) => {
     expect((await ask(path, {}, { gateway, profiles })).seen).toEqual({ status: 200, text });
   });
 
@@ -252,7 +252,7 @@ describe('a path', () => {
     '/v4/a',
     '/.hidden',
     '/a..',
-  ])('%s is not, unless it is switched on', async (path) => {
+  ])('returns 404 for the unknown or disabled path %s', async (path) => {
     const { status, headers, text } = await ask(path, {}, { cors: [] });
     expect([status, headers, text]).toEqual([
       404,
@@ -261,7 +261,7 @@ describe('a path', () => {
     ]);
   });
 
-  it.each(['/version', '/revision', '/debug/vars'])('%s is only read', async (path) => {
+  it.each(['/version', '/revision', '/debug/vars'])('rejects POST to %s with 405', async (path) => {
     expect(await ask(path, { method: 'POST' })).toMatchObject({
       status: 405,
       headers: { allow: 'GET' },
@@ -270,7 +270,7 @@ describe('a path', () => {
   });
 });
 
-it('/version names the versions that are known', async () => {
+it('/version returns the server, cluster and storage versions', async () => {
   storageVersion = Buffer.from('3.6.0');
   const member = { ...options.member, cluster: { version: '3.7.0' } } as HttpRoutesOptions['member'];
   expect(JSON.parse((await ask('/version', {}, { member })).text)).toEqual({
@@ -281,7 +281,7 @@ it('/version names the versions that are known', async () => {
   storageVersion = undefined;
 });
 
-it('/revision answers for a time, and says how to ask', async () => {
+it('/revision returns the revision at a given time, or 400 with a usage hint', async () => {
   const member = {
     clock: { mono: () => 0 },
     linearizableRead: (done: () => void) => done(),
@@ -301,7 +301,7 @@ it('/revision answers for a time, and says how to ask', async () => {
     });
 });
 
-it('/revision waits until the member has caught up, and names none if it cannot', async () => {
+it('/revision waits for the member to catch up and returns revision 0 if it cannot', async () => {
   let nowMs = 0;
   let revision = 5;
   const errorsToCome: (Status | undefined)[] = [errors.leaderChanged, undefined, errors.timeout];
@@ -325,7 +325,7 @@ it('/revision waits until the member has caught up, and names none if it cannot'
   });
 });
 
-it('/debug/vars shows what raft is at', async () => {
+it('/debug/vars includes the raft status', async () => {
   const { status, headers, text } = await ask('/debug/vars', {}, { vars: () => ({ more: 1 }), cors: [] });
   expect([status, headers]).toEqual([200, { 'content-type': 'application/json; charset=utf-8' }]);
   expect(JSON.parse(text)).toEqual({

@@ -17,19 +17,19 @@ function ends(
   return told;
 }
 
-describe('leases that end together', () => {
-  it('keep their end while there are fewer than a thousand', () => {
+describe('LeaseExpiryScheduler with simultaneous expiries', () => {
+  it('leaves expiry times unchanged for fewer than 1,000 leases', () => {
     expect(new Set(ends([[60, 999]]))).toEqual(new Set([60]));
   });
 
-  it('are pushed back from the 751st on, by as much as their number says', () => {
+  it('delays leases beyond the first 750 at a rate of 750 per second', () => {
     const told = ends([[60, 1500]]);
     expect(new Set(told.slice(0, 750))).toEqual(new Set([60]));
     expect(told[750]).toBeCloseTo(60 + 751 / 750, 6);
     expect([told[1124], told[1499]]).toEqual([61.5, 62]);
   });
 
-  it('take those along that end within the time they need', () => {
+  it('also delays a later lease that expires within the spread-out period', () => {
     const told = ends([
       [13, 1],
       [11, 2],
@@ -48,7 +48,7 @@ describe('leases that end together', () => {
   });
 });
 
-it('all get the extension, the earliest first, in steps of any length', () => {
+it('LeaseExpiryScheduler extends every lease, earliest first, at any step size', () => {
   for (const step of [1, 7, 100])
     expect(
       ends(

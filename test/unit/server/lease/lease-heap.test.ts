@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { type LeaseHeapItem, LeaseHeap } from '../../../../src/server/lease/lease-heap.ts';
 
-it('gives the earliest first through any changes', () => {
+it('LeaseHeap returns the earliest lease first under random inserts, updates and removals', () => {
   const random = new SeededRandom(3);
   const heap = new LeaseHeap<LeaseHeapItem>();
   const items = Array.from({ length: 60 }, (): LeaseHeapItem => ({ wakeAt: 0, heapIndex: -1 }));

@@ -24,7 +24,7 @@ function made(endOf: (n: number) => number): {
 }
 const byEnd = (a: ListedLease, b: ListedLease): number => a.endsAt - b.endsAt || a.turn - b.turn;
 
-it('that lie in no order', () => {
+it('SortedLeaseLister sorts randomly ordered leases by expiry in bounded steps', () => {
   const random = new SeededRandom(1);
   const { sorted, steps, longest } = made(() => random.u32() % 5000);
   expect(sorted).toEqual([...sorted].sort(byEnd));
@@ -34,13 +34,13 @@ it('that lie in no order', () => {
   expect(steps).toBeLessThan(16 * pauses);
 });
 
-it('that lie in order are only copied', () => {
+it('SortedLeaseLister needs fewer steps for leases that are already sorted', () => {
   const { sorted, steps } = made((n) => n);
   expect(sorted.map((l) => l.number)).toEqual(Array.from({ length: count }, (_, i) => i + 1));
   expect(steps).toBeGreaterThan(3 * pauses);
   expect(steps).toBeLessThan(14 * pauses);
 });
 
-it('that lie the other way round are turned', () => {
+it('SortedLeaseLister sorts leases that are in reverse order', () => {
   expect(made((n) => -n).sorted.map((l) => l.number)).toEqual(Array.from({ length: count }, (_, i) => count - i));
 });

@@ -22,7 +22,7 @@ beforeEach(() => {
   store = open();
 });
 
-it('a member that does not lead answers that a lease lasts, and keeps nobody waiting', () => {
+it('a non-primary Lessor reports leases as never expiring and calls waiters immediately', () => {
   store.grant(1n, 10);
   clock.now = 1e9;
   // Go's longest duration.
@@ -41,7 +41,7 @@ it('a member that does not lead answers that a lease lasts, and keeps nobody wai
   expect([store.isPrimary, store.remaining(1n)]).toEqual([false, 9_223_372_036]);
 });
 
-it('the seconds left are whole ones, cut towards zero', () => {
+it('Lessor.remaining truncates to whole seconds towards zero', () => {
   store.promote(0);
   store.grant(1n, 10);
   const left = [0, 1, 1000, 9001, 10_000, 10_999, 11_000].map((ms) => ((clock.now = ms), store.remaining(1n)));
@@ -49,7 +49,7 @@ it('the seconds left are whole ones, cut towards zero', () => {
   expect(Object.is(store.remaining(2n), undefined)).toBe(true);
 });
 
-it('what nobody granted has no end, no renewal and no revoke', () => {
+it('Lessor does not revoke, renew, checkpoint or expire an unknown lease', () => {
   store.promote(0);
   let settled = 0;
   store.whenRevokedOrDemoted(7n, () => settled++);
@@ -65,7 +65,7 @@ it('what nobody granted has no end, no renewal and no revoke', () => {
   expect([store.count, [...store.ids()], backend.entries('lease')]).toEqual([0, [], []]);
 });
 
-it('all who wait for one lease are told once, in their order', () => {
+it('Lessor notifies all waiters of a revoked lease once, in order', () => {
   store.promote(0);
   store.grant(1n, 10);
   const told: number[] = [];
@@ -77,7 +77,7 @@ it('all who wait for one lease are told once, in their order', () => {
   expect(told).toEqual([0, 1, 2]);
 });
 
-it('are listed by their ends, renewed ones behind those that end at the same time', () => {
+it('Lessor lists leases by expiry, with renewed leases last among equals', () => {
   store.promote(0);
   for (const [id, ttl] of [
     [1n, 30],
@@ -91,8 +91,8 @@ it('are listed by their ends, renewed ones behind those that end at the same tim
   expect(listed()).toEqual([4n, 2n, 3n, 1n]);
 });
 
-describe('an end', () => {
-  it('is handed out at its moment, and a renewal before it moves it', () => {
+describe('lease expiry', () => {
+  it('is reported exactly at the deadline, which a renewal postpones', () => {
     store.promote(0);
     store.grant(1n, 10);
     store.grant(2n, 10);
@@ -116,7 +116,7 @@ describe('an end', () => {
     expect(store.due(9)).toEqual([1n]);
   });
 
-  it('of an earlier leadership counts for nothing in the next one', () => {
+  it('is reset when the lessor is demoted and promoted again', () => {
     store.promote(0);
     store.grant(1n, 10);
     clock.now = 10_000;
@@ -129,13 +129,13 @@ describe('an end', () => {
   });
 });
 
-describe('checkpoints', () => {
+describe('lease checkpoints', () => {
   beforeEach(() => {
     store = open({ checkpointIntervalMs: 300_000 });
     store.promote(0);
   });
 
-  it('are for leases that last longer than their interval', () => {
+  it('are due only for leases with a TTL above the checkpoint interval', () => {
     store.grant(1n, 300);
     store.grant(2n, 301);
     clock.now = 299_999;
@@ -144,7 +144,7 @@ describe('checkpoints', () => {
     expect(store.checkpointsDue(9)).toEqual([{ id: 2n, remainingTtl: 1 }]);
   });
 
-  it('say nothing of a lease that was just renewed, was revoked or has ended', () => {
+  it('skip leases that were just renewed, were revoked or have expired', () => {
     for (const id of [1n, 2n, 3n, 4n, 5n]) store.grant(id, 301);
     clock.now = 299_000;
     store.renew(2n);
@@ -162,7 +162,7 @@ describe('checkpoints', () => {
     expect(store.checkpointsDue(9)).toEqual([]);
   });
 
-  it('that are stored shorten what a next leader grants, until a renewal is stored as well', () => {
+  it('shorten the TTL after a leader change until they are cleared', () => {
     store.grant(1n, 1000);
     store.checkpoint(1n, 400);
     store.demote();
@@ -174,7 +174,7 @@ describe('checkpoints', () => {
     expect(store.remaining(1n)).toBe(1000);
   });
 
-  it('are none without an interval', () => {
+  it('are disabled when no interval is set', () => {
     store = open();
     store.promote(0);
     store.grant(1n, 1e6);
@@ -183,7 +183,7 @@ describe('checkpoints', () => {
   });
 });
 
-it('a store that is read again has its least time to live raised, as a grant has', () => {
+it('Lessor raises stored TTLs to the minimum TTL when it loads leases', () => {
   store.grant(1n, 5);
   const again = open({ minTtl: 8 });
   expect([again.lookup(1n)?.ttl, store.lookup(1n)?.ttl]).toEqual([8, 5]);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { Lessor } from '../../../../src/server/lease/lessor.ts';
 import { ModelBackend } from '../mvcc/model-backend.ts';
 
-it('a renewal soon after a leader change counts from then', () => {
+it('a lease renewal after a leader change drops the election timeout extension', () => {
   let now = 0;
   const store = new Lessor({ clock: { mono: () => now, defer: (fn) => fn() }, minTtl: 2, backend: new ModelBackend() });
   store.grant(1n, 10);

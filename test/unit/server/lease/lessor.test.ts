@@ -53,8 +53,8 @@ class Bench {
   }
 }
 
-describe('grants', () => {
-  it('are checked in etcd’s order', () => {
+describe('lease grants', () => {
+  it('are validated for ID, TTL and duplicates in the same order as in etcd', () => {
     const { store } = new Bench();
     expect(store.grant(0n, 60).error).toBe(errors.leaseNotFound);
     expect(store.grant(1n, 60).lease).toMatchObject({ id: 1n, ttl: 60, remainingTtl: 0 });
@@ -64,7 +64,7 @@ describe('grants', () => {
     expect(store.grant(3n, leaseTtlMax).lease?.ttl).toBe(leaseTtlMax);
   });
 
-  it('survive a restart with every kind of id', () => {
+  it('survive a restart with negative and extreme IDs', () => {
     const min = -(2n ** 63n);
     const max = 2n ** 63n - 1n;
     const first = new Bench();
@@ -85,15 +85,15 @@ describe('grants', () => {
     });
   });
 
-  it('have a least TTL that goes with the election timeout', () => {
+  it('have a minimum TTL derived from the election timeout', () => {
     expect(minLeaseTtl(1000, 100)).toBe(2);
     expect(minLeaseTtl(5000, 500)).toBe(8);
     expect(minLeaseTtl(100, 20)).toBe(1);
   });
 });
 
-describe('expiry', () => {
-  it('comes after the TTL, not before', () => {
+describe('lease expiry', () => {
+  it('occurs exactly when the TTL has elapsed', () => {
     const b = new Bench();
     b.store.grant(1n, 10);
     b.pass(9.999);
@@ -103,7 +103,7 @@ describe('expiry', () => {
     expect(b.store.due(10)).toEqual([1n]);
   });
 
-  it('is pushed out by renewals', () => {
+  it('is postponed by renewals', () => {
     const b = new Bench();
     b.store.grant(1n, 10);
     for (let i = 0; i < 5; i++) {
@@ -117,7 +117,7 @@ describe('expiry', () => {
     expect(b.store.due(10)).toEqual([1n]);
   });
 
-  it('is handed out again every three seconds until revoked', () => {
+  it('is reported again every 3 seconds until the lease is revoked', () => {
     const b = new Bench();
     b.store.grant(1n, 10);
     b.pass(10);
@@ -131,7 +131,7 @@ describe('expiry', () => {
     expect(b.store.due(10)).toEqual([]);
   });
 
-  it('takes no more than asked, oldest first', () => {
+  it('is reported oldest first, up to the requested number of leases', () => {
     const b = new Bench();
     for (let i = 20; i > 0; i--) b.store.grant(BigInt(i), 10 + i);
     b.pass(100);
@@ -140,7 +140,7 @@ describe('expiry', () => {
     expect(b.store.due(100)).toEqual([]);
   });
 
-  it('happens on the leader alone', () => {
+  it('occurs only on the leader', () => {
     const b = new Bench({ follower: true });
     b.store.grant(1n, 10);
     b.pass(1000);
@@ -157,7 +157,7 @@ describe('expiry', () => {
     expect(b.store.due(10)).toEqual([]);
   });
 
-  it('agrees with a plain list on random grants, renewals and revokes', () => {
+  it('matches a reference model under random grants, renewals and revokes', () => {
     const random = new SeededRandom(5);
     const b = new Bench();
     const ends = new Map<bigint, number>();
@@ -191,8 +191,8 @@ describe('expiry', () => {
   });
 });
 
-describe('a list of very many leases', () => {
-  it('is made over several turns, and shows those of its beginning by their ends', () => {
+describe('listing 20,000 leases', () => {
+  it('yields to the event loop and returns the leases present at the start, by expiry', () => {
     const b = new Bench();
     const random = new SeededRandom(11);
     const wanted: [number, bigint][] = [];
@@ -220,8 +220,8 @@ describe('a list of very many leases', () => {
   });
 });
 
-describe('a renewal of a lease that has ended', () => {
-  it('waits for the revoke, or for the end of the leadership', () => {
+describe('Lessor.whenRevokedOrDemoted', () => {
+  it('calls back when the expired lease is revoked or leadership is lost', () => {
     const b = new Bench();
     b.store.grant(1n, 10);
     b.store.grant(2n, 10);
@@ -239,8 +239,8 @@ describe('a renewal of a lease that has ended', () => {
   });
 });
 
-describe('a new leader', () => {
-  it('grants each lease its full or checkpointed time and the extension', () => {
+describe('Lessor.promote', () => {
+  it('gives each lease its full or checkpointed TTL plus the extension', () => {
     const b = new Bench({ follower: true });
     b.store.grant(1n, 100);
     b.store.grant(2n, 100);
@@ -250,7 +250,7 @@ describe('a new leader', () => {
     expect(b.store.remaining(2n)).toBe(31);
   });
 
-  it('spreads leases that would end together, and cuts none short', () => {
+  it('spreads out simultaneous expiries without shortening any lease', () => {
     const b = new Bench({ follower: true });
     for (let i = 1; i <= 5000; i++) b.store.grant(BigInt(i), 60);
     b.store.promote(1000);
@@ -269,7 +269,7 @@ describe('a new leader', () => {
   });
 });
 
-describe('a new leader with many leases', () => {
+describe('Lessor.promote with many leases', () => {
   /** Ends by the clock of the leader, rounded. */
   const ends = (b: Bench, ids: readonly bigint[]): (number | undefined)[] => ids.map((id) => b.store.remaining(id));
   const all = Array.from({ length: 6000 }, (_, i) => BigInt(i + 1));
@@ -279,7 +279,7 @@ describe('a new leader with many leases', () => {
     return b;
   };
 
-  it('gives them their ends in short turns, the same ones as at once', () => {
+  it('assigns the same expiry times in time slices as in a single pass', () => {
     const atOnce = filled();
     atOnce.store.promote(1000);
     expect(atOnce.later).toHaveLength(0);
@@ -304,7 +304,7 @@ describe('a new leader with many leases', () => {
     expect(ends(b, all)).toEqual(ends(atOnce, all));
   });
 
-  it('renews, revokes and grants meanwhile, and a lost leadership ends it', () => {
+  it('allows renewals, revokes and grants while running, and aborts on demotion', () => {
     const b = filled();
     b.msPerRead = 3;
     b.store.promote(1000);
@@ -328,7 +328,7 @@ describe('a new leader with many leases', () => {
   });
 });
 
-describe('checkpoints', () => {
+describe('lease checkpoints', () => {
   const interval = { checkpointIntervalMs: 300_000 };
 
   it('are due every interval for leases longer than it', () => {
@@ -344,7 +344,7 @@ describe('checkpoints', () => {
     expect(b.store.checkpointsDue(10)).toEqual([{ id: 1n, remainingTtl: 400 }]);
   });
 
-  it('come again when the entry was lost', () => {
+  it('are due again after an interval if they were never applied', () => {
     const b = new Bench(interval);
     b.store.grant(1n, 1000);
     b.pass(300);
@@ -353,7 +353,7 @@ describe('checkpoints', () => {
     expect(b.store.checkpointsDue(10)).toEqual([{ id: 1n, remainingTtl: 400 }]);
   });
 
-  it('are known to be on their way until they are applied', () => {
+  it('are marked as pending until they are applied', () => {
     const b = new Bench(interval);
     b.store.grant(1n, 1000);
     const isComing = (): boolean | undefined => b.store.lookup(1n)?.isCheckpointComing;
@@ -365,7 +365,7 @@ describe('checkpoints', () => {
     expect(isComing()).toBe(false);
   });
 
-  it('are stored when the cluster is new enough', () => {
+  it('are persisted only if persistCheckpoints is true', () => {
     for (const persist of [true, false]) {
       const b = new Bench({ ...interval, persistCheckpoints: () => persist });
       b.store.grant(1n, 1000);
@@ -374,7 +374,7 @@ describe('checkpoints', () => {
     }
   });
 
-  it('are no more than asked', () => {
+  it('are returned in batches of at most the requested size', () => {
     const b = new Bench(interval);
     for (let i = 1; i <= 10; i++) b.store.grant(BigInt(i), 1000);
     b.pass(301);
@@ -383,8 +383,8 @@ describe('checkpoints', () => {
   });
 });
 
-describe('after a received snapshot', () => {
-  it('everything is read anew and a leader goes on as one', () => {
+describe('Lessor.restore', () => {
+  it('reloads all leases from the backend and stays primary', () => {
     const b = new Bench();
     b.store.grant(1n, 10);
     b.backend.delete('lease', b.backend.entries('lease')[0]?.[0] ?? Buffer.alloc(0));
@@ -398,7 +398,7 @@ describe('after a received snapshot', () => {
     expect(b.store.remaining(9n)).toBe(20);
   });
 
-  it('very many are read over several turns, and the former ones count until the last', () => {
+  it('loads many leases in time slices and serves the old ones until it finishes', () => {
     const count = 5000;
     const received = new ModelBackend();
     for (let i = 1; i <= count; i++) {
@@ -420,7 +420,7 @@ describe('after a received snapshot', () => {
     expect(b.list().map((l) => l.id)).toEqual(Array.from({ length: count }, (_, i) => BigInt(i + 1)));
   });
 
-  it('nothing goes on once the store is closed', () => {
+  it('stops loading when the lessor is closed', () => {
     const b = new Bench({ follower: true });
     for (let i = 1; i <= 5000; i++) b.store.grant(BigInt(i), 60);
     b.msPerRead = 3;
@@ -431,8 +431,8 @@ describe('after a received snapshot', () => {
   });
 });
 
-describe('a hundred thousand leases', () => {
-  it('S-113: are granted, renewed and ended well within the time of a test', () => {
+describe('Lessor at scale', () => {
+  it('S-113: grants, renews and expires 100,000 leases within the test timeout', () => {
     const b = new Bench({ backend: { put() {}, delete() {}, eachValue() {} } as unknown as ModelBackend });
     for (let i = 1; i <= 100_000; i++) b.store.grant(BigInt(i), 60);
     for (let i = 1; i <= 100_000; i++) b.store.renew(BigInt(i));

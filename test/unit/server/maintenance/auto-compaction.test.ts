@@ -38,16 +38,16 @@ const minute = 60_000;
 
 it.each([
   ['no mode', '', 5],
-  ['nothing to keep', 'periodic', 0],
-  ['no number of revisions', 'revision', 0],
-] as const)('with %s nothing is compacted', (_, mode, retention) => {
+  ['a periodic retention of 0', 'periodic', 0],
+  ['a revision retention of 0', 'revision', 0],
+] as const)('auto-compaction is disabled with %s', (_, mode, retention) => {
   const t = run(mode, retention);
   t.member.kv.currentRev = 1000;
   t.clock.advance(600 * minute);
   expect([t.compacted, t.allowed()]).toEqual([[], 0]);
 });
 
-describe('periodic', () => {
+describe('periodic auto-compaction', () => {
   /** Lets minutes go by, each with ten revisions. */
   const work = (t: ReturnType<typeof run>, minutes: number): void => {
     for (let m = 1; m <= minutes; m++) {
@@ -56,7 +56,7 @@ describe('periodic', () => {
     }
   };
 
-  it('allows what was current a period ago, on followers too, and goes on from there', () => {
+  it('tracks the target revision on a follower and uses it after becoming leader', () => {
     const t = run('periodic', 10 * minute);
     t.member.isLeader = false;
     work(t, 9);
@@ -70,7 +70,7 @@ describe('periodic', () => {
     expect(t.compacted).toEqual([211]);
   });
 
-  it('of more than an hour comes each hour, after the first period', () => {
+  it('runs hourly after the first period if the retention exceeds an hour', () => {
     const t = run('periodic', 120 * minute);
     work(t, 119);
     expect(t.compacted).toEqual([]);
@@ -78,13 +78,13 @@ describe('periodic', () => {
     expect(t.compacted).toEqual([1, 601, 1201]);
   });
 
-  it('comes once when nothing is written', () => {
+  it('runs only once if nothing is written', () => {
     const t = run('periodic', 10 * minute);
     t.clock.advance(60 * minute);
     expect(t.compacted).toEqual([1]);
   });
 
-  it('compacts to what was current a period ago, first after the period, then once each', () => {
+  it('compacts once per period to the revision of one period ago', () => {
     const t = run('periodic', 10 * minute);
     for (let m = 1; m <= 30; m++) {
       t.member.kv.currentRev = 1 + m * 10;
@@ -93,7 +93,7 @@ describe('periodic', () => {
     expect(t.compacted).toEqual([1, 101, 201]);
   });
 
-  it('tries again at the next sample after a failure, and rests on followers', () => {
+  it('retries at the next sample after a failure and does not run on followers', () => {
     const t = run('periodic', 10 * minute);
     t.member.isLeader = false;
     t.clock.advance(30 * minute);
@@ -110,8 +110,8 @@ describe('periodic', () => {
   });
 });
 
-describe('revision', () => {
-  it('keeps the newest, every five minutes', () => {
+describe('revision auto-compaction', () => {
+  it('compacts all but the retained revisions every 5 minutes', () => {
     const t = run('revision', 100);
     t.member.kv.currentRev = 50;
     t.clock.advance(5 * minute);
@@ -121,7 +121,7 @@ describe('revision', () => {
     expect(t.compacted).toEqual([250]);
   });
 
-  it('begins with the first that is beyond those to keep, on the leader', () => {
+  it('runs only on the leader, once the revision exceeds the retention', () => {
     const t = run('revision', 100);
     const after = (currentRev: number): unknown[] => {
       t.member.kv.currentRev = currentRev;

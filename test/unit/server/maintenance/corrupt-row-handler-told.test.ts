@@ -73,8 +73,8 @@ beforeEach(() => {
   } as unknown as CorruptRowHandlerOptions);
 });
 
-describe('a member alone', () => {
-  it('raises the alarm and marks it as its own, so that a start serves the other rows', () => {
+describe('CorruptRowHandler on a single member', () => {
+  it('raises a CORRUPT alarm and keeps serving the other rows', () => {
     rows.bind(member, nullPeerTransport);
     expect([rows.areServed, proposed]).toEqual([false, []]);
     rows.met(damaged(5));
@@ -87,7 +87,7 @@ describe('a member alone', () => {
     expect(rows.areServed).toBe(false);
   });
 
-  it('raises it once it is there, when the row was met before', () => {
+  it('raises the alarm on bind for corruption that was found earlier', () => {
     rows.met(damaged(5));
     run();
     expect(proposed).toEqual([]);
@@ -95,7 +95,7 @@ describe('a member alone', () => {
     expect(proposed).toHaveLength(1);
   });
 
-  it('raises it again each second until that works, for a minute', () => {
+  it('retries a failed alarm proposal every second, up to 60 attempts', () => {
     rows.bind(member, nullPeerTransport);
     rows.met(damaged(5));
     run();
@@ -114,7 +114,7 @@ describe('a member alone', () => {
     expect(tries).toBe(60);
   });
 
-  it('looks for others once, and names each row once: by its place, and by its key', () => {
+  it('scans once for more corrupt rows and logs each location and key once', () => {
     found = [
       'sound',
       damaged(5, { key: Buffer.from('k'), revision: { main: 7, sub: 0 } }),
@@ -135,12 +135,12 @@ describe('a member alone', () => {
     expect([found, closed]).toEqual([[], 1]);
   });
 
-  it('names a thousand', () => {
+  it('logs at most 1,000 corrupt rows', () => {
     for (let i = 0; i < 1001; i++) rows.met(damaged(i));
     expect(lines).toHaveLength(1000);
   });
 
-  it('gives up a search that fails, with all that it had open', () => {
+  it('logs and closes a corruption scan that fails', () => {
     found = [new Error('disk gone'), 'sound'];
     rows.met(damaged(5));
     run();
@@ -148,7 +148,7 @@ describe('a member alone', () => {
     expect([closed, found.length]).toEqual([1, 1]);
   });
 
-  it('looks in slices: other work comes between', () => {
+  it('scans for corrupt rows in time slices', () => {
     found = Array.from({ length: 2000 }, () => 'sound');
     rows.met(damaged(5));
     const { mono } = clock;

@@ -64,15 +64,15 @@ beforeEach(() => {
   });
 });
 
-describe('the newest revisions', () => {
+describe('CorruptionMonitor.checkNow', () => {
   it.each<[string, () => void, bigint[]]>([
-    ['a member that differs is blamed', () => undefined, [2n]],
-    ['one alarm is raised at a time', () => peers.set(3n, peer({ hash: 9, revision: 101 })), [2n]],
-    ['nobody is, when this member has no hash', () => (hashes = []), []],
-    ['nobody is, when this member has none afterwards', () => (hashes = [own]), []],
-    ['nobody is, when no quorum confirms the leader', () => (readFails = errors.timeout), []],
-    ['nobody is, when it leads no more', () => (meanwhile = () => (member.isLeader = false)), []],
-    ['nobody is, when one does not answer', () => peers.set(2n, undefined), []],
+    ['raises an alarm for a member with a different hash', () => undefined, [2n]],
+    ['raises only one alarm per check', () => peers.set(3n, peer({ hash: 9, revision: 101 })), [2n]],
+    ['raises no alarm if the local hash is unavailable', () => (hashes = []), []],
+    ['raises no alarm if the second local hash is unavailable', () => (hashes = [own]), []],
+    ['raises no alarm if no quorum confirms the leader', () => (readFails = errors.timeout), []],
+    ['raises no alarm if leadership is lost during the check', () => (meanwhile = () => (member.isLeader = false)), []],
+    ['raises no alarm if the peer does not respond', () => peers.set(2n, undefined), []],
   ])('%s', async (_, before, blamed) => {
     before();
     await monitor.checkNow();
@@ -80,10 +80,10 @@ describe('the newest revisions', () => {
   });
 
   it.each<[string, Partial<HashResult>, bigint[]]>([
-    ['another hash of the same revision', { hash: 8 }, [1n]],
-    ['one of a later revision', { hash: 8, hashRevision: 101 }, []],
-    ['one after a compaction', { hash: 8, compactRevision: 51 }, []],
-  ])('a leader that has %s: %s', async (_, change, blamed) => {
+    ['that differs at the same revision', { hash: 8 }, [1n]],
+    ['at a later revision', { hash: 8, hashRevision: 101 }, []],
+    ['after a compaction', { hash: 8, compactRevision: 51 }, []],
+  ])('checks the leader against its own second hash %s (alarms for: [%s])', async (_, change, blamed) => {
     peers = new Map([[2n, peer()]]);
     hashes = [own, { ...own, ...change }];
     await monitor.checkNow();
@@ -91,21 +91,21 @@ describe('the newest revisions', () => {
   });
 });
 
-describe('compactions', () => {
-  it('are looked at down to the first that tells something', async () => {
+describe('CorruptionMonitor.checkCompactions', () => {
+  it('starts at the newest compaction and stops at the first conclusive one', async () => {
     compactions = [30, 50, 40].map((hashRevision) => ({ ...own, hashRevision }));
     await monitor.checkCompactions();
     expect([asked, alarms]).toEqual([[50], [0n]]);
   });
 
-  it('tell nothing to a member that leads no more', async () => {
+  it('raises no alarm if leadership is lost during the check', async () => {
     meanwhile = () => (member.isLeader = false);
     await monitor.checkCompactions();
     expect(alarms).toEqual([]);
   });
 });
 
-it('each check comes in its own time, on the leader, if it is wanted, until the stop', async () => {
+it('CorruptionMonitor runs each enabled check at its interval on the leader until stopped', async () => {
   const runFor = async (ms: number): Promise<number[]> => {
     const end = clock.now + ms;
     while (clock.step(end - clock.now)) await new Promise((resolve) => setImmediate(resolve));

@@ -6,7 +6,7 @@ import type { MemberFacade } from '../../../../src/server/consensus/facade.ts';
 import type { PeerKvHash } from '../../../../src/server/consensus/peer-transport.ts';
 import { CorruptionMonitor } from '../../../../src/server/maintenance/corruption.ts';
 
-it('a revision is asked for until every member has answered alike', async () => {
+it('CorruptionMonitor rechecks a compaction hash until all members have confirmed it', async () => {
   let asked: number[] = [];
   let away = true;
   const own = (rev: number): PeerKvHash => ({ hash: rev, hashRevision: rev, compactRevision: rev - 10, revision: 100 });

@@ -48,13 +48,13 @@ beforeEach(() => {
   compactions = [own];
 });
 
-describe('before serving', () => {
-  it('passes alone, with equals, and with peers that compacted elsewhere or do not answer', async () => {
+describe('CorruptionMonitor.checkAtStart', () => {
+  it('passes if peers are absent, match, do not respond or have another compact revision', async () => {
     await monitor({}).checkAtStart();
     await monitor({ 2: peer(), 3: undefined }).checkAtStart();
     await monitor({ 2: peer({ hash: 8, compactRevision: 60 }) }).checkAtStart();
   });
-  it('refuses when a peer at the same compaction differs', async () => {
+  it('fails if a peer with the same compact revision has a different hash', async () => {
     await expect(monitor({ 2: undefined, 3: peer({ hash: 8 }) }).checkAtStart()).rejects.toThrow(
       DataInconsistencyError,
     );
@@ -62,13 +62,13 @@ describe('before serving', () => {
       DataInconsistencyError,
     );
   });
-  it('passes beside a corrupt peer when a majority has the same data', async () => {
+  it('passes despite a corrupt peer if a majority has the same hash', async () => {
     await monitor({ 2: peer(), 3: peer({ hash: 8 }) }).checkAtStart();
   });
 });
 
-describe('now and then', () => {
-  it('blames a follower that is ahead or differs', async () => {
+describe('the periodic corruption check', () => {
+  it('raises an alarm for a follower that is ahead or has a different hash', async () => {
     await monitor({ 2: peer() }).checkNow();
     expect(alarms).toEqual([]);
     await monitor({ 2: peer(), 3: peer({ hash: 8 }) }).checkNow();
@@ -76,7 +76,7 @@ describe('now and then', () => {
     await monitor({ 2: peer({ compactRevision: 51 }) }).checkNow();
     expect(alarms).toEqual([3n, 2n, 2n]);
   });
-  it('looks again each time, once the look before is over', async () => {
+  it('starts again only after the previous check has finished', async () => {
     const ticks: (() => void)[] = [];
     const answers: ((peers: Map<bigint, PeerKvHash>) => void)[] = [];
     const m = new CorruptionMonitor(
@@ -109,39 +109,39 @@ describe('now and then', () => {
   });
 });
 
-describe('after compactions', () => {
-  it('is content with a whole cluster that agrees, and looks no further back', async () => {
+describe('CorruptionMonitor.checkCompactions', () => {
+  it('raises no alarm when all members have the same hash', async () => {
     const m = monitor({ 2: peer(), 3: peer() });
     await m.checkCompactions();
     compactions = [own];
     await m.checkCompactions();
     expect(alarms).toEqual([]);
   });
-  it('blames the minority, the leader included', async () => {
+  it('raises an alarm for the minority, even if that is the leader', async () => {
     await monitor({ 2: peer(), 3: peer({ hash: 8 }) }).checkCompactions();
     expect(alarms).toEqual([3n]);
     alarms = [];
     await monitor({ 2: peer({ hash: 8 }), 3: peer({ hash: 8 }) }).checkCompactions();
     expect(alarms).toEqual([1n]);
   });
-  it('blames member 0 when there is no majority', async () => {
+  it('raises an alarm for member ID 0 when no hash has a majority', async () => {
     await monitor({ 2: peer({ hash: 8 }) }).checkCompactions();
     expect(alarms).toEqual([0n]);
   });
-  it('says nothing of peers that cannot be compared', async () => {
+  it('ignores peers that do not respond or have another compact revision', async () => {
     await monitor({ 2: undefined, 3: peer({ compactRevision: 1, hash: 9 }) }).checkCompactions();
     expect(alarms).toEqual([]);
   });
 });
 
-describe('where no key is visible', () => {
+describe('CorruptionMonitor with an empty keyspace', () => {
   const all = async (m: CorruptionMonitor): Promise<bigint[]> => {
     await m.checkNow();
     await m.checkCompactions();
     return alarms;
   };
 
-  it('nobody is blamed for a compaction that has been applied here and not there', async () => {
+  it('raises no alarm if hashes differ only by compaction progress', async () => {
     own = { ...some, bare: true };
     compactions = [{ ...own, hash: 6 }];
     // What an etcd tells that has applied it, one that has not, and one that still removes rows of the compaction before; a member like this one.
@@ -154,7 +154,7 @@ describe('where no key is visible', () => {
     await monitor(peers).checkAtStart();
     expect(await all(monitor(peers))).toEqual([]);
   });
-  it('hashes that nothing was compacted before are compared', async () => {
+  it('still compares the hashes of stores that were never compacted', async () => {
     own = { ...some, compactRevision: -1, bare: true };
     compactions = [own];
     const peers = {
@@ -165,12 +165,12 @@ describe('where no key is visible', () => {
     await expect(monitor(peers).checkAtStart()).rejects.toThrow(DataInconsistencyError);
     expect(await all(monitor(peers))).toEqual([2n, 0n]);
   });
-  it('a member that sees nothing beside members that see keys is blamed', async () => {
+  it('raises an alarm for an empty member whose peers have keys', async () => {
     const peers = { 2: peer(), 3: peer({ hash: 6, compactRevision: emptyKeyspaceCompactRev }) };
     await expect(monitor({ ...peers, 2: undefined }).checkAtStart()).rejects.toThrow(DataInconsistencyError);
     expect(await all(monitor(peers))).toEqual([3n, 3n]);
   });
-  it('peers are told so, unless there was no compaction', () => {
+  it('reports the empty keyspace to peers only if the store has been compacted', () => {
     expect(toPeerKvHash(some, 120)).toEqual({ hash: 7, hashRevision: 100, compactRevision: 50, revision: 120 });
     expect(toPeerKvHash({ ...some, bare: true }, 100).compactRevision).toBe(emptyKeyspaceCompactRev);
     expect(toPeerKvHash({ ...some, bare: true, compactRevision: -1 }, 100).compactRevision).toBe(-1);

@@ -4,7 +4,7 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { type FilePurgeOptions, startWalAndSnapshotPurge } from '../../../../src/server/maintenance/purge.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-it('old segments and snapshots are looked for every half minute, each by its own limit', () => {
+it('old WAL segments and snapshots are purged every 30 seconds, each to its own limit', () => {
   const clock = new FakeClock();
   const purged: string[] = [];
   const { stop } = startWalAndSnapshotPurge({
@@ -23,7 +23,7 @@ it('old segments and snapshots are looked for every half minute, each by its own
   expect(clock.step()).toBe(false);
 });
 
-it('a disk that does not list its files now is asked again later', () => {
+it('the file purge warns about a disk error and retries at the next interval', () => {
   const clock = new FakeClock();
   const warnings: unknown[] = [];
   let listed = 0;

@@ -32,7 +32,7 @@ beforeEach(() => {
   rows.bind({ row: (revision, each) => void asked.push({ revision, each }) });
 });
 
-it('asks once, however often the row is met, until a copy fits', () => {
+it('PeerRowRepairer sends one request per corrupt row and uses the first valid copy', () => {
   results = ['unfit', 'failed', 'repaired'];
   for (let i = 0; i < 3; i++) expect(rows.fetch(damage(5, 7))).toBe(true);
   expect(asked).toEqual([]);
@@ -44,7 +44,7 @@ it('asks once, however often the row is met, until a copy fits', () => {
   expect(asked).toHaveLength(1);
 });
 
-it('waits as long as nobody answers, and gives up when nobody has the row; a minute later it asks anew', () => {
+it('PeerRowRepairer retries while peers are silent, and gives up for a while if none has the row', () => {
   rows.fetch(damage(5));
   for (let i = 0; i < 100; i++) clock.step();
   expect([asked.length, rows.fetch(damage(5))]).toEqual([100, true]);
@@ -61,7 +61,7 @@ it('waits as long as nobody answers, and gives up when nobody has the row; a min
   expect(rows.fetch(damage(5))).toBe(true);
 });
 
-it('has the store find out which rows a place has taken that names none', () => {
+it('PeerRowRepairer asks the store which rows were lost if the error names only an offset', () => {
   const place = new StoreCorruptError({ path: '1.seg', offset: 5, what: 'x' });
   lost = undefined;
   expect(rows.fetch(place)).toBe(true);
@@ -73,7 +73,7 @@ it('has the store find out which rows a place has taken that names none', () => 
   expect(rows.fetch(place)).toBeUndefined();
 });
 
-it('leaves a store alone that has replaced the damaged one', () => {
+it('PeerRowRepairer abandons a repair when the store is replaced or it is closed', () => {
   rows.fetch(damage(5));
   store = newStore();
   while (clock.step());
@@ -86,7 +86,7 @@ it('leaves a store alone that has replaced the damaged one', () => {
   expect(asked).toHaveLength(1);
 });
 
-it('fetches a hundred at a time', () => {
+it('PeerRowRepairer fetches at most 100 rows at a time', () => {
   for (let i = 0; i < 150; i++) expect(rows.fetch(damage(i))).toBe(true);
   clock.step(0);
   expect(asked).toHaveLength(100);

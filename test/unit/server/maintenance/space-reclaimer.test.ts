@@ -55,8 +55,8 @@ const look = async (times = 1): Promise<void> => {
   await new Promise((resolve) => setImmediate(resolve));
 };
 
-describe('from four fifths of the quota on', () => {
-  it('a store gives back what is free, once at a time', async () => {
+describe('AutoSpaceReclaimer at 80% of the quota', () => {
+  it('runs one defragmentation at a time and retries after a failure', async () => {
     await look(3);
     expect(defragments).toEqual([]);
     Object.assign(backend, { sizeBytes: 800, sizeInUseBytes: 720 });
@@ -69,7 +69,7 @@ describe('from four fifths of the quota on', () => {
     expect(defragments).toHaveLength(2);
   });
 
-  it('one that has less than a tenth free is left as it is, and that is told once until there was room', async () => {
+  it('skips defragmentation if under a tenth is free, and warns once until usage drops', async () => {
     Object.assign(backend, { sizeBytes: 800, sizeInUseBytes: 721 });
     await look(3);
     expect([defragments.length, warnings.length]).toEqual([0, 1]);
@@ -80,7 +80,7 @@ describe('from four fifths of the quota on', () => {
     expect(warnings).toHaveLength(2);
   });
 
-  it('the leader compacts to what may go, each revision once', async () => {
+  it('proposes a compaction only on the leader, once per allowed revision', async () => {
     backend.sizeBytes = backend.sizeInUseBytes = 900;
     await look();
     expect(proposed).toEqual([]);
@@ -100,8 +100,8 @@ describe('from four fifths of the quota on', () => {
   });
 });
 
-describe('what a compaction frees', () => {
-  it('is given back once, when all of it is free, and the alarm goes with it', async () => {
+describe('AutoSpaceReclaimer during a compaction', () => {
+  it('defragments once after the compaction finishes, then clears the NOSPACE alarm', async () => {
     Object.assign(backend, { sizeBytes: 900, sizeInUseBytes: 890 });
     alarms = [{ memberId: 1n, alarm: AlarmType.NOSPACE }];
     [allowed, compacting] = [7, true];
@@ -118,13 +118,13 @@ describe('what a compaction frees', () => {
     expect(proposed.slice(1)).toEqual([{ alarm: { memberID: 1n, action: 2, alarm: AlarmType.NOSPACE } }]);
   });
 
-  it('is given back while writes go on, and with them what may be compacted', async () => {
+  it('defragments even while the compactable revision keeps advancing', async () => {
     Object.assign(backend, { sizeBytes: 900, sizeInUseBytes: 400 });
     for (allowed = 1; allowed < 5; allowed++) await look();
     expect([proposed.length, defragments.length]).toEqual([1, 1]);
   });
 
-  it('is waited for by a follower before it says that nothing can be freed', async () => {
+  it('waits for the compaction on a follower before warning that nothing can be freed', async () => {
     Object.assign(backend, { sizeBytes: 900, sizeInUseBytes: 890 });
     member.isLeader = false;
     await look();
@@ -138,7 +138,7 @@ describe('what a compaction frees', () => {
   });
 });
 
-it('the alarm of this member is taken back when there is room, and no other', async () => {
+it('AutoSpaceReclaimer clears only this member’s NOSPACE alarm when space is available', async () => {
   alarms = [{ memberId: 2n, alarm: AlarmType.NOSPACE }];
   await look();
   alarms.push({ memberId: 1n, alarm: AlarmType.CORRUPT });

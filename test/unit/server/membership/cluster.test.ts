@@ -47,14 +47,14 @@ const voter = (id: bigint, name = `m${id}`): ClusterMember => ({
   clientUrls: [],
 });
 
-describe('ids', () => {
-  it('are etcd’s', () => {
+describe('member and cluster IDs', () => {
+  it('match the IDs that etcd computes', () => {
     const id = computeMemberId({ peerUrls: ['http://127.0.0.1:42380'], clusterToken: 'etcd-cluster' });
     expect(formatIdAsHex(id)).toBe('667880157b8812c8');
     expect(formatIdAsHex(computeClusterId([id]))).toBe('dc50b8daae93b3e0');
   });
 
-  it('are the first eight bytes of a hash, of URLs and of ids in their order', () => {
+  it('are the first 8 bytes of a SHA-1 over the sorted URLs or member IDs', () => {
     const hash = (bytes: string | Uint8Array): bigint => createHash('sha1').update(bytes).digest().readBigUInt64BE(0);
     const peerUrls = ['http://b:1', 'http://a:1'];
     expect(computeMemberId({ peerUrls, clusterToken: 't' })).toBe(hash('http://a:1http://b:1t'));
@@ -64,7 +64,7 @@ describe('ids', () => {
     expect(computeClusterId([2n ** 63n, 3n])).toBe(hash(Buffer.from('00000000000000038000000000000000', 'hex')));
   });
 
-  it('have 64 bits and no sign', () => {
+  it('are unsigned 64-bit integers', () => {
     expect(formatIdAsHex(-1n)).toBe('ffffffffffffffff');
     expect(decodeMember(Buffer.from(`{"id":${2n ** 64n + 7n}}`)).id).toBe(7n);
   });
@@ -81,7 +81,7 @@ describe('ids', () => {
 });
 
 describe('member JSON', () => {
-  it('is etcd’s, and its ids are exact', () => {
+  it('matches etcd’s encoding and keeps 64-bit IDs exact', () => {
     expect(formatMemberJson(one)).toBe(
       '{"id":7383792418829112008,"peerURLs":["http://127.0.0.1:42380"],"name":"default","clientURLs":["http://127.0.0.1:42379"]}',
     );
@@ -92,17 +92,17 @@ describe('member JSON', () => {
     expect(decodeMember(Buffer.from(formatMemberJson({ ...one, id: 2n ** 64n - 1n }))).id).toBe(2n ** 64n - 1n);
   });
 
-  it('keeps what looks like an id inside of names', () => {
+  it('preserves a name that contains text like an "id" field', () => {
     const odd = { ...one, name: '"id":7 <&> "id": 9' };
     expect(formatMemberJson(odd)).toContain('\\u003c\\u0026\\u003e');
     expect(decodeMember(Buffer.from(formatMemberJson(odd)))).toEqual(odd);
   });
 
-  it.each(['7', 'null', '[]', '{'])('is not %s', (text) => {
+  it.each(['7', 'null', '[]', '{'])('fails to decode from %s with a SyntaxError', (text) => {
     expect(() => decodeMember(Buffer.from(text))).toThrow(SyntaxError);
   });
 
-  it('is the context of a configuration change', () => {
+  it('round-trips as a ConfChange context with isPromote', () => {
     const bytes = encodeMemberContext({ member: learner, isPromote: true });
     expect(utf8Text(bytes)).toBe(
       '{"id":337092579393717365,"peerURLs":["http://127.0.0.1:42999"],"isLearner":true,"isPromote":true}',
@@ -111,8 +111,8 @@ describe('member JSON', () => {
   });
 });
 
-describe('the data of a raft snapshot', () => {
-  it('is etcd’s, byte for byte', () => {
+describe('ClusterMembership.v2Snapshot', () => {
+  it('matches etcd’s output byte for byte', () => {
     const cluster = new ClusterMembership(new ModelBackend(), 1n);
     cluster.add(one);
     cluster.setVersion('3.7.0');
@@ -123,7 +123,7 @@ describe('the data of a raft snapshot', () => {
     expect(utf8Text(cluster.v2Snapshot())).toBe(golden('removed'));
   });
 
-  it('holds what a member has published of itself, and who was removed in the order of ids', () => {
+  it('includes published attributes and lists removed members by ID', () => {
     const cluster = new ClusterMembership(new ModelBackend(), 1n);
     cluster.add(voter(1n, ''));
     cluster.add(voter(2n, 'named'));
@@ -144,7 +144,7 @@ describe('the data of a raft snapshot', () => {
     ]);
   });
 
-  it('holds many removed members', () => {
+  it('caps the event history at 1,000 entries with 1,500 removed members', () => {
     const cluster = new ClusterMembership(new ModelBackend(), 1n);
     cluster.add(one);
     for (let i = 1n; i <= 1500n; i++) cluster.remove(i);
@@ -155,8 +155,8 @@ describe('the data of a raft snapshot', () => {
   });
 });
 
-describe('the buckets', () => {
-  it('hold the cluster over a restart', () => {
+describe('membership buckets', () => {
+  it('persist members, removals, version and downgrade state across a restart', () => {
     const backend = new ModelBackend();
     const cluster = new ClusterMembership(backend, 1n);
     let changes = 0;
@@ -188,13 +188,13 @@ describe('the buckets', () => {
   });
 });
 
-describe('a cluster', () => {
-  it('that is new has no version, and goes down to none', () => {
+describe('ClusterMembership', () => {
+  it('starts with no cluster version and no downgrade', () => {
     const cluster = new ClusterMembership(new ModelBackend(), 1n);
     expect([cluster.version, cluster.downgrade]).toEqual([undefined, { enabled: false, targetVersion: '' }]);
   });
 
-  it('is read again when another store has taken the place of its own', () => {
+  it('reloads from the backend and notifies listeners on restore', () => {
     const backend = new ModelBackend();
     const cluster = new ClusterMembership(backend, 1n);
     cluster.add(one);
@@ -214,7 +214,7 @@ describe('a cluster', () => {
     ]);
   });
 
-  it('tells a removed member so only when no crash takes that back', () => {
+  it('reports a member as durably removed only once the removal is persisted', () => {
     const cluster = new ClusterMembership(new ModelBackend(), 1n);
     for (const m of [one, learner]) cluster.add(m);
     for (const m of [one, learner]) cluster.remove(m.id);
@@ -226,7 +226,7 @@ describe('a cluster', () => {
     expect(cluster.isDurablyRemoved(learner.id)).toBe(true);
   });
 
-  it('tells members so from the start on if the log removes them by force', () => {
+  it('reports force-removed members as durably removed before the entry is applied', () => {
     const cluster = new ClusterMembership(new ModelBackend(), 1n);
     for (const m of [one, learner]) cluster.add(m);
     cluster.forceOut([one.id]);
@@ -235,7 +235,7 @@ describe('a cluster', () => {
     expect([cluster.isRemoved(one.id), cluster.members().length]).toEqual([false, 2]);
   });
 
-  it('does not bring back a member that tells of itself after it was removed', () => {
+  it('ignores attribute updates and promotions of a removed member', () => {
     const backend = new ModelBackend();
     const cluster = new ClusterMembership(backend, 1n);
     cluster.add(one);
@@ -246,7 +246,7 @@ describe('a cluster', () => {
   });
 });
 
-describe('configuration changes', () => {
+describe('ConfChange validation', () => {
   const make = (): ClusterMembership => {
     const cluster = new ClusterMembership(new ModelBackend(), 1n);
     for (const m of [one, learner]) cluster.add(m);
@@ -258,58 +258,58 @@ describe('configuration changes', () => {
   const fresh = voter(8n, '');
 
   it.each<[string, number, bigint, Uint8Array, unknown]>([
-    ['adding a new voter', T.ConfChangeAddNode, 8n, context(fresh), undefined],
-    ['adding one that is there', T.ConfChangeAddNode, one.id, context(one), errors.memberExist],
-    ['adding a removed one', T.ConfChangeAddNode, 77n, context(voter(77n)), errors.memberNotFound],
+    ['accepts adding a new voter', T.ConfChangeAddNode, 8n, context(fresh), undefined],
+    ['rejects adding an existing member', T.ConfChangeAddNode, one.id, context(one), errors.memberExist],
+    ['rejects adding a removed member', T.ConfChangeAddNode, 77n, context(voter(77n)), errors.memberNotFound],
     [
-      'adding one with a URL in use',
+      'rejects adding a member with a peer URL in use',
       T.ConfChangeAddNode,
       8n,
       context({ ...fresh, peerUrls: one.peerUrls }),
       errors.peerURLExist,
     ],
     [
-      'adding one learner too many',
+      'rejects adding a learner beyond the limit',
       T.ConfChangeAddLearnerNode,
       8n,
       context({ ...fresh, isLearner: true }),
       errors.tooManyLearners,
     ],
     [
-      'adding a voter beside as many learners as may be',
+      'accepts adding a voter at the learner limit',
       T.ConfChangeAddNode,
       8n,
       context({ ...fresh, isLearner: true }),
       undefined,
     ],
-    ['promoting a learner', T.ConfChangeAddNode, learner.id, context(learner, true), undefined],
-    ['promoting a voter', T.ConfChangeAddNode, one.id, context(one, true), errors.memberNotLearner],
-    ['promoting nobody', T.ConfChangeAddNode, 8n, context(fresh, true), errors.memberNotFound],
-    ['removing one', T.ConfChangeRemoveNode, one.id, Buffer.alloc(0), undefined],
-    ['removing nobody', T.ConfChangeRemoveNode, 8n, Buffer.alloc(0), errors.memberNotFound],
-    ['removing one again', T.ConfChangeRemoveNode, 77n, Buffer.alloc(0), errors.memberNotFound],
-    ['updating to its own URL', T.ConfChangeUpdateNode, one.id, context(one), undefined],
+    ['accepts promoting a learner', T.ConfChangeAddNode, learner.id, context(learner, true), undefined],
+    ['rejects promoting a voter', T.ConfChangeAddNode, one.id, context(one, true), errors.memberNotLearner],
+    ['rejects promoting an unknown member', T.ConfChangeAddNode, 8n, context(fresh, true), errors.memberNotFound],
+    ['accepts removing a member', T.ConfChangeRemoveNode, one.id, Buffer.alloc(0), undefined],
+    ['rejects removing an unknown member', T.ConfChangeRemoveNode, 8n, Buffer.alloc(0), errors.memberNotFound],
+    ['rejects removing a member twice', T.ConfChangeRemoveNode, 77n, Buffer.alloc(0), errors.memberNotFound],
+    ['accepts updating a member to its own URL', T.ConfChangeUpdateNode, one.id, context(one), undefined],
     [
-      'updating to the URL of another',
+      'rejects updating a member to another member’s URL',
       T.ConfChangeUpdateNode,
       one.id,
       context({ ...one, peerUrls: learner.peerUrls }),
       errors.peerURLExist,
     ],
-    ['updating nobody', T.ConfChangeUpdateNode, 8n, context(fresh), errors.memberNotFound],
-    ['a context that is no JSON', T.ConfChangeAddNode, 8n, Buffer.from('{'), undefined],
+    ['rejects updating an unknown member', T.ConfChangeUpdateNode, 8n, context(fresh), errors.memberNotFound],
+    ['tolerates a context that is not valid JSON', T.ConfChangeAddNode, 8n, Buffer.from('{'), undefined],
   ])('%s', (_, type, nodeId, bytes, outcome) => {
     expect(make().validate({ type, nodeId, context: bytes }, 1)).toBe(outcome);
   });
 
-  it('let in as many learners as are allowed, whatever the number of voters', () => {
+  it('enforces the learner limit regardless of the number of voters', () => {
     const cluster = make();
     cluster.add(voter(5n));
     const add = { type: T.ConfChangeAddLearnerNode, nodeId: 8n, context: context({ ...fresh, isLearner: true }) };
     expect([1, 2].map((max) => cluster.validate(add, max))).toEqual([errors.tooManyLearners, undefined]);
   });
 
-  it('need enough started members', () => {
+  it('requires enough started members to add, remove or promote a member', () => {
     const refused = errors.memberNotEnoughStartedUnknown;
     const unstarted = (id: bigint): ClusterMember => voter(id, '');
     expect(checkAddVoter([voter(1n)])).toBeUndefined();

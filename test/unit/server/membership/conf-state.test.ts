@@ -31,8 +31,8 @@ const confState = (init: Partial<ConfState>): ConfState => ({
 // Ids that as signed numbers, or as text, would come in another order.
 const high = 2n ** 63n + 1n;
 
-describe('the members of a store', () => {
-  it('are without those who were removed, though an old version has put them back', () => {
+describe('stored members', () => {
+  it('exclude a removed member even if an older version wrote it back', () => {
     const backend = new ModelBackend();
     const cluster = new ClusterMembership(backend, 1n);
     for (const id of [2n, 3n]) cluster.add(member(id));
@@ -41,14 +41,14 @@ describe('the members of a store', () => {
     expect(readStoredMembers(backend).map((m) => m.id)).toEqual([2n]);
   });
 
-  it('have their roles, by ascending id', () => {
+  it('map to the voters and learners of a ConfState, sorted by ID', () => {
     const members = [member(high), member(10n), member(9n), member(8n, true), member(7n, true)];
     expect(confStateOfMembers(members)).toEqual(confState({ voters: [9n, 10n, high], learners: [7n, 8n] }));
     expect(confStateOfMembers([...members].reverse())).toEqual(confStateOfMembers(members));
   });
 });
 
-describe('strangers in a configuration', () => {
+describe('unknown member IDs in a ConfState', () => {
   const joint = confState({
     voters: [high, 1n, 10n],
     learners: [2n, 20n],
@@ -62,7 +62,7 @@ describe('strangers in a configuration', () => {
     expect(unknownIdsInConfState(joint, new Set([1n, 2n, 3n, 9n, 10n, 20n, 30n, high]))).toEqual([]);
   });
 
-  it('are taken out of every role; a change that nobody is left to confirm is over', () => {
+  it('are removed from every role, ending a joint configuration with no outgoing voters left', () => {
     const known = new Set([1n, 2n, 3n]);
     expect(confStateWithoutUnknownIds(joint, known)).toEqual({
       voters: [1n],

@@ -7,7 +7,7 @@ const mebibyte = 1 << 20;
 test.each([
   ['many watchers', ['a', 'b', 'c', 'd', 'e', 'f'], [5, 5, 5, 5, 7, 7]],
   ['one watcher', ['a'], [3, 5, 7]],
-])('%s get large values before all are read', (_, keys, expected) => {
+])('watch catch-up delivers large values to %s before reading all history', (_, keys, expected) => {
   const h = new Harness();
   const value = 'v'.repeat(8 * mebibyte);
   for (let i = 0; i < 6; i++) h.put(keys[i % keys.length] ?? '', value);

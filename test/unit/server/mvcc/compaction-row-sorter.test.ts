@@ -11,7 +11,7 @@ const row = (key: string, main: number, sub = 0) => ({
   value: KeyValue.encode({ key: utf8Bytes(key) }),
 });
 
-it('rows come back in the order of keys, and those of one key in the order of revisions', () => {
+it('CompactionRowSorter returns rows sorted by key, then by revision', () => {
   const random = new SeededRandom(1);
   const rows = new CompactionRowSorter();
   const wanted: string[] = [];
@@ -28,7 +28,7 @@ it('rows come back in the order of keys, and those of one key in the order of re
   expect(found).toEqual(wanted.sort((a, b) => (a < b ? -1 : 1)));
 });
 
-it('are full at 131,072 rows or 8 MiB of keys, until some are taken', () => {
+it('CompactionRowSorter is full at 131,072 rows or 8 MiB of keys until a row is removed', () => {
   const [many, long] = [new CompactionRowSorter(), new CompactionRowSorter()];
   for (let main = 1; main < 131_072; main++) many.add(row('k', main));
   for (let main = 1; main < 8; main++) long.add(row('k'.repeat(1 << 20), main));

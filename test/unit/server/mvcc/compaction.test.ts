@@ -72,8 +72,8 @@ function hashKV(h: Harness, rev: number): HashResult {
   return out;
 }
 
-describe('what stays and what goes', () => {
-  test('the newest version of each key, and a tombstone exactly at the revision', () => {
+describe('compaction', () => {
+  test('keeps the newest version of each key and a tombstone at exactly the compact revision', () => {
     const h = new Harness();
     h.put('a', '1'); // 2
     h.put('a', '2'); // 3
@@ -90,7 +90,7 @@ describe('what stays and what goes', () => {
     expect(rowsOf(h)).toEqual(['8 a']);
   });
 
-  test('a key deleted and put in one txn stays when that txn is compacted (etcd loses it)', () => {
+  test('keeps a key that was deleted and put again in the txn at the compact revision', () => {
     const h = new Harness();
     h.put('c', '1');
     h.txn((t) => {
@@ -104,7 +104,7 @@ describe('what stays and what goes', () => {
     expect(rangeText(h.range(keyRange('c')))).toEqual(['c=2 3/3/1']);
   });
 
-  test('compactions run one after the other, in the order asked for', () => {
+  test('runs queued requests sequentially, in order', () => {
     const h = filled(1);
     const order: number[] = [];
     const hashes: (HashResult | undefined)[] = [];
@@ -123,7 +123,7 @@ describe('what stays and what goes', () => {
     expect(h.store.compactionHashes().map((x) => x.hashRevision)).toEqual([50]);
   });
 
-  test('rows go in batches, with a commit and a rest after each', () => {
+  test('deletes rows in batches, with a commit and a pause after each', () => {
     const h = filled(2);
     const commits = h.backend.commits;
     const before = h.clock.mono();
@@ -133,7 +133,7 @@ describe('what stays and what goes', () => {
     expect(h.store.stats.compactedRows).toBe(400 - h.backend.rowCount - missedDeletes(h));
   });
 
-  test('a busy store gets longer rests, of a second at most', () => {
+  test('pauses up to one second longer per batch while the backend is busy', () => {
     const took = (work: (h: Harness) => void): number => {
       const h = filled(2);
       const before = h.clock.mono();
@@ -149,7 +149,7 @@ describe('what stays and what goes', () => {
     expect(busy - calm).toBe(fullBatches * 1000);
   });
 
-  test('close stops it; the next start goes on', () => {
+  test('stops on close and resumes at the next start', () => {
     const h = filled(3);
     let done = 0;
     h.store.compact(200, () => done++);
@@ -168,8 +168,8 @@ describe('what stays and what goes', () => {
   });
 });
 
-describe('crash', () => {
-  test.each(points)('at %s', (point) => {
+describe('compaction crash recovery', () => {
+  test.each(points)('reaches the same rows and hash after a crash at %s', (point) => {
     for (let nth = 1; nth <= 4; nth++) {
       const h = filled(nth);
       h.backend.commit(() => undefined);
@@ -212,7 +212,7 @@ describe('crash', () => {
     }
   });
 
-  test('the revision does not go back when the newest rows are compacted away', () => {
+  test('keeps the current revision when the newest rows were compacted away', () => {
     const h = new Harness({ journal: true });
     h.put('a', '1');
     h.delete('a');
@@ -225,7 +225,7 @@ describe('crash', () => {
     expect(h.store.compactRev).toBe(5);
   });
 
-  test('a scheduled mark without rows behind it, as a restore with a bumped revision leaves it', () => {
+  test('adopts a scheduledCompactRev beyond the last row, as left by a revision bump', () => {
     const h = new Harness({ journal: true });
     h.put('a', '1');
     h.backend.put('meta', utf8Bytes('scheduledCompactRev'), encodeRevisionKey(1_000_000, 0));
@@ -239,8 +239,8 @@ describe('crash', () => {
   });
 });
 
-describe('a compaction after another one', () => {
-  test('reads the rows written since, not the store', () => {
+describe('incremental compaction', () => {
+  test('scans only the rows written since the previous compaction', () => {
     const h = new Harness({ hashedKeysMax: 0 });
     for (let i = 0; i < 5000; i++) h.put(`k${String(i)}`, 'v');
     h.compact(h.store.currentRev);
@@ -310,7 +310,7 @@ describe('a compaction after another one', () => {
     expect(hashKV(one, 0)).toEqual(hashKV(whole, 0));
   });
 
-  test.each(points)('ends as if nothing had happened after a crash at %s', (point) => {
+  test.each(points)('leaves the same rows after a crash at %s', (point) => {
     const options = { journal: true, hashedKeysMax: 0, compactionBatchRows: 5 };
     const build = (): Harness => {
       const h = new Harness(options);
@@ -343,7 +343,7 @@ describe('a compaction after another one', () => {
   });
 });
 
-test('a hash in slices is not disturbed by writes and a compaction behind it', () => {
+test('a running HashKV is unaffected by concurrent writes and a compaction', () => {
   const h = filled(5);
   const expected = hashKV(filled(5), 300);
   h.clock.msPerRead = 1;
@@ -357,7 +357,7 @@ test('a hash in slices is not disturbed by writes and a compaction behind it', (
   expect(h.backend.openScans).toBe(0);
 });
 
-test('HashKV does not tell how far a compaction has come, also when nothing is left', () => {
+test('HashKV is the same at every stage of a compaction that removes all keys', () => {
   const build = (): Harness => {
     const h = new Harness({ compactionBatchRows: 10 });
     for (let i = 0; i < 50; i++) h.put(`k${String(i)}`, 'v');
@@ -381,7 +381,7 @@ test('HashKV does not tell how far a compaction has come, also when nothing is l
   expect(h.backend.rowCount).toBe(after.backend.rowCount);
 });
 
-test('a read beside an open txn does not see its counts', () => {
+test('a range outside an open txn does not count the txn’s uncommitted keys', () => {
   const h = new Harness();
   h.put('a', '1');
   h.txn((t) => {

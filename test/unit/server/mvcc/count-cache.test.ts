@@ -9,7 +9,7 @@ const find = (counts: RangeCountCache, start: string, rev = 5, to = end): string
   return near === undefined ? undefined : `${near.side} ${Buffer.from(near.start).toString()} ${near.count}`;
 };
 
-it('the nearest one below comes first, then the nearest one above', () => {
+it('RangeCountCache prefers the nearest start key below, then the nearest above', () => {
   const counts = new RangeCountCache(1);
   for (const [i, start] of ['c', 'e', 'd', 'g', 'h'].entries()) counts.put(5, bytes(start), end, 10 + i);
   expect(['e', 'f', 'i', 'b', 'c\0'].map((start) => find(counts, start))).toEqual([
@@ -24,7 +24,7 @@ it('the nearest one below comes first, then the nearest one above', () => {
   expect(find(above, 'b')).toBe('above c 1');
 });
 
-it('another revision or end is another matter', () => {
+it('RangeCountCache misses for a different revision or range end, and after clear', () => {
   const counts = new RangeCountCache(1);
   counts.put(5, bytes('a'), end, 1);
   expect([find(counts, 'a', 6), find(counts, 'a', 5, bytes('y')), find(counts, 'a', 5)]).toEqual([
@@ -36,8 +36,8 @@ it('another revision or end is another matter', () => {
   expect(find(counts, 'a')).toBeUndefined();
 });
 
-describe('what is kept', () => {
-  it('is worth it: a thousand keys and more', () => {
+describe('RangeCountCache retention', () => {
+  it('caches only counts of at least 1,000 keys', () => {
     const counts = new RangeCountCache();
     counts.put(5, bytes('a'), end, 999);
     expect(find(counts, 'a')).toBeUndefined();
@@ -45,7 +45,7 @@ describe('what is kept', () => {
     expect(find(counts, 'a')).toBe('same a 1000');
   });
 
-  it('are the newest pages, each once', () => {
+  it('keeps the most recent start keys, without duplicates', () => {
     const counts = new RangeCountCache(1);
     const starts = Array.from({ length: countCacheStartsMax }, (_, i) => String.fromCharCode(97 + i));
     for (const start of starts) counts.put(5, bytes(start), end, 1);

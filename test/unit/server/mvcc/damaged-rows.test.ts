@@ -68,11 +68,11 @@ function sliced(h: Harness, range: KeyRange): { error: MvccReadError | undefined
   return answers[0] as (typeof answers)[0];
 }
 
-describe('a range', () => {
+describe('a range over a corrupt row', () => {
   test.each([
-    ['of the key', keyRange('b')],
-    ['of all keys', everything],
-  ])('%s has no answer, and others do', (_, range) => {
+    ['that key', keyRange('b')],
+    ['all keys', everything],
+  ])('throws CorruptRowError when it reads %s, while other reads succeed', (_, range) => {
     const { h, told } = setUp();
     for (const [key, value] of ['a1', 'bbad', 'c3'].map((t) => [t[0] as string, t.slice(1)] as const))
       h.put(key, value);
@@ -85,7 +85,7 @@ describe('a range', () => {
     expect(told).toHaveLength(2);
   });
 
-  test('of many keys that meets it in a later turn lets a compaction go on', () => {
+  test('does not block compaction after failing in a later time slice', () => {
     const { h, told } = setUp();
     for (let i = 0; i < 500; i++) h.put(`k${String(i).padStart(3, '0')}`, i === 400 ? 'bad' : 'v');
     h.clock.msPerRead = 1;
@@ -96,7 +96,7 @@ describe('a range', () => {
     expect(h.store.compactRev).toBe(400);
   });
 
-  test('ends the member that cannot go on; and an error of another kind is none of a row', () => {
+  test('rethrows the store error if it is fatal, and does not report other errors as corruption', () => {
     const { h } = setUp({ goesOn: false });
     h.put('a', 'bad');
     expect(() => h.range(keyRange('a'))).toThrow(StoreCorruptError);
@@ -111,8 +111,8 @@ describe('a range', () => {
   });
 });
 
-describe('a write', () => {
-  test('heals the key: it begins anew', () => {
+describe('writes with a corrupt row', () => {
+  test('a put over the corrupt row makes the key readable again with a new create_revision', () => {
     const { h, told } = setUp();
     h.put('a', '1');
     h.put('a', 'bad');
@@ -123,7 +123,7 @@ describe('a write', () => {
     expect(rangeText(h.range(keyRange('a')))).toEqual(['a=3 4/5/3']);
   });
 
-  test('that reads it first fails; behind its first write the txn takes effect as a whole, and its answer is the damage', () => {
+  test('a txn fails on reading the row before its first write, but applies fully after one', () => {
     const { h } = setUp();
     h.put('a', 'bad');
     h.txn((t) => {
@@ -143,13 +143,13 @@ describe('a write', () => {
 describe.each([
   ['of a large store', 0],
   ['with a hash', Infinity],
-])('a compaction %s removes it', (_, hashedKeysMax) => {
+])('a compaction %s', (_, hashedKeysMax) => {
   test.each([
     ['written', ['put']],
     ['deleted', ['delete']],
     ['deleted and written', ['delete', 'put']],
     ['compacted and written', ['compact', 'put']],
-  ])('when its key was %s', (_, steps) => {
+  ])('removes a corrupt row whose key was later %s', (_, steps) => {
     const { h } = setUp({ hashedKeysMax });
     h.put('b', '1');
     h.put('b', '2');
@@ -166,7 +166,7 @@ describe.each([
   });
 
   test.each(['left', 'written', 'written after the revision', 'compacted'])(
-    'when it is a tombstone, and its key was %s',
+    'removes a corrupt tombstone whose key was then %s',
     (then) => {
       const { h } = setUp({ hashedKeysMax });
       // The versions of the key lie in two steps of the walk through the index.
@@ -189,7 +189,7 @@ describe.each([
   );
 });
 
-test('a watcher gets the event without the former value', () => {
+test('a watcher receives an event without prevKv if the previous row is corrupt', () => {
   const { h, told } = setUp();
   const events: string[] = [];
   const stream = h.store.watchers.open((d) => (events.push(...d.events.map(eventText)), true));
@@ -202,30 +202,27 @@ test('a watcher gets the event without the former value', () => {
   expect(told).toHaveLength(1);
 });
 
-test.each([1, 2])(
-  'a watcher waits for a former value that is being fetched, in a revision of %d changes',
-  (changes) => {
-    const damage = setUp({ isFetched: true });
-    const { h } = damage;
-    const [events, plain]: string[][] = [[], []];
-    h.store.watchers
-      .open((d) => (events!.push(...d.events.map(eventText)), true))
-      .watch(watchOptions(everything, { prevKv: true }), 0);
-    h.store.watchers.open((d) => (plain!.push(...d.events.map(eventText)), true)).watch(watchOptions(everything), 0);
-    h.put('a', 'kept');
-    h.put('b', 'bad');
-    if (changes === 1) h.delete('b');
-    else h.delete('a', 'c');
-    h.put('c', '1');
-    h.clock.drain();
-    expect([events!.length, plain!.length]).toEqual([2, 3 + changes]);
-    damage.value = 'repaired';
-    h.clock.settle();
-    expect(events!.slice(2)).toEqual([...(changes === 2 ? ['-a@4(kept)'] : []), '-b@4(bad)', 'c=1@5']);
-  },
-);
+test.each([1, 2])('a watcher waits for a corrupt prevKv to be repaired, in a revision of %d changes', (changes) => {
+  const damage = setUp({ isFetched: true });
+  const { h } = damage;
+  const [events, plain]: string[][] = [[], []];
+  h.store.watchers
+    .open((d) => (events!.push(...d.events.map(eventText)), true))
+    .watch(watchOptions(everything, { prevKv: true }), 0);
+  h.store.watchers.open((d) => (plain!.push(...d.events.map(eventText)), true)).watch(watchOptions(everything), 0);
+  h.put('a', 'kept');
+  h.put('b', 'bad');
+  if (changes === 1) h.delete('b');
+  else h.delete('a', 'c');
+  h.put('c', '1');
+  h.clock.drain();
+  expect([events!.length, plain!.length]).toEqual([2, 3 + changes]);
+  damage.value = 'repaired';
+  h.clock.settle();
+  expect(events!.slice(2)).toEqual([...(changes === 2 ? ['-a@4(kept)'] : []), '-b@4(bad)', 'c=1@5']);
+});
 
-test('a closed store reads nothing for a hash', () => {
+test('hashByRev reads no rows after the store is closed', () => {
   const { h, told } = setUp();
   h.put('a', 'bad');
   h.store.close();
@@ -234,7 +231,7 @@ test('a closed store reads nothing for a hash', () => {
   expect(told).toEqual([]);
 });
 
-test('a hash has no answer, and leaves no scan open', () => {
+test('hashByRev fails on a corrupt row and leaves no scan open', () => {
   const { h, told } = setUp();
   h.put('a', 'bad');
   const answers: unknown[] = [];

@@ -52,7 +52,7 @@ function hashOf(h: Harness): HashResult | undefined {
   return out;
 }
 
-test('a compaction', () => {
+test('a compaction gives the same result when an index rebuild invalidates its scan', () => {
   const plain = filled();
   plain.compact(500);
   const h = filled();
@@ -64,7 +64,7 @@ test('a compaction', () => {
   expect(h.backend.openScans).toBe(0);
 });
 
-test('watchers that catch up', () => {
+test('unsynced watchers miss no events when an index rebuild invalidates their scan', () => {
   const h = filled();
   const expired = expire(h, 250, 2);
   const events: string[] = [];
@@ -80,7 +80,7 @@ test('watchers that catch up', () => {
   );
 });
 
-test('hashes', () => {
+test('hashing gives the same result when an index rebuild invalidates its scan', () => {
   const wanted = hashOf(filled());
   const h = filled();
   const expired = expire(h, 250, 3);

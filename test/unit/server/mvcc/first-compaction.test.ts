@@ -78,31 +78,34 @@ class Filled {
   }
 }
 
-it.each([1, 2, 3, 4, 5, 6, 7, 8])('removes the same rows: seed %i', async (seed) => {
-  const filled = new Filled(seed);
-  const { random } = filled;
-  for (let i = 0; i < 300; i++) filled.write(`first/${i}`);
-  expect(filled.backend.singleUpTo).toBe(301);
-  if (seed % 2 === 0) await filled.restart();
-  const firstReplacing = filled.store.currentRev + 1;
-  filled.write(`first/${random.u32() % 300}`, random.u32() % 2 === 0);
-  for (let round = 0; round < 4; round++) {
-    for (let i = 0; i < 100; i++) {
-      const key = [...filled.versions.keys()][random.u32() % filled.versions.size] ?? '';
-      const isThere = filled.versions.get(key)?.at(-1)?.isDeleted === false;
-      if (random.u32() % 3 === 0) filled.write(`${round}/${i}`);
-      else filled.write(key, isThere && random.u32() % 3 === 0);
+it.each([1, 2, 3, 4, 5, 6, 7, 8])(
+  'the first compaction skips rows before the first overwrite with the same result (seed %i)',
+  async (seed) => {
+    const filled = new Filled(seed);
+    const { random } = filled;
+    for (let i = 0; i < 300; i++) filled.write(`first/${i}`);
+    expect(filled.backend.singleUpTo).toBe(301);
+    if (seed % 2 === 0) await filled.restart();
+    const firstReplacing = filled.store.currentRev + 1;
+    filled.write(`first/${random.u32() % 300}`, random.u32() % 2 === 0);
+    for (let round = 0; round < 4; round++) {
+      for (let i = 0; i < 100; i++) {
+        const key = [...filled.versions.keys()][random.u32() % filled.versions.size] ?? '';
+        const isThere = filled.versions.get(key)?.at(-1)?.isDeleted === false;
+        if (random.u32() % 3 === 0) filled.write(`${round}/${i}`);
+        else filled.write(key, isThere && random.u32() % 3 === 0);
+      }
+      if (random.u32() % 2 === 0) await filled.restart();
+      if (round === 0) {
+        expect(filled.backend.singleUpTo).toBe(firstReplacing - 1);
+        const { scan } = filled.backend;
+        const from: number[] = [];
+        filled.backend.scan = (at, ...rest) => (from.push(at), scan.call(filled.backend, at, ...rest));
+        await filled.compact();
+        expect(from).toEqual([firstReplacing - 1]);
+        filled.backend.scan = scan;
+      } else await filled.compact();
+      expect(filled.rows()).toEqual(filled.expected());
     }
-    if (random.u32() % 2 === 0) await filled.restart();
-    if (round === 0) {
-      expect(filled.backend.singleUpTo).toBe(firstReplacing - 1);
-      const { scan } = filled.backend;
-      const from: number[] = [];
-      filled.backend.scan = (at, ...rest) => (from.push(at), scan.call(filled.backend, at, ...rest));
-      await filled.compact();
-      expect(from).toEqual([firstReplacing - 1]);
-      filled.backend.scan = scan;
-    } else await filled.compact();
-    expect(filled.rows()).toEqual(filled.expected());
-  }
-});
+  },
+);

@@ -75,8 +75,8 @@ function fillBuckets(h: Harness, member: NonNullable<Step['member']>): void {
   backend.put('meta', utf8Bytes('storageVersion'), utf8Bytes('3.7.0'));
 }
 
-describe.each(recording.scenarios)('$name', ({ steps }) => {
-  test.each([0, 0.2])('a look at the clock takes %d ms', (lookMs) => {
+describe.each(recording.scenarios)('recorded scenario $name', ({ steps }) => {
+  test.each([0, 0.2])('HashKV and Hash match etcd when each clock read takes %d ms', (lookMs) => {
     const h = new Harness();
     h.clock.msPerRead = lookMs;
     let hashes = 0;
@@ -108,7 +108,7 @@ describe.each(recording.scenarios)('$name', ({ steps }) => {
   });
 });
 
-test('the hash of everything takes a part of a large bucket at a time', () => {
+test('BackendHashTask hashes a large bucket in several time slices with the same result', () => {
   const leases = Array.from({ length: 10 }, (_, i): [Uint8Array, Uint8Array] => [Buffer.of(i), bytes('lease')]);
   const hashOfAll = (perPart: number): { hash: number; slices: number } => {
     const clock = { looks: 0, mono: () => ++clock.looks };
@@ -138,7 +138,7 @@ test('the hash of everything takes a part of a large bucket at a time', () => {
   expect(parts.slices - whole.slices).toBe(4);
 });
 
-test('where nothing is visible, the hash tells of the compaction there', () => {
+test('HashKV of an empty keyspace depends on compaction of the last tombstone, as in etcd', () => {
   // What two etcds 3.7.1 answered: the second has compacted at the last tombstone.
   const answers = [2640072730, 2212977663].map((hash) => ({ hash, compactRevision: 4, hashRevision: 6, bare: true }));
   const stores = answers.map((answer, i) => {

@@ -11,11 +11,11 @@ const range = (n: number, length = 1): KeyInterval => ({
 });
 
 it.each<[string, (i: number, random: SeededRandom) => number]>([
-  ['upwards', (i) => i],
-  ['downwards', (i) => 999 - i],
+  ['in ascending order', (i) => i],
+  ['in descending order', (i) => 999 - i],
   ['from both ends', (i) => (i % 2 === 0 ? i : 999 - i)],
   ['from the middle', (i) => (i % 2 === 0 ? 500 + i / 2 : 499 - (i - 1) / 2)],
-])('ranges that come %s', (_, place) => {
+])('IntervalTree stays balanced and correct when ranges are inserted %s', (_, place) => {
   const random = new SeededRandom(3);
   const tree = new IntervalTree<KeyInterval>();
   const all: KeyInterval[] = [];
@@ -45,7 +45,7 @@ it.each<[string, (i: number, random: SeededRandom) => number]>([
   expect([tree.empty, tree.height]).toEqual([true, 0]);
 });
 
-it('equal ranges share a place, and each leaves on its own', () => {
+it('IntervalTree stores equal ranges in one node and deletes them individually', () => {
   const tree = new IntervalTree<KeyInterval>();
   const twins = [range(1, 5), range(1, 5), range(1, 6)];
   for (const item of twins) tree.add(item);

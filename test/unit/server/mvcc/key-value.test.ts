@@ -31,8 +31,8 @@ const numbers = [
 const leases = [0n, 1n, 127n, 128n, 2n ** 31n, 2n ** 32n, 2n ** 63n - 1n, -1n, -(2n ** 63n)];
 const lengths = [0, 1, 127, 128, 300, 16383, 16384, 100_000];
 
-describe('rows', () => {
-  test('encode as the generated codec does', () => {
+describe('the KeyValue row codec', () => {
+  test('produces the same bytes as the generated codec', () => {
     const random = new SeededRandom(1);
     const pick = <T>(from: readonly T[]): T => from[random.u32() % from.length] as T;
     for (let i = 0; i < 2000; i++) {
@@ -58,7 +58,7 @@ describe('rows', () => {
     }
   });
 
-  test('an empty row has an empty key', () => {
+  test('reads an empty key from an empty row', () => {
     expect(readRowKey(new Uint8Array(0))).toHaveLength(0);
     expect(readRowKeyAsLatin1(new Uint8Array(0))).toBe('');
   });

@@ -36,7 +36,7 @@ function rest(h: Harness, unread: LazyRangeRows): Uint8Array[] {
 const keysIn = (parts: readonly Uint8Array[]): string[] =>
   RangeResponse.decode(Buffer.concat(parts)).kvs.map((kv) => bytesToLatin1(kv.key));
 
-test('what was gathered and what is read later are the whole answer', () => {
+test('a large range returns every key across its eagerly and lazily read rows', () => {
   const h = filled();
   const { encoded, unread, count, kvs } = ask(h);
   expect([count, kvs, (encoded?.count ?? 0) + unread.rows]).toEqual([keys, [], keys]);
@@ -53,7 +53,7 @@ test('what was gathered and what is read later are the whole answer', () => {
   unread.close();
 });
 
-test('the last row can be left out', () => {
+test('LazyRangeRows.dropLast omits the last row and adjusts the byte count', () => {
   const h = filled();
   h.put('k399', `${value}${value}`);
   const { unread } = ask(h);
@@ -67,7 +67,7 @@ test('the last row can be left out', () => {
   unread.close();
 });
 
-test('a short answer leaves nothing to read', () => {
+test('a small range returns no lazily read rows', () => {
   const h = filled();
   let result: RangeResult | undefined;
   h.store.rangeSliced({ ...query(everything), gather: true, limit: 5 }, { cancelled: false }, (_, r) => (result = r));
@@ -76,7 +76,7 @@ test('a short answer leaves nothing to read', () => {
 });
 
 describe('a compaction', () => {
-  test('waits for the reader, who is told once', () => {
+  test('waits for an open LazyRangeRows reader and notifies it once', () => {
     const h = filled();
     for (let i = 0; i < keys; i++) h.put(`k${String(i).padStart(3, '0')}`, 'new');
     const { unread } = ask(h, { rev: keys + 1 });
@@ -99,7 +99,7 @@ describe('a compaction', () => {
   });
 });
 
-test('content that was replaced, or a damaged row, ends the reading', () => {
+test('LazyRangeRows stops reading on a corrupt row or after a store restore', () => {
   const told: StoreCorruptError[] = [];
   const h = filled((error) => void told.push(error));
   const { unread } = ask(h);

@@ -60,7 +60,7 @@ async function compacted(sleepMs: number): Promise<{ tookMs: number; hash: HashR
   return { tookMs: clock.mono() - began, hash, rows };
 }
 
-test('ends as a quick one does', async () => {
+test('a compaction that takes hours leaves the same rows and hash as a fast one', async () => {
   const quick = await compacted(1);
   const slow = await compacted(2 * 60 * 1000);
   expect(slow.tookMs).toBeGreaterThan(2 * hourMs);

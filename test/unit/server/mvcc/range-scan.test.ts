@@ -12,7 +12,7 @@ import type { RangeRowCollector } from '../../../../src/store/range-row-collecto
 import { bytes, decodeKv, Harness, keyRange } from './harness.ts';
 import { ListModel } from './list-model.ts';
 
-test.each([1, 2, 3])('seed %d', (seed) => {
+test.each([1, 2, 3])('RangeScan with cached counts matches a reference model (seed %d)', (seed) => {
   const random = new SeededRandom(seed);
   const pick = (n: number): number => random.u32() % n;
   const h = new Harness();
@@ -107,7 +107,7 @@ function gatheredRows(
   return RangeResponse.decode(Buffer.concat(parts)).kvs.map((kv) => KeyValue.encode(kv));
 }
 
-test('few pagers are remembered, the one unused longest goes first', () => {
+test('RangeCountCache evicts least recently used and compacted revisions', () => {
   const counts = new RangeCountCache(1);
   for (let rev = 1; rev <= countCacheGroupsMax + 1; rev++) {
     counts.put(rev, bytes('a'), bytes('z'), 5);

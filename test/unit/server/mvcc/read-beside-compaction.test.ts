@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { everything, Harness, query } from './harness.ts';
 import { CompactedError } from '../../../../src/server/mvcc/errors.ts';
 
-test('a range that began before a compaction has every key', () => {
+test('a range that started before a compaction still returns every key', () => {
   const h = new Harness({ compactionBatchRows: 50 });
   const keys = 600;
   const fill = (value: string): void => {

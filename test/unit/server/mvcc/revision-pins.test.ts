@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { ReadRevisionPins } from '../../../../src/server/mvcc/revision-pins.ts';
 
-it('a compaction goes on when the last reader below it is done', () => {
+it('ReadRevisionPins unblocks a compaction when the last pin below its revision is released', () => {
   const pins = new ReadRevisionPins();
   const [three, five, seven] = [3, 5, 7].map((rev) => pins.pin(rev));
   const ready: number[] = [];
@@ -19,7 +19,7 @@ it('a compaction goes on when the last reader below it is done', () => {
   expect(ready).toEqual([3, 4, 6]);
 });
 
-it('a reader is told once that it is awaited, and may end there and then', () => {
+it('ReadRevisionPins notifies a blocking reader once and lets it release in the callback', () => {
   const pins = new ReadRevisionPins();
   const [first, second] = [pins.pin(1), pins.pin(2)];
   const told: string[] = [];
@@ -37,7 +37,7 @@ it('a reader is told once that it is awaited, and may end there and then', () =>
   expect(told).toEqual(['first', '2', 'second', '3', '4']);
 });
 
-it('nobody waits any more once the content was replaced', () => {
+it('ReadRevisionPins.clear drops all pins and waiters', () => {
   const pins = new ReadRevisionPins();
   const old = pins.pin(1);
   pins.whenNoneBelow(2, () => expect.unreachable());

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '../../../../src/base/random.ts';
 import { ShardedKeyMap } from '../../../../src/server/mvcc/sharded-key-map.ts';
 
-it('holds what a Map holds', () => {
+it('ShardedKeyMap matches a Map under random sets and deletes', () => {
   const random = new SeededRandom(1);
   const map = new ShardedKeyMap<number>();
   const model = new Map<string, number>();
@@ -21,10 +21,10 @@ it('holds what a Map holds', () => {
 });
 
 it.each([
-  ['numbers at the end', (i: number) => `/registry/pods/default/pod-${i}`],
-  ['numbers of one length', (i: number) => `/registry/leases/${String(i).padStart(12, '0')}`],
-  ['a name behind the number', (i: number) => `/registry/${i}/status`],
-])('200,000 keys with %s lie in small maps', (_name, keyOf) => {
+  ['a numeric suffix', (i: number) => `/registry/pods/default/pod-${i}`],
+  ['a fixed-width numeric suffix', (i: number) => `/registry/leases/${String(i).padStart(12, '0')}`],
+  ['a number in the middle', (i: number) => `/registry/${i}/status`],
+])('ShardedKeyMap keeps its shards small for 200,000 keys with %s', (_name, keyOf) => {
   const map = new ShardedKeyMap<number>();
   for (let i = 0; i < 200_000; i++) map.set(keyOf(i), i);
   expect(map.largest).toBeLessThan(5000);

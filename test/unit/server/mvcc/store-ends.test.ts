@@ -10,8 +10,8 @@ function filled(keys = 1000): Harness {
   return h;
 }
 
-describe('a closed store', () => {
-  test('answers nobody any more, and holds nothing open', () => {
+describe('closing the store', () => {
+  test('abandons pending ranges, hashes and compactions, and closes their scans', () => {
     const h = filled();
     const answers: string[] = [];
     h.store.rangeSliced(query(everything), { cancelled: false }, () => answers.push('range'));
@@ -26,7 +26,7 @@ describe('a closed store', () => {
   });
 });
 
-test('a compaction that rests between two batches leaves no timer', () => {
+test('closing the store cancels the timer of a compaction that is paused between batches', () => {
   const h = filled();
   h.clock.msPerRead = 0;
   let compacted = false;
@@ -42,21 +42,18 @@ test('a compaction that rests between two batches leaves no timer', () => {
 test.each([
   [1, 1],
   [1000, 3],
-])(
-  'a compaction that rests %i ms after each batch opens its scan %i times: every five seconds',
-  (compactionSleepMs, scans) => {
-    const h = new Harness({ compactionBatchRows: 50, compactionSleepMs });
-    for (let i = 0; i < 600; i++) h.put('k', String(i));
-    let opened = 0;
-    const scan = h.backend.scan.bind(h.backend);
-    h.backend.scan = (from, to) => (opened++, scan(from, to));
-    h.compact(h.store.currentRev);
-    expect([opened, h.backend.rowCount]).toEqual([scans, 1]);
-  },
-);
+])('a compaction reopens its scan every 5 seconds (%i ms pause per batch, %i scans)', (compactionSleepMs, scans) => {
+  const h = new Harness({ compactionBatchRows: 50, compactionSleepMs });
+  for (let i = 0; i < 600; i++) h.put('k', String(i));
+  let opened = 0;
+  const scan = h.backend.scan.bind(h.backend);
+  h.backend.scan = (from, to) => (opened++, scan(from, to));
+  h.compact(h.store.currentRev);
+  expect([opened, h.backend.rowCount]).toEqual([scans, 1]);
+});
 
-describe('other content', () => {
-  test('has other counts', () => {
+describe('restoring the store from another backend', () => {
+  test('invalidates cached range counts', () => {
     const h = new Harness();
     const fill = (into: Harness, keys: number): void => {
       into.txn((t) => {
@@ -73,7 +70,7 @@ describe('other content', () => {
     expect(countOf()).toBe(2000);
   });
 
-  test('has hashes begin anew, and ends compactions without one', () => {
+  test('restarts running hashes and ends running compactions without a hash', () => {
     const h = filled();
     const other = filled(700);
     other.clock.msPerRead = 0;
@@ -107,7 +104,7 @@ describe('HashKV', () => {
     return answer;
   };
 
-  test('is refused for revisions that are gone or to come, at their very borders', () => {
+  test('rejects revisions just below the compact revision and just above the current one', () => {
     const h = filled(100);
     h.compact(50);
     expect([49, 50, 101, 102].map((rev) => typeof ask(h, rev) === 'string')).toEqual([true, false, false, true]);
@@ -115,7 +112,7 @@ describe('HashKV', () => {
     expect(ask(h, 0)).toEqual(ask(h, 101));
   });
 
-  test('of a negative revision is that of nothing, as in etcd', () => {
+  test('returns the hash of an empty store for a negative revision, as in etcd', () => {
     const h = filled(100);
     const nothing = ask(new Harness(), 1) as HashResult;
     h.compact(50);
@@ -123,7 +120,7 @@ describe('HashKV', () => {
   });
 });
 
-test('a txn deletes so many keys at most, and says where to go on', () => {
+test('deleteRange with a limit deletes at most that many keys and returns the next key', () => {
   const h = new Harness();
   for (const key of ['a', 'b', 'c', 'd']) h.put(key, '1');
   h.txn((t) => {

@@ -4,7 +4,7 @@ import { bytes, everything, Harness, keyRange, prefix, query, rangeText } from '
 import { CompactedError, FutureRevisionError } from '../../../../src/server/mvcc/errors.ts';
 
 describe('revisions', () => {
-  test('start at 1, and go up by one for a txn that changed something', () => {
+  test('start at 1 and increase by one for each txn that changes a key', () => {
     const h = new Harness();
     expect(h.store.currentRev).toBe(1);
     expect(h.store.compactRev).toBe(-1);
@@ -22,7 +22,7 @@ describe('revisions', () => {
     expect(rangeText(h.range(everything))).toEqual(['a=1 2/2/1', 'b=2 3/3/1', 'c=3 3/3/1']);
   });
 
-  test('create_revision and version start anew after a delete', () => {
+  test('create_revision and version are reset when a deleted key is put again', () => {
     const h = new Harness();
     h.put('a', '1');
     h.put('a', '2');
@@ -49,7 +49,7 @@ describe('revisions', () => {
     });
   });
 
-  test('delete and put of a key in one txn', () => {
+  test('a delete and put of a key in one txn recreate it with version 1', () => {
     const h = new Harness();
     h.put('a', '1');
     h.txn((t) => {
@@ -59,7 +59,7 @@ describe('revisions', () => {
     expect(rangeText(h.range(keyRange('a')))).toEqual(['a=2 3/3/1']);
   });
 
-  test('one txn at a time', () => {
+  test('opening a second write txn or ending a txn twice throws', () => {
     const h = new Harness();
     const txn = h.store.write();
     expect(() => h.store.write()).toThrow(/one write txn/);
@@ -77,7 +77,7 @@ describe('ranges', () => {
     return h;
   };
 
-  test('limit cuts the rows, not the count', () => {
+  test('limit truncates the returned keys but not the count', () => {
     const h = filled();
     expect(h.range(everything, { limit: 2 })).toMatchObject({ count: 5, rev: 6 });
     expect(h.range(everything, { limit: 2 }).kvs).toHaveLength(2);
@@ -87,7 +87,7 @@ describe('ranges', () => {
     expect(h.range(keyRange('a'), { countOnly: true })).toEqual({ kvs: [], count: 1, rev: 6 });
   });
 
-  test('a range whose end is not behind its key is empty', () => {
+  test('a range is empty if its end is not greater than its key', () => {
     const h = filled();
     expect(h.range(keyRange('b', 'a'))).toEqual({ kvs: [], count: 0, rev: 6 });
     expect(h.range(keyRange('b', 'b'), { limit: 1, rev: 3 })).toEqual({ kvs: [], count: 0, rev: 6 });
@@ -103,13 +103,13 @@ describe('ranges', () => {
     expect(h.range(everything, { rev: -1 }).count).toBe(5);
   });
 
-  test('a stored row is handed out as it is, not copied', () => {
+  test('stored rows are returned without copying', () => {
     const h = filled();
     expect(h.range(keyRange('a')).kvs[0]).toBe(h.range(everything).kvs[0]);
   });
 });
 
-describe('sliced ranges', () => {
+describe('rangeSliced', () => {
   const collect = (
     h: Harness,
     q = query(everything),
@@ -134,13 +134,13 @@ describe('sliced ranges', () => {
     return h;
   };
 
-  test('a small range is answered in the same turn', () => {
+  test('answers a small range synchronously', () => {
     const h = filled(20);
     expect(collect(h)).toMatchObject({ calls: 1, result: { count: 20 } });
     expect(collect(h, query(everything, { rev: 9 })).error).toBeInstanceOf(FutureRevisionError);
   });
 
-  test('a large one gives the turn away, and stays at its revision while writes and a compaction go on', () => {
+  test('yields during a large range and keeps its revision despite writes and a compaction', () => {
     const h = filled(1000);
     h.clock.msPerRead = 1;
     const out = collect(h, query(everything, { rev: 2 }));
@@ -162,7 +162,7 @@ describe('sliced ranges', () => {
     expect(h.backend.rowCount).toBe(501);
   });
 
-  test('cancelled in between, it ends without a result and lets compaction go on', () => {
+  test('returns no result and unblocks compaction when cancelled', () => {
     const h = filled(1000);
     h.clock.msPerRead = 1;
     const signal = { cancelled: false };
@@ -176,7 +176,7 @@ describe('sliced ranges', () => {
     expect(h.backend.rowCount).toBe(1000);
   });
 
-  test('begins anew when the content is replaced', () => {
+  test('restarts when the store is restored from another backend', () => {
     const h = filled(1000);
     h.clock.msPerRead = 1;
     const out = collect(h);

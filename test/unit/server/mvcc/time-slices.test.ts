@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { runInTimeSlices, TimeSliceBudget } from '../../../../src/server/mvcc/time-slices.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
-describe('a slice', () => {
+describe('TimeSliceBudget', () => {
   /** Rows of this size until the slice is over. */
   const rowsOf = (bytes: number, until = 0): number => {
     const budget = new TimeSliceBudget(new FakeClock({ startMs: 1000 }), until);
@@ -15,11 +15,11 @@ describe('a slice', () => {
     [2047, 32],
     [2048, 16],
     [100_000, 1],
-  ])('looks at the clock after rows of %i bytes: %i of them', (bytes, rows) => {
+  ])('with rows of %i bytes, checks the clock every %i rows', (bytes, rows) => {
     expect(rowsOf(bytes)).toBe(rows);
   });
 
-  it('goes on while there is time, and ends with it', () => {
+  it('is spent only once its deadline is reached', () => {
     const clock = new FakeClock({ startMs: 1000 });
     const now = clock.mono();
     expect(rowsOf(0, Infinity)).toBeGreaterThan(1000);
@@ -34,7 +34,7 @@ describe('a slice', () => {
   });
 });
 
-it('the first slice runs at once, each further one in a turn of its own, for two milliseconds', () => {
+it('runInTimeSlices runs the first 2 ms slice at once and yields before each later one', () => {
   const clock = new FakeClock({ startMs: 1000 });
   const given: number[] = [];
   runInTimeSlices(clock, { slice: (until) => (given.push(until - clock.mono()), given.length === 3) });

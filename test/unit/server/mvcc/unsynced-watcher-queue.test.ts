@@ -6,7 +6,7 @@ import type { Watcher } from '../../../../src/server/mvcc/watcher.ts';
 
 const bucketOf = (w: Watcher): number => Math.floor(w.nextRev / watcherBucketRevisions);
 
-test.each([1, 2, 3])('seed %d', (seed) => {
+test.each([1, 2, 3])('UnsyncedWatcherQueue matches a reference model under random operations (seed %d)', (seed) => {
   const random = new SeededRandom(seed);
   const pick = (n: number): number => random.u32() % n;
   const waiting = new UnsyncedWatcherQueue();

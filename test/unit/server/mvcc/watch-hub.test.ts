@@ -27,9 +27,9 @@ const watch = (stream: WatchStream, more: object = {}, range = everything): void
   void stream.watch(watchOptions(range, more), 0);
 const many = (n: number): string[] => Array.from({ length: n }, (_, i) => `k${String(i).padStart(4, '0')}`);
 
-describe('a revision that is written in several turns', () => {
+describe('a write txn that pauses midway', () => {
   test.each([true, false])(
-    'is told as a whole, also to who came meanwhile; somebody was there before: %s',
+    'is delivered in full to a watcher created during the pause (earlier watcher: %s)',
     (before) => {
       const stream = open('a');
       if (before) watch(stream);
@@ -53,7 +53,7 @@ describe('a revision that is written in several turns', () => {
     },
   );
 
-  test('and changes nothing after all leaves everybody as they were', () => {
+  test('leaves watchers synced if it ends without changes', () => {
     const txn = h.store.write();
     h.store.pauseWrite();
     const stream = open('a');
@@ -67,7 +67,7 @@ describe('a revision that is written in several turns', () => {
   });
 });
 
-test.each([63, 64, 65, 200])('%i changes of one revision come in order, in one delivery', (n) => {
+test.each([63, 64, 65, 200])('a watcher receives %i changes of one revision in order, in one delivery', (n) => {
   let deliveries = 0;
   watch(open('a', () => deliveries++));
   const keys = many(n);
@@ -79,7 +79,7 @@ test.each([63, 64, 65, 200])('%i changes of one revision come in order, in one d
   expect([got.get('a0')?.slice(n), deliveries]).toEqual([keys.map((key) => `-${key}@3`), 2]);
 });
 
-test('very many events leave the loop to others, and everybody has them soon', () => {
+test('WatchHub yields to the event loop while delivering thousands of events', () => {
   const stream = open('a');
   for (let i = 0; i < 5; i++) watch(stream);
   const keys = many(1000);
@@ -95,7 +95,7 @@ test('very many events leave the loop to others, and everybody has them soon', (
   expect(h.store.watchers).toMatchObject({ pendingEvents: 0, slowWatcherCount: 0 });
 });
 
-test('a transaction for very many watchers is matched in several turns', () => {
+test('WatchHub matches a txn against hundreds of watchers in several time slices', () => {
   const streams = [open('a'), open('b')];
   for (let i = 0; i < 200; i++) for (const stream of streams) watch(stream);
   const keys = many(10);
@@ -134,7 +134,7 @@ test('a transaction does not wait until the watchers of a closed stream are remo
   expect(got.get('b0')).toEqual(['k0000=v@2', 'k0001=v@2']);
 });
 
-describe('more watchers of a key than one turn can tell', () => {
+describe('WatchHub fan-out to hundreds of watchers', () => {
   const put = (value: string, lookMs = 3): void => {
     // Each look at the clock takes longer than a turn should.
     h.clock.msPerRead = lookMs;
@@ -142,7 +142,7 @@ describe('more watchers of a key than one turn can tell', () => {
     h.clock.msPerRead = 0;
   };
 
-  test('are told in later turns, of each change once and in order', () => {
+  test('delivers each change once and in order across time slices', () => {
     const streams = [open('a'), open('b')];
     for (let i = 0; i < 200; i++) for (const stream of streams) watch(stream);
     put('1');
@@ -158,7 +158,7 @@ describe('more watchers of a key than one turn can tell', () => {
     expect(streams.map((stream) => stream.progressRev > 0)).toEqual([true, true]);
   });
 
-  test('have what is written meanwhile in one delivery, after others had their time', () => {
+  test('batches writes made during a fan-out into one delivery after a pause', () => {
     const deliveries: string[][] = [];
     const stream = h.store.watchers.open((d) => {
       if (d.watcher.id === 7) deliveries.push(d.events.map(eventText));
@@ -180,7 +180,7 @@ describe('more watchers of a key than one turn can tell', () => {
   test.each([
     ['changes', pendingWatchChangesMax, 'v'],
     ['bytes', 4, 'v'.repeat(pendingWatchBytesMax / 4)],
-  ])('make writers wait when too many %s wait for them', (_, puts, value) => {
+  ])('blocks writers when too many %s are pending', (_, puts, value) => {
     const stream = open('a');
     for (let i = 0; i < 200; i++) watch(stream);
     put('1');
@@ -196,7 +196,7 @@ describe('more watchers of a key than one turn can tell', () => {
     expect(got.get('a0')?.at(-1)).toBe(`k=last@${puts + 3}`);
   });
 
-  test('have large former values in several deliveries, also when one is refused', () => {
+  test('splits large prevKv values across deliveries and retries a refused delivery', () => {
     const deliveries: string[][] = [];
     const stream = h.store.watchers.open((d) => {
       if (d.watcher.id !== 7) return true;
@@ -217,7 +217,7 @@ describe('more watchers of a key than one turn can tell', () => {
     ]);
   });
 
-  test('have a large revision in a delivery of its own, which earlier ones do not enlarge', () => {
+  test('sends a large revision in a separate delivery', () => {
     const deliveries: number[][] = [];
     const stream = h.store.watchers.open((d) => {
       if (d.watcher.id === 7) deliveries.push(d.events.map((e) => e.modRev));
@@ -236,7 +236,7 @@ describe('more watchers of a key than one turn can tell', () => {
     expect(deliveries).toEqual([[5], [6], [7, 7, 7], [8, 9]]);
   });
 
-  test('get the former values, although a compaction follows before they are told', () => {
+  test('includes prevKv even if a compaction runs before delivery', () => {
     const stream = open('a');
     h.put('k', '0');
     for (let i = 0; i < 200; i++) watch(stream, { prevKv: true });
@@ -250,7 +250,7 @@ describe('more watchers of a key than one turn can tell', () => {
     expect(h.store.stats.compactedRows).toBe(3);
   });
 
-  test('are told without a rest while writers wait for them', () => {
+  test('delivers without pausing while writers are blocked', () => {
     const stream = open('a');
     for (let i = 0; i < 200; i++) watch(stream);
     const other = open('b');
@@ -266,7 +266,7 @@ describe('more watchers of a key than one turn can tell', () => {
     expect([...progress]).toEqual([1, 2, pendingWatchChangesMax + 2]);
   });
 
-  test('leave the loop to others, and get progress that includes the change only if they have it', () => {
+  test('yields, and reports progress at a revision only after delivering its events', () => {
     const [a, b] = [open('a'), open('b')];
     for (const stream of [a, b]) for (let i = 0; i < 200; i++) watch(stream);
     put('1');
@@ -294,7 +294,7 @@ describe('more watchers of a key than one turn can tell', () => {
     for (const events of got.values()) expect(events).toEqual(['k=1@2']);
   });
 
-  test('do not delay the progress of other keys, which never goes back', () => {
+  test('does not delay progress notifications for watchers of other keys', () => {
     const [crowd, other] = [open('a'), open('b')];
     for (let i = 0; i < 200; i++) watch(crowd);
     watch(other, {}, keyRange('a', 'k'));
@@ -308,7 +308,7 @@ describe('more watchers of a key than one turn can tell', () => {
     expect([answers, got.get('b0')]).toEqual([[3], ['b=3@4']]);
   });
 
-  test('get the answer to a progress request after the events before it, while writes go on', () => {
+  test('answers a progress request after the preceding events while writes continue', () => {
     const [stream, closed] = [open('a'), open('b')];
     for (let i = 0; i < 200; i++) watch(stream);
     watch(closed);
@@ -326,7 +326,7 @@ describe('more watchers of a key than one turn can tell', () => {
     expect(answers).toEqual([[2, 1], ...new Array<number[]>(pendingProgressRequestsMax - 1).fill([3, 2])]);
   });
 
-  test('get the answer to a progress request although a watcher is added after a later write', () => {
+  test('answers a progress request even if a watcher is added after a later write', () => {
     const stream = open('a');
     for (let i = 0; i < 200; i++) watch(stream);
     const answers: [rev: number, events: number | undefined][] = [];
@@ -338,7 +338,7 @@ describe('more watchers of a key than one turn can tell', () => {
     expect(answers).toEqual([[3, 2]]);
   });
 
-  test('get no progress answer before its events when a writer does not wait for them', () => {
+  test('sends events before the progress response even if a writer ignores backpressure', () => {
     const stream = open('a');
     for (let i = 0; i < 200; i++) watch(stream);
     const answers: [rev: number, events: number | undefined][] = [];
@@ -350,7 +350,7 @@ describe('more watchers of a key than one turn can tell', () => {
     expect(answers).toEqual([[4, 3]]);
   });
 
-  test('keep the order when the store does not wait for them', () => {
+  test('keeps events in order when a large txn arrives during a fan-out', () => {
     const stream = open('a');
     for (let i = 0; i < 400; i++) watch(stream);
     put('1');
@@ -364,7 +364,7 @@ describe('more watchers of a key than one turn can tell', () => {
     for (const events of got.values()) expect(events).toEqual(all);
   });
 
-  test('may be cancelled, or closed, before their turn comes', () => {
+  test('skips watchers that are cancelled or closed before delivery', () => {
     const stream = open('a');
     const other = open('b');
     for (let i = 0; i < 200; i++) watch(stream);
@@ -378,7 +378,7 @@ describe('more watchers of a key than one turn can tell', () => {
     expect(h.store.watchers).toMatchObject({ watcherCount: 199, pendingEvents: 0, slowWatcherCount: 0 });
   });
 
-  test('wait for a receiver that is full meanwhile', () => {
+  test('waits for a stream that becomes full during a fan-out', () => {
     const stream = open('a');
     for (let i = 0; i < 200; i++) watch(stream);
     put('1');
@@ -393,8 +393,8 @@ describe('more watchers of a key than one turn can tell', () => {
   });
 });
 
-describe('a receiver that refused', () => {
-  test('is asked again after ten milliseconds, and as often until it takes something', () => {
+describe('a watch stream that refused a delivery', () => {
+  test('is retried every 10 ms until it accepts', () => {
     watch(open('a'));
     full.add('a');
     h.put('k', '1');
@@ -408,7 +408,7 @@ describe('a receiver that refused', () => {
     expect([got.get('a0'), h.clock.idle]).toEqual([['k=1@2'], true]);
   });
 
-  test('may cancel the watcher of what it takes at last', () => {
+  test('can cancel a watcher from within the retried delivery', () => {
     const stream = open('a', () => stream.cancel(0));
     watch(stream);
     watch(stream);
@@ -422,7 +422,7 @@ describe('a receiver that refused', () => {
     expect([stream.size, stream.progressRev > 0]).toEqual([1, true]);
   });
 
-  test('is tried with the others at once when all that was kept for it is cancelled', () => {
+  test('is unblocked once all watchers with buffered deliveries are cancelled', () => {
     const stream = open('a');
     watch(stream);
     watch(stream);
@@ -439,7 +439,7 @@ describe('a receiver that refused', () => {
     expect([stream.blocked, [...got]]).toEqual([false, [['a2', ['k=1@2']]]]);
   });
 
-  test('costs nothing once its store is closed', () => {
+  test('leaves no timers, scans or pending events after the store is closed', () => {
     watch(open('a'));
     watch(open('b'), { startRev: 1 });
     full.add('a');
@@ -451,7 +451,7 @@ describe('a receiver that refused', () => {
   });
 });
 
-test('ids are told apart by stream, and progress is that of one watcher', () => {
+test('requestProgress notifies only the given watcher of the given stream', () => {
   const [a, b] = [open('a'), open('b')];
   watch(a);
   watch(b, {}, keyRange('x'));

@@ -12,7 +12,7 @@ function watches(item: WatchedKeyRange, key: string): boolean {
   return key >= item.keyText && (item.endText === '' || key < item.endText);
 }
 
-test.each([1, 2, 3])('seed %d', (seed) => {
+test.each([1, 2, 3])('WatchMatcher matches a linear search under random adds and deletes (seed %d)', (seed) => {
   const random = new SeededRandom(seed);
   const letters = ['\0', 'a', 'b', 'c', '\xff'];
   const text = (least: number): string =>
@@ -50,7 +50,7 @@ test.each([1, 2, 3])('seed %d', (seed) => {
   }
 });
 
-test('ranges added in order do not degrade', () => {
+test('WatchMatcher stays fast with 20,000 ranges added in sorted order', () => {
   const matcher = new WatchMatcher<Item>();
   const items: Item[] = [];
   for (let n = 0; n < 20_000; n++) {

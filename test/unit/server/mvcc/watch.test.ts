@@ -55,7 +55,7 @@ function setUp(options: ConstructorParameters<typeof Harness>[0] = {}): { h: Har
 }
 
 describe('synced watchers', () => {
-  test('get the events of their key, of each revision at once', () => {
+  test('receive the events of their key immediately, one delivery per revision', () => {
     const { h, r } = setUp();
     const id = r.watch(keyRange('a'));
     expect(id).toBe(0);
@@ -69,7 +69,7 @@ describe('synced watchers', () => {
     expect(r.shape(0)).toEqual(['2: 1', '4: 1', '5: 1', '6: 1']);
   });
 
-  test('ranges, prefixes, open ends', () => {
+  test('receive the events of a range, a prefix or an open-ended range', () => {
     const { h, r } = setUp();
     r.watch(keyRange('a', 'b'));
     r.watch(keyRange('b', 'd'));
@@ -86,7 +86,7 @@ describe('synced watchers', () => {
     expect(r.shape(3)).toEqual(['2: 1', '3: 1', '4: 1', '5: 1', '6: 4']);
   });
 
-  test('one delivery for a txn, in the order of its operations', () => {
+  test('receive a txn in one delivery, in operation order', () => {
     const { h, r } = setUp();
     h.put('z', '0');
     r.watch(everything);
@@ -99,7 +99,7 @@ describe('synced watchers', () => {
     expect(r.events(0)).toEqual(['b=1@3', '-z@3', 'a=1@3']);
   });
 
-  test('filters', () => {
+  test('do not receive filtered put or delete events', () => {
     const { h, r } = setUp();
     r.watch(everything, { filterPut: true });
     r.watch(everything, { filterDelete: true });
@@ -114,7 +114,7 @@ describe('synced watchers', () => {
     expect(r.events(3)).toEqual(['-a@3']);
   });
 
-  test('the former value', () => {
+  test('receive the previous value only with prevKv', () => {
     const { h, r } = setUp();
     h.put('a', '1');
     r.watch(prefix('a'), { prevKv: true });
@@ -141,7 +141,7 @@ describe('synced watchers', () => {
     expect(r.events(1)).toEqual(['a=2@3', 'ab=1@4', '-a@5', 'a=3@6', 'a=4@7', 'ab=2@7', '-a@8', '-ab@8']);
   });
 
-  test('share events and rows', () => {
+  test('share event objects and stored rows without copying', () => {
     const { h, r } = setUp();
     for (let i = 0; i < 1000; i++) r.watch(keyRange('a'));
     h.put('a', '1');
@@ -151,7 +151,7 @@ describe('synced watchers', () => {
     expect(first?.events[0]?.kv).toBe(h.range(keyRange('a')).kvs[0]);
   });
 
-  test('a receiver may cancel a watcher while it is told', () => {
+  test('can be cancelled from within a delivery callback', () => {
     const h = new Harness();
     const got: number[] = [];
     const stream = h.store.watchers.open((d) => {
@@ -167,8 +167,8 @@ describe('synced watchers', () => {
   });
 });
 
-describe('ids', () => {
-  test('are picked from 0 up, past those chosen; none is given twice', () => {
+describe('watch IDs', () => {
+  test('are assigned from 0 upwards, skipping client-chosen IDs, without duplicates', () => {
     const { r } = setUp();
     expect(r.watch(keyRange('a'), {}, 5)).toBe(5);
     expect(r.watch(keyRange('a'), {}, 5)).toBeNaN();
@@ -185,7 +185,7 @@ describe('ids', () => {
     expect(r.stream.size).toBe(6);
   });
 
-  test('after cancel nothing more comes', () => {
+  test('cancelling an ID stops deliveries to both synced and unsynced watchers', () => {
     const { h, r } = setUp();
     h.put('a', '0');
     r.watch(keyRange('a'));
@@ -200,8 +200,8 @@ describe('ids', () => {
   });
 });
 
-describe('watchers of the past', () => {
-  test('get history from their revision on, never in the turn of their creation', () => {
+describe('unsynced watchers', () => {
+  test('receive history from their start revision asynchronously', () => {
     const { h, r } = setUp();
     h.put('a', '1');
     h.put('b', '1');
@@ -225,7 +225,7 @@ describe('watchers of the past', () => {
     expect(r.events(2)).toEqual(['a=3@6', 'a=4@7']);
   });
 
-  test('the former value in history, as far as it is not compacted', () => {
+  test('receive prevKv for past events unless it was compacted', () => {
     const { h, r } = setUp();
     h.put('a', '1');
     h.put('a', '2');
@@ -241,7 +241,7 @@ describe('watchers of the past', () => {
     expect(r.events(1)).toEqual(['a=3@4', '-a@5(3)', 'a=4@6']);
   });
 
-  test('below the compacted revision they are told so and end; at it they live', () => {
+  test('are cancelled as compacted if they start below the compact revision, but not at it', () => {
     const { h, r } = setUp();
     for (const value of ['1', '2', '3']) h.put('a', value);
     h.put('b', '1');
@@ -262,7 +262,7 @@ describe('watchers of the past', () => {
     expect(r.stream.progressRev > 0).toBe(true);
   });
 
-  test('a tombstone exactly at the compacted revision is still seen', () => {
+  test('receive a delete event at exactly the compact revision', () => {
     const { h, r } = setUp();
     h.put('a', '1');
     h.delete('a');
@@ -272,7 +272,7 @@ describe('watchers of the past', () => {
     expect(r.events(0)).toEqual(['-a@3']);
   });
 
-  test('a long history comes in batches of whole revisions', () => {
+  test('receive a long history in batches that never split a revision', () => {
     const { h, r } = setUp();
     const revisions = 2 * watchBatchRevisionsMax + 100;
     for (let i = 0; i < revisions; i++) {
@@ -291,7 +291,7 @@ describe('watchers of the past', () => {
     expect(r.events(0)).toHaveLength(2 * revisions);
   });
 
-  test('many share passes', () => {
+  test('share history scans with each other', () => {
     const { h, r } = setUp();
     for (let i = 0; i < 500; i++) h.put(`k${String(i % 100)}`, String(i));
     const watchers = 3 * catchUpWatchersPerPassMax;
@@ -303,7 +303,7 @@ describe('watchers of the past', () => {
     expect(h.backend.scanned).toBeLessThan(4 * 501);
   });
 
-  test('catching up costs each the same, however many there are', () => {
+  test('catch up with work linear in the number of watchers', () => {
     const { h, r } = setUp();
     h.put('a', 'x');
     // Each look at a waiting watcher asks whether its stream takes deliveries.
@@ -325,7 +325,7 @@ describe('watchers of the past', () => {
     expect(looks).toBeLessThan(6 * watchers);
   });
 
-  test('what was missed comes in one delivery, as much as clients bring', () => {
+  test('receive 10 MiB of missed events in one delivery', () => {
     const { h, r } = setUp();
     const value = 'x'.repeat(1024 * 1024);
     for (let i = 0; i < 10; i++) h.put(`k${String(i)}`, value);
@@ -334,7 +334,7 @@ describe('watchers of the past', () => {
     expect(r.deliveries.map((d) => d.events.length)).toEqual([10]);
   });
 
-  test('one that wants little does not wait for one that wants all', () => {
+  test('catch up on a short history without waiting for a watcher with a long one', () => {
     const { h, r } = setUp();
     for (let i = 0; i < 20_000; i++) h.put('a', 'x');
     h.clock.msPerRead = 1;
@@ -353,7 +353,7 @@ describe('watchers of the past', () => {
     expect(r.events(1)).toHaveLength(6);
   });
 
-  test('history is read beside writes and compaction, without a gap', () => {
+  test('miss no events during concurrent writes and compaction', () => {
     const { h, r } = setUp();
     for (let i = 0; i < 3000; i++) h.put(`k${String(i % 7)}`, String(i));
     h.clock.msPerRead = 0.5;
@@ -372,8 +372,8 @@ describe('watchers of the past', () => {
   });
 });
 
-describe('watchers of the future', () => {
-  test('stay silent until their revision', () => {
+describe('watchers with a future start revision', () => {
+  test('receive no events or progress notifications before that revision', () => {
     const { h, r } = setUp();
     h.put('a', '1');
     r.watch(keyRange('a'), { startRev: 3 });
@@ -394,7 +394,7 @@ describe('watchers of the future', () => {
     expect(r.events(2)).toEqual(['a=2@3', 'a=3@4', 'a=4@5']);
   });
 
-  test('also after the content was replaced by a snapshot (etcd #20221)', () => {
+  test('keep their start revision after a snapshot restore (etcd #20221)', () => {
     const { h, r } = setUp();
     h.put('a', '1');
     r.watch(keyRange('a'), { startRev: 6 });
@@ -414,7 +414,7 @@ describe('watchers of the future', () => {
   });
 });
 
-test('very many watchers hear of a received store over several turns, and of no progress before', () => {
+test('1,000 watchers catch up in time slices after a restore, before progress is reported', () => {
   const { h, r } = setUp();
   const count = 1000;
   for (let i = 0; i < count; i++) r.watch(keyRange(`k${i}`));
@@ -441,8 +441,8 @@ test('very many watchers hear of a received store over several turns, and of no 
   expect(r.events(count)).toEqual(['k1=newer@3']);
 });
 
-describe('progress', () => {
-  test('of a stream needs watchers, all of them synced and none waiting for the future', () => {
+describe('watch stream progress', () => {
+  test('is reported only if there are watchers, all synced and none starting in the future', () => {
     const { h, r } = setUp();
     expect(r.stream.progressRev > 0).toBe(false);
     r.watch(keyRange('a'));
@@ -463,8 +463,8 @@ describe('progress', () => {
   });
 });
 
-describe('slow receivers', () => {
-  test('get what they refused first, then history, and miss nothing', () => {
+describe('slow watch streams', () => {
+  test('receive the refused delivery first, then history, without gaps', () => {
     const { h, r } = setUp();
     r.watch(keyRange('a'));
     r.watch(keyRange('b'));
@@ -490,7 +490,7 @@ describe('slow receivers', () => {
     expect(r.stream.progressRev > 0).toBe(true);
   });
 
-  test('are tried again after 10 ms without a call', () => {
+  test('are retried by a timer without a call to resume', () => {
     const { h, r } = setUp();
     r.watch(keyRange('a'));
     r.open = false;
@@ -504,7 +504,7 @@ describe('slow receivers', () => {
     expect(h.clock.idle).toBe(true);
   });
 
-  test('cost bounded memory: beyond the limit history is read again', () => {
+  test('buffer up to watchBufferBytes and read the rest from history', () => {
     const { h, r } = setUp({ watchBufferBytes: 10_000 });
     for (let i = 0; i < 100; i++) r.watch(keyRange('a'));
     r.open = false;
@@ -520,7 +520,7 @@ describe('slow receivers', () => {
     for (let id = 0; id < 100; id++) expect(r.events(id)).toHaveLength(1001);
   });
 
-  test('a delivery larger than the limit is kept, when it is the only one', () => {
+  test('buffer a single delivery even if it exceeds the limit', () => {
     const { h, r } = setUp({ watchBufferBytes: 100 });
     r.watch(keyRange('a'));
     r.open = false;
@@ -531,7 +531,7 @@ describe('slow receivers', () => {
     expect(r.events(0)).toHaveLength(1);
   });
 
-  test('a slow stream does not hold up another', () => {
+  test('do not block other streams', () => {
     const { h, r } = setUp();
     const other = new Receiver(h.store);
     r.watch(keyRange('a'));
@@ -542,7 +542,7 @@ describe('slow receivers', () => {
     expect(r.events(0)).toHaveLength(0);
   });
 
-  test('compaction past what a slow receiver has not seen ends the watcher, after what was kept for it', () => {
+  test('receive buffered events, then a compacted response, if compaction overtakes them', () => {
     const { h, r } = setUp();
     r.watch(keyRange('a'));
     r.open = false;
@@ -556,7 +556,7 @@ describe('slow receivers', () => {
     expect(r.stream.size).toBe(0);
   });
 
-  test('the end by compaction waits for a full receiver too', () => {
+  test('receive a compacted response only after they resume', () => {
     const { h, r } = setUp();
     h.put('a', '1');
     h.put('a', '2');
@@ -571,7 +571,7 @@ describe('slow receivers', () => {
     expect(r.stream.size).toBe(0);
   });
 
-  test('cancelling the one whose delivery was kept frees the others', () => {
+  test('resume their other watchers when the one with a buffered delivery is cancelled', () => {
     const { h, r } = setUp({ watchBufferBytes: 1 });
     r.watch(keyRange('a'));
     r.watch(keyRange('a'));
@@ -586,8 +586,8 @@ describe('slow receivers', () => {
   });
 });
 
-describe('streams', () => {
-  test('close over several turns when they have very many watchers, which get nothing more', () => {
+describe('closing a watch stream', () => {
+  test('removes thousands of watchers in time slices and delivers nothing more', () => {
     const { h, r } = setUp();
     for (let i = 0; i < 2000; i++) r.watch(keyRange('a', 'b'));
     // Each look at the clock is a millisecond later.
@@ -601,7 +601,7 @@ describe('streams', () => {
     expect(r.deliveries).toEqual([]);
   });
 
-  test('close takes all watchers along, whatever they are doing', () => {
+  test('removes synced, unsynced, future and blocked watchers', () => {
     const { h, r } = setUp();
     h.put('a', '1');
     r.watch(keyRange('a'));

@@ -52,7 +52,7 @@ function ended<Req, Res>(
   return entries()[0];
 }
 
-it('a line says who did what from where, when, and what came of it', () => {
+it('AuditLog records the time, user, address, call, keys and outcome, but not the value', () => {
   expect(
     ended(audit(), KV.put, { key: utf8Bytes('a'), value: utf8Bytes('secret'), lease: 31n }, { revision: 42 }),
   ).toEqual({
@@ -69,7 +69,7 @@ it('a line says who did what from where, when, and what came of it', () => {
   expect(lines[0]).not.toContain('secret');
 });
 
-it('a caller without a user is known by its certificate, by JSON too', () => {
+it('AuditLog identifies a caller by its client certificate, including via the gateway', () => {
   const certified = { ...peer, commonName: 'apiserver' };
   const put = (more: Partial<CompletedCallInfo>): Entry | undefined =>
     ended(audit(), KV.put, { key: utf8Bytes('a') }, more);
@@ -85,7 +85,7 @@ it('a caller without a user is known by its certificate, by JSON too', () => {
     expect(put({ peer: alone, user: 'alice' })).not.toHaveProperty('certificate');
 });
 
-it('a client behind a proxy is named as the proxy says', () => {
+it('AuditLog records X-Forwarded-For in addition to the peer address', () => {
   const metadata = new Map([['x-forwarded-for', ['10.0.0.9, 10.0.0.8:77']]]);
   expect(ended(audit(), KV.put, { key: utf8Bytes('a') }, { metadata })).toMatchObject({
     address: '10.0.0.1:5',
@@ -93,7 +93,7 @@ it('a client behind a proxy is named as the proxy says', () => {
   });
 });
 
-it('a call that failed has its reason; one that its caller gave up is canceled', () => {
+it('AuditLog records the error of a failed call and "canceled" for a cancelled one', () => {
   const failure = { code: Code.PermissionDenied, message: 'etcdserver: permission denied' };
   expect(ended(audit(), KV.range, { key: utf8Bytes('a') }, { code: failure.code, failure })).toMatchObject({
     outcome: failure.message,
@@ -104,7 +104,7 @@ it('a call that failed has its reason; one that its caller gave up is canceled',
   expect(canceled).not.toHaveProperty('at-revision');
 });
 
-it('a put that keeps the lease of its key does not look like one that ends it', () => {
+it('AuditLog records lease "kept" for a put with ignoreLease', () => {
   const requestPut = { key: utf8Bytes('a'), ignoreLease: true };
   expect(ended(audit(), KV.put, requestPut)).toMatchObject({ lease: 'kept' });
   const answer = [TxnResponse.encode({ succeeded: true, responses: [{ responsePut: {} }] })];
@@ -113,7 +113,7 @@ it('a put that keeps the lease of its key does not look like one that ends it', 
   });
 });
 
-it('ids are hexadecimal, names are as they are, and passwords are left out', () => {
+it('AuditLog writes IDs in hexadecimal, keeps names and omits passwords', () => {
   expect(ended(audit(), Lease.leaseGrant, { ID: 0xabcn, TTL: 60 })).toMatchObject({ ID: 'abc', TTL: 60 });
   expect(ended(audit(), Cluster.memberUpdate, { ID: 0xan, peerURLs: ['http://a:1'] })).toMatchObject({
     ID: 'a',
@@ -128,7 +128,7 @@ it('ids are hexadecimal, names are as they are, and passwords are left out', () 
   });
 });
 
-it('the answer’s revision is in its header, whatever else the answer is', () => {
+it('AuditLog reads the revision from the response header and omits it if malformed', () => {
   const revisionOf = (answer: Uint8Array[]): unknown =>
     ended(audit(), KV.put, { key: utf8Bytes('a') }, { answer })?.['at-revision'];
   const header = [0x0a, 2, 0x18, 7];
@@ -141,10 +141,10 @@ it('the answer’s revision is in its header, whatever else the answer is', () =
   expect(revisionOf([])).toBeUndefined();
 });
 
-describe('keys', () => {
+describe('AuditLog: requested keys', () => {
   const put = (key: string): object => ({ requestPut: { key: utf8Bytes(key) } });
 
-  it('of a transaction are those of its conditions and of both branches, also of inner ones', () => {
+  it('lists the keys of a txn’s compares, both branches and nested txns', () => {
     const request = {
       compare: [{ key: utf8Bytes('c') }],
       success: [
@@ -166,12 +166,12 @@ describe('keys', () => {
   it.each([
     [100, undefined],
     [101, 1],
-  ])('%i of a transaction: so many are not named: %s', (count, more) => {
+  ])('lists at most 100 of a txn’s %i keys (more-keys: %s)', (count, more) => {
     const entry = ended(audit(), KV.txn, { success: Array.from({ length: count }, (_, i) => put(`k${i}`)) });
     expect([(entry?.['keys'] as unknown[]).length, entry?.['more-keys']]).toEqual([100, more]);
   });
 
-  it('of a permission are those that it is for', () => {
+  it('lists the key range of a granted permission', () => {
     const perm = { key: utf8Bytes('a'), rangeEnd: utf8Bytes('b') };
     expect(ended(audit(), Auth.roleGrantPermission, { name: 'r', perm })).toMatchObject({
       keys: [{ key: 'a', range_end: 'b' }],
@@ -180,7 +180,7 @@ describe('keys', () => {
     expect(ended(audit('x'), Auth.roleGrantPermission, { name: 'r' })).toMatchObject({ name: 'r' });
   });
 
-  it('that are no text are base64; of long ones a kibibyte is shown', () => {
+  it('encodes binary keys as base64 and truncates keys to 1 KiB', () => {
     expect(ended(audit(), KV.put, { key: Uint8Array.of(255, 0) })?.['keys']).toEqual([{ key_base64: '/wA=' }]);
     expect(ended(audit(), KV.put, { key: utf8Bytes('k'.repeat(1024)) })?.['keys']).toEqual([{ key: 'k'.repeat(1024) }]);
     expect(ended(audit(), KV.put, { key: utf8Bytes('k'.repeat(1025)) })?.['keys']).toEqual([
@@ -189,7 +189,7 @@ describe('keys', () => {
   });
 });
 
-describe('writes', () => {
+describe('AuditLog: written keys', () => {
   const put = (key: string, lease = 0n): object => ({
     requestPut: { key: utf8Bytes(key), value: utf8Bytes('secret'), lease },
   });
@@ -210,7 +210,7 @@ describe('writes', () => {
     failure: [put('f'), { requestRange: { key: utf8Bytes('r') } }],
   };
 
-  it('of a transaction are those of the branch that ran, also of inner ones, and deletions that found something', () => {
+  it('lists the puts and effective deletes of the executed branch, including nested txns', () => {
     const responses = [
       { responsePut: {} },
       deleted(2),
@@ -238,20 +238,20 @@ describe('writes', () => {
     expect(lines.join('')).not.toContain('secret');
   });
 
-  it('of a transaction that failed are unknown', () => {
+  it('omits the writes of a txn that returned an error', () => {
     const entry = ended(audit(), KV.txn, request, { code: Code.Unavailable });
     expect(entry).not.toHaveProperty('written');
     expect(entry).not.toHaveProperty('succeeded');
   });
 
-  it('are named up to a thousand', () => {
+  it('lists at most 1,000 writes and counts the rest', () => {
     const success = Array.from({ length: 1001 }, (_, i) => put(`k${i}`));
     const answer = [TxnResponse.encode({ succeeded: true, responses: success.map(() => ({ responsePut: {} })) })];
     const entry = ended(audit(), KV.txn, { success }, { answer });
     expect([(entry?.['written'] as unknown[]).length, entry?.['more-written']]).toEqual([1000, 1]);
   });
 
-  it('of a deletion are counted', () => {
+  it('records the number of keys that a DeleteRange deleted', () => {
     const answer = [
       DeleteRangeResponse.encode({ header: { revision: 7 } }),
       DeleteRangeResponse.encode({ deleted: 300, prevKvs: [{}] }),
@@ -263,7 +263,7 @@ describe('writes', () => {
   });
 });
 
-describe('with prefixes', () => {
+describe('AuditLog with a prefix filter', () => {
   it.each<[string, string | undefined, boolean]>([
     ['app/', undefined, true],
     ['app/x', undefined, true],
@@ -280,24 +280,24 @@ describe('with prefixes', () => {
     ['a', '\0', true],
     ['\0', '\0', true],
     ['a', '', false],
-  ])('a call for %j to %j is told of: %s', (key, end, told) => {
+  ])('logs a range from %j to %j only if it overlaps a prefix (%s)', (key, end, told) => {
     const request = { key: utf8Bytes(key), ...(end === undefined ? {} : { rangeEnd: utf8Bytes(end) }) };
     expect(ended(audit('A/', 'app/'), KV.range, request) !== undefined).toBe(told);
   });
 
-  it('a call that is about no key is told of', () => {
+  it('logs a call that has no keys', () => {
     expect(ended(audit('app/'), Auth.authEnable, {})).toMatchObject({ call: 'Auth/AuthEnable' });
   });
 });
 
-describe('a stream', () => {
+describe('AuditLog: streams', () => {
   const asked = (method: object, message: object, refused?: string): Entry | undefined => {
     lines = [];
     audit('app/').requested(method as MethodDef, peer, 'alice', message, refused);
     return entries()[0];
   };
 
-  it('is told of when it asks for keys, not at its end', () => {
+  it('logs a watch when it is created, not when the stream ends', () => {
     const createRequest = { key: utf8Bytes('app/'), rangeEnd: utf8Bytes('app0') };
     const entry = {
       call: 'Watch/Watch',
@@ -319,7 +319,7 @@ describe('a stream', () => {
     ).toBe(observer);
   });
 
-  it('is not when it asks for other keys, or for none; nor is a call that ends soon', () => {
+  it('skips filtered watches, requests without keys and unary requests on arrival', () => {
     expect(asked(Watch.watch, { createRequest: { key: utf8Bytes('b') } })).toBeUndefined();
     expect(asked(Watch.watch, { cancelRequest: { watchId: 1 } })).toBeUndefined();
     expect(asked(Lease.leaseKeepAlive, { ID: 7n })).toBeUndefined();
@@ -327,7 +327,7 @@ describe('a stream', () => {
   });
 });
 
-it('what a service does for a call names that call; its reads and watches have no line', () => {
+it('AuditLog attributes internal writes to the outer call and skips internal reads and watches', () => {
   const own = { peer: { ...peer, within: Lock.lock as unknown as MethodDef } };
   expect(ended(audit(), KV.put, { key: utf8Bytes('a') }, own)).toMatchObject({
     call: 'KV/Put',
@@ -345,7 +345,7 @@ it('what a service does for a call names that call; its reads and watches have n
   expect(lines).toEqual([]);
 });
 
-it('who watched calls before still does', () => {
+it('AuditLog forwards all events to the observer that it wraps', () => {
   const told: unknown[] = [];
   const inner: MethodObserver = {
     started: () => told.push('started'),

@@ -88,8 +88,8 @@ beforeEach(() => {
   dropped = [];
 });
 
-describe('steps', () => {
-  it('of a range: agreement, reading, answer', () => {
+describe('SlowRequestLog: traces', () => {
+  it('splits a slow range into raft agreement, read and response steps', () => {
     const more = { rows: 2000, rowsInAll: 9000, agreedMs: nowMs - 450, workedMs: nowMs - 250 };
     ended(logger(), KV.range, 500, { key: utf8Bytes('a'), rangeEnd: utf8Bytes('bb') }, { header }, more);
     expect(find('trace')).toMatchObject({
@@ -114,7 +114,7 @@ describe('steps', () => {
     });
   });
 
-  it('short ones are left out', () => {
+  it('omits short steps', () => {
     ended(
       logger(),
       KV.range,
@@ -126,7 +126,7 @@ describe('steps', () => {
     expect(find('trace')?.['steps']).toEqual(["'assemble the response'  (duration: 140ms)"]);
   });
 
-  it('of a put: waiting for raft, applying', () => {
+  it('splits a slow put into raft and apply steps', () => {
     applyBegan = nowMs - 60;
     ended(logger(), KV.put, 260, { key: utf8Bytes('key'), value: utf8Bytes('value') }, { header });
     expect(find('trace')).toMatchObject({
@@ -139,7 +139,7 @@ describe('steps', () => {
     expect(find('request stats')).toBeUndefined();
   });
 
-  it('of txns, by whether they write', () => {
+  it('uses different steps for read-only and write txns', () => {
     const reads = { success: [{ requestRange: { key: utf8Bytes('k') } }] };
     const answer = { header, succeeded: true, responses: [{ responseRange: { kvs: [{}] } }] };
     ended(logger(), KV.txn, 200, reads, answer, { agreedMs: nowMs - 150 });
@@ -160,7 +160,7 @@ describe('steps', () => {
     expect(find('request stats')).toMatchObject({ 'request count': 0, 'request size': 0 });
   });
 
-  it('of a compaction: until it was applied, and until the rows are gone', () => {
+  it('splits a physical compaction into raft and physical apply steps', () => {
     ended(logger(), KV.compact, 300, { revision: 7, physical: true }, { header }, { workedMs: nowMs - 120 });
     expect(find('trace')).toMatchObject({
       operation: 'compact',
@@ -169,7 +169,7 @@ describe('steps', () => {
     });
   });
 
-  it('none of writes that failed, of deletes and of what was fast', () => {
+  it('logs no trace for failed writes, deletes or fast requests', () => {
     ended(logger(), KV.put, 900, { key: utf8Bytes('k') }, undefined);
     ended(logger(), KV.deleteRange, 900, { key: utf8Bytes('k') }, { header, deleted: 1 });
     ended(logger(), KV.range, 99, { key: utf8Bytes('k') }, { header });
@@ -178,7 +178,7 @@ describe('steps', () => {
   });
 });
 
-it('a read that failed says why', () => {
+it('SlowRequestLog includes the error of a failed slow read', () => {
   ended(logger(), KV.range, 500, { key: utf8Bytes('k') }, undefined, {
     failure: { code: Code.Unavailable, message: 'etcdserver: request timed out' },
   });
@@ -188,7 +188,7 @@ it('a read that failed says why', () => {
   expect(find('apply request took too long')).toMatchObject({ error: 'context deadline exceeded' });
 });
 
-it('thresholds are the flags’ own', () => {
+it('SlowRequestLog uses the configured duration thresholds', () => {
   ended(logger({ slowApplyMs: 5000 }), KV.range, 400, { key: utf8Bytes('k') }, { header });
   expect(slowReads).toBe(0);
   expect(lines.map((l) => l.message)).toEqual(['trace', 'request stats']);
@@ -197,13 +197,13 @@ it('thresholds are the flags’ own', () => {
   expect(lines).toEqual([]);
 });
 
-it('at debug level every call is told, at that level', () => {
+it('SlowRequestLog logs request stats for every call at debug level', () => {
   ended(logger({ debug: true }), KV.put, 1, { key: utf8Bytes('k') }, { header });
   ended(logger({ debug: true }), KV.put, 1000, { key: utf8Bytes('k') }, { header });
   expect(lines.filter((l) => l.message === 'request stats').map((l) => l.level)).toEqual(['debug', 'debug']);
 });
 
-it('a call that ended before its request came, and an answer too large to be read again', () => {
+it('SlowRequestLog logs placeholder counts for a missing request or an oversized response', () => {
   ended(logger({ debug: true }), KV.txn, 1, {}, undefined, { request: undefined });
   expect(find('request stats')).toMatchObject({ 'request count': -1 });
   lines = [];
@@ -212,7 +212,7 @@ it('a call that ended before its request came, and an answer too large to be rea
   expect(find('request stats')).toMatchObject({ 'request count': 0, 'response count': 0 });
 });
 
-it('what the log drops anyway is not put together', () => {
+it('SlowRequestLog does not build entries that the logger would drop', () => {
   const untouched = new Proxy(
     {},
     {
@@ -230,8 +230,8 @@ it('what the log drops anyway is not put together', () => {
   expect(lines.map((l) => l.message)).toEqual(['apply request took too long']);
 });
 
-describe('what is slow', () => {
-  it('took longer than the limit, not as long', () => {
+describe('SlowRequestLog: durations', () => {
+  it('logs a request only if it takes strictly longer than the threshold', () => {
     ended(logger(), KV.range, 100, { key: utf8Bytes('k') }, { header });
     expect([lines, slowReads]).toEqual([[], 0]);
     ended(logger(), KV.range, 101, { key: utf8Bytes('k') }, { header });
@@ -248,7 +248,7 @@ describe('what is slow', () => {
     expect(lines.map((l) => l.message)).toEqual(['apply request took too long']);
   });
 
-  it('was applied within the call, whatever the newest entry says', () => {
+  it('clamps the apply step to the duration of the call', () => {
     const steps = (began: number): unknown => {
       lines = [];
       applyBegan = began;
@@ -260,11 +260,11 @@ describe('what is slow', () => {
   });
 });
 
-describe('figures', () => {
+describe('SlowRequestLog: request details', () => {
   const put = { requestPut: { key: utf8Bytes('k') } };
   const statsOf = (): LogFields | undefined => find('request stats');
 
-  it('of a txn are those of the branch that was taken', () => {
+  it('reports the count and size of the executed branch of a txn', () => {
     const request = { success: [put, put], failure: [put] };
     ended(logger(), KV.txn, 400, request, { header, succeeded: true });
     const size = statsOf()?.['request size'] as number;
@@ -283,7 +283,7 @@ describe('figures', () => {
     expect(find('trace')).toBeUndefined();
   });
 
-  it('of calls that are not about keys are not known', () => {
+  it('reports -1 for the counts and sizes of non-KV calls', () => {
     ended(logger(), Lease.leaseGrant, 400, { ID: 7n, TTL: 60 }, { header });
     const unknown = {
       'request count': -1,
@@ -296,7 +296,7 @@ describe('figures', () => {
     expect(lines.map((l) => l.message)).toEqual(['request stats']);
   });
 
-  it('of a delete are the keys that went', () => {
+  it('reports the number of deleted keys as the response count', () => {
     ended(logger(), KV.deleteRange, 400, { key: utf8Bytes('k') }, { header, deleted: 3 });
     const answer = DeleteRangeResponse.encode({ header, deleted: 3 });
     expect(statsOf()).toMatchObject({
@@ -307,7 +307,7 @@ describe('figures', () => {
     });
   });
 
-  it('of a read that failed have no answer', () => {
+  it('reports no response data for a failed read', () => {
     ended(logger(), KV.range, 400, { key: utf8Bytes('key') }, undefined);
     expect(find('trace')?.['detail']).toBe('{range_begin_size:3; range_end_size:0; }');
     lines = [];
@@ -317,7 +317,7 @@ describe('figures', () => {
     expect(find('trace')?.['detail']).toBe('{read_only:true; number_of_response:0; response_revision:0; }');
   });
 
-  it('of a compaction that is only scheduled say so', () => {
+  it('names the step "schedule compaction" for a non-physical compaction', () => {
     ended(logger(), KV.compact, 300, { revision: 7 }, { header }, { workedMs: nowMs - 120 });
     expect(find('trace')?.['steps']).toContain("'schedule compaction'  (duration: 120ms)");
     lines = [];
@@ -325,7 +325,7 @@ describe('figures', () => {
     expect(find('trace')).toBeUndefined();
   });
 
-  it('of answers up to a mebibyte are read', () => {
+  it('decodes only responses of up to 1 MiB', () => {
     const whole = TxnResponse.encode({
       succeeded: true,
       responses: [{ responseRange: { kvs: [{ value: new Uint8Array(1 << 20) }] } }],
@@ -343,7 +343,7 @@ describe('figures', () => {
   });
 });
 
-it('who watched calls before still does, and streams are left to them', () => {
+it('SlowRequestLog forwards events to the wrapped observer and does not wrap streams', () => {
   const told: unknown[] = [];
   const inner: MethodObserver = {
     started: () => told.push('started'),

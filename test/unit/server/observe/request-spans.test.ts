@@ -38,7 +38,7 @@ function workOf<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>
 
 const [a, b] = [utf8Bytes('a'), utf8Bytes('b')];
 
-it('of a read, a write, a removal, a compaction and leases', () => {
+it('beginRequestSpan uses etcd’s span names and attributes for KV and lease calls', () => {
   expect(workOf(KV.range, { key: a, rangeEnd: b, revision: 5, limit: 7, keysOnly: true })).toEqual([
     'range',
     { range_begin: 'a', range_end: 'b', rev: 5, limit: 7, count_only: false, keys_only: true },
@@ -53,11 +53,11 @@ it('of a read, a write, a removal, a compaction and leases', () => {
   expect(workOf(Lease.leaseRevoke, { ID: 7n })).toEqual(['lease_revoke', { id: 7n }]);
 });
 
-it('of others has the name of the call', () => {
+it('beginRequestSpan uses the method name and no attributes for a call such as UserAdd', () => {
   expect(workOf(Auth.userAdd, { name: 'x', password: 'geheim' })).toEqual(['UserAdd', undefined]);
 });
 
-it('of streams: of a range, and of a watch', () => {
+it('RangeStream and Watch spans carry their request parameters as attributes', () => {
   const range = { ...RangeRequest.create(), key: a, rangeEnd: b, revision: 5, limit: 7, countOnly: true };
   expect(begun((call) => beginRangeStreamSpan(call, range))).toEqual([
     ['range_streaming', { range_begin: 'a', range_end: 'b', rev: 5, limit: 7, count_only: true }],
@@ -68,8 +68,8 @@ it('of streams: of a range, and of a watch', () => {
   ]);
 });
 
-describe('of a transaction', () => {
-  it('has its sizes, and its first operation for all', () => {
+describe('the span of a Txn', () => {
+  it('records the operation counts and the first compare and success operation', () => {
     const put = { requestPut: { key: b, lease: 7n } };
     expect(workOf(KV.txn, { compare: [{ key: a }], success: [put, put], failure: [put, put, put] })).toEqual([
       'txn',
@@ -91,7 +91,7 @@ describe('of a transaction', () => {
     ['delete_range', { requestDeleteRange: { key: b } }, 'b'],
     ['txn', { requestTxn: {} }, ''],
     ['', undefined, ''],
-  ])('that begins with %j', (kind, first, key) => {
+  ])('sets success_first_type to %j and derives read_only from the operation', (kind, first, key) => {
     const [, attributes] = workOf(KV.txn, { success: first === undefined ? [] : [first] }) ?? [];
     expect(attributes).toMatchObject({
       compare_first_key: '',
@@ -104,7 +104,7 @@ describe('of a transaction', () => {
   });
 });
 
-it('half a kibibyte of a key is shown', () => {
+it('beginRequestSpan truncates keys to 512 bytes', () => {
   expect(workOf(KV.put, { key: utf8Bytes('k'.repeat(512)) })?.[1]).toEqual({ key: 'k'.repeat(512) });
   expect(workOf(KV.put, { key: utf8Bytes('k'.repeat(600)) })?.[1]).toEqual({ key: 'k'.repeat(512) });
 });

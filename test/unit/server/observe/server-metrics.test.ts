@@ -4,7 +4,7 @@ import { DiskError } from '../../../../src/base/disk.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { ServerMetrics } from '../../../../src/server/observe/server-metrics.ts';
 
-it('free space is that of the fuller disk, and unknown when a directory is away', () => {
+it('tsetcd_disk_free_bytes reports the fuller disk, or NaN if a directory is missing', () => {
   const free: Record<string, number> = { '/store': 9000, '/log': 7000 };
   const freeBytes = (path: string): number => {
     const bytes = free[path];

@@ -75,8 +75,8 @@ function setUp(): {
 const names = (r: ExportTraceServiceRequest): string[] =>
   r.resourceSpans.flatMap((s) => s.scopeSpans.flatMap((i) => i.spans.map((x) => x.name)));
 
-describe('the export of spans', () => {
-  it('gathers them for a while and says who they are from', async () => {
+describe('OtlpSpanExporter', () => {
+  it('batches spans for 5 seconds and exports them with resource attributes', async () => {
     const { spans, clock, requests } = setUp();
     spans.add(span('a'));
     spans.add(span('b'));
@@ -105,7 +105,7 @@ describe('the export of spans', () => {
     expect([spans.sent, clock.timers.size]).toEqual([2, 0]);
   });
 
-  it('sends a full batch at once, and one after the other', async () => {
+  it('sends full batches of 512 spans immediately and in order', async () => {
     const { spans, clock, requests } = setUp();
     for (let i = 0; i < 1200; i++) spans.add(span(`s${i}`));
     await pass(clock, 0);
@@ -115,7 +115,7 @@ describe('the export of spans', () => {
     expect(requests.flatMap(names)).toEqual(Array.from({ length: 1200 }, (_, i) => `s${i}`));
   });
 
-  it('tries again while the collector is away, holds no more than its queue, and says so once a minute', async () => {
+  it('retries an unreachable collector with a bounded queue and warns once per minute', async () => {
     const { spans, clock, requests, warnings, answer } = setUp();
     answer.next = 'away';
     for (let i = 0; i < 512 + 2048 + 100; i++) spans.add(span('x'));
@@ -138,7 +138,7 @@ describe('the export of spans', () => {
     expect(warnings.length).toBe(2);
   });
 
-  it('gives up at once on what cannot be mended', async () => {
+  it('drops a batch without retrying on a permanent error', async () => {
     const { spans, clock, requests, answer } = setUp();
     answer.next = 'refused';
     spans.add(span('x'));
@@ -147,7 +147,7 @@ describe('the export of spans', () => {
     expect(spans.lost).toBe(1);
   });
 
-  it('sends what waits when the member stops', async () => {
+  it('flushes queued spans on close and drops later ones', async () => {
     const { spans, requests, closed } = setUp();
     spans.add(span('last'));
     await spans.close();
@@ -157,7 +157,7 @@ describe('the export of spans', () => {
     expect(spans.lost).toBe(1);
   });
 
-  it('does not wait long for it', async () => {
+  it('waits at most 2 seconds for the collector on close', async () => {
     const { spans, clock, answer, closed } = setUp();
     answer.next = 'hang';
     spans.add(span('last'));
@@ -170,7 +170,7 @@ describe('the export of spans', () => {
     expect(closed()).toBe(true);
   });
 
-  it('counts those that the collector did not want, at most as many as there were', async () => {
+  it('counts spans that the collector rejects as lost, up to the batch size', async () => {
     const { spans, clock, answer, warnings } = setUp();
     answer.next = 'some';
     for (const name of ['a', 'b', 'c']) spans.add(span(name));
@@ -181,7 +181,7 @@ describe('the export of spans', () => {
     expect([spans.sent, spans.lost]).toEqual([1, 3]);
   });
 
-  it('follows a clock that was set by more than a tenth of a second', async () => {
+  it('adjusts timestamps when the wall clock jumps by more than 100 ms', async () => {
     const { spans, clock, requests } = setUp();
     const startOf = async (set: number): Promise<bigint> => {
       clock.wallOffsetMs = 1_700_000_000_000 + set;
@@ -195,7 +195,7 @@ describe('the export of spans', () => {
     expect([await startOf(100), await startOf(101), await startOf(0)]).toEqual([0n, 101_000_000n, 0n]);
   });
 
-  it('tells calls from work, failures, and parents that are elsewhere', async () => {
+  it('exports a span’s scope, error status and remote parent flag', async () => {
     const { spans, clock, requests } = setUp();
     spans.add({ ...span('call'), scope: 'call', remoteParent: true, failed: true });
     await pass(clock, 5000);
@@ -204,7 +204,7 @@ describe('the export of spans', () => {
     expect(scopes[0]?.spans[0]).toMatchObject({ flags: 0x301, status: { code: 2 } });
   });
 
-  it('leaves nothing behind: no timer, and no second end', async () => {
+  it('closes idempotently, without retries or leftover timers', async () => {
     const { spans, clock, requests } = setUp();
     spans.add(span('a'));
     await spans.close();
@@ -218,14 +218,14 @@ describe('the export of spans', () => {
     expect([other.clock.timers.size, other.requests.length, other.spans.lost, other.closed()]).toEqual([0, 1, 1, true]);
   });
 
-  it('sends all that waits at its end, one batch after the other', async () => {
+  it('flushes a large queue in several batches on close', async () => {
     const { spans, requests, clock } = setUp();
     for (let i = 0; i < 1100; i++) spans.add(span(`s${i}`));
     await spans.close();
     expect([requests.map((r) => names(r).length), spans.sent, clock.timers.size]).toEqual([[512, 512, 76], 1100, 0]);
   });
 
-  it('says who it is only where it has a name', async () => {
+  it('exports only service.name as a resource attribute if the instance ID is empty', async () => {
     const { clock } = setUp();
     const requests: ExportTraceServiceRequest[] = [];
     const unary = (_method: unknown, request: ExportTraceServiceRequest): Promise<object> => (
