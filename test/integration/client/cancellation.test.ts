@@ -69,7 +69,7 @@ describe.each([
       },
     ],
     [
-      'a range stream',
+      'a Snapshot stream',
       async (client, _s, after) => {
         const { stream } = await client.connection.stream(rpc.Maintenance.snapshot);
         stream.send({});

@@ -82,7 +82,7 @@ it.each([
   ['is full', { '_config/size': '1', 'members/a': 'one=http://127.0.0.1:1' }, 'discovery: cluster is full'],
   ['has no size', {}, 'discovery: size key not found'],
   ['has size 0', { '_config/size': '0' }, 'discovery: size key is bad'],
-  ['has a non-numeric size', { '_config/size': '-1' }, 'discovery: size key is bad'],
+  ['has a negative size', { '_config/size': '-1' }, 'discovery: size key is bad'],
   ['names a member without a URL', { '_config/size': '2', 'members/a': 'one=nowhere' }, 'discovery: invalid peer URL'],
 ])('discovery fails with a DiscoveryError when the registry %s', async (_what, pairs, why) => {
   await desk.put(Object.fromEntries(Object.entries(pairs).map(([key, value]) => [`${registry}/${key}`, value])));
