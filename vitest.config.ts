@@ -34,7 +34,7 @@ const files = readdirSync(path('test'), { recursive: true, encoding: 'utf8' })
 /** Crash tests that run a second time, on disks with the rules of Windows (`test/support/windows-disk.ts`). */
 const onWindowsDisk = [
   'test/unit/base/replace-file.test.ts',
-  'test/unit/server/apply/long-requests.test.ts',
+  'test/unit/server/apply/applier-long-requests.test.ts',
   'test/unit/server/bootstrap/{database-file,move-directory,received-database}.test.ts',
   'test/unit/server/mvcc/compaction.test.ts',
   'test/unit/server/offline/{adopt,migrate-data-dir,restore,storage-version,survivor-alone,write-bolt}.test.ts',

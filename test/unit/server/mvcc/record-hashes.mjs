@@ -2,7 +2,7 @@
 //
 //   node test/unit/server/mvcc/record-hashes.mjs PATH/TO/etcd > test/data/mvcc/hashes.json
 //
-// Operations and answers go into one list a scenario; hashes.test.ts replays them. Keys and values are latin1 text.
+// Operations and answers go into one list a scenario; hash.test.ts replays them. Keys and values are latin1 text.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
