@@ -94,7 +94,7 @@ export function computeFaultToleranceChange(
   const isApart = hasMajority(votersOf(changed).filter((m) => m.takesPart === true).length, votersThen);
   const thenText =
     after < 0
-      ? `nothing can be written ${then}: ${isApart ? `the ${votersThen} voters do not reach each other` : `too few of ${votersThen} voters take part`}`
+      ? `nothing can be written ${then}: ${isApart ? `the ${votersThen} voters do not reach each other` : `no quorum among ${votersThen} voters`}`
       : `${after} of ${votersThen} ${then}${losesFreedom ? ', and both are then needed for writes' : ''}`;
   return { text: `${may}, ${thenText}`, isWorse: after < now || losesFreedom, stops: after < 0 };
 }

@@ -470,7 +470,7 @@ class ChainRecorder {
     if (verdict === 'healthy') this.#progress = now;
     else if (verdict === 'slow' && follower.retryUnfragmented()) this.#progress = { ...before, partialBytes: 0 };
     else if (verdict === 'stuck') {
-      const why = follower.loss === undefined ? `${follower.endpoint} delivers nothing` : formatRpcError(follower.loss);
+      const why = follower.loss === undefined ? `${follower.endpoint} sends no changes` : formatRpcError(follower.loss);
       this.#report('watch', new OperationError('failed', why, { cause: follower.loss }));
       follower.switchMember();
       this.#progress = { ...now, partialBytes: 0 };

@@ -63,7 +63,7 @@ export async function openRestorePoint(
     const newer = target.revision === undefined ? warnOfSkippedNewerBackups(catalogue, base, target.atMs) : [];
     quiet();
     for (const line of [
-      `taking ${base.name} of ${base.time}, revision ${base.revision}`,
+      `using ${base.name} of ${base.time}, revision ${base.revision}`,
       ...newer,
       ...adviseOnRestorePlan(graph, target, base, others),
     ])
@@ -202,13 +202,13 @@ async function describeChanges(
 ): Promise<string[]> {
   const { timeMs, next } = changes;
   const time = (ms: number): string => new Date(ms).toISOString();
-  const lines = timeMs === undefined ? [] : [`and the changes up to revision ${changes.revision} of ${time(timeMs)}`];
+  const lines = timeMs === undefined ? [] : [`with the changes up to revision ${changes.revision} of ${time(timeMs)}`];
   if (next !== undefined && atMs !== undefined) {
     const isUnclear = next.sinceMs !== undefined && next.sinceMs < atMs;
     const when = isUnclear ? `between ${time(next.sinceMs ?? 0)} and ${time(next.timeMs)}` : `at ${time(next.timeMs)}`;
     lines.push(
       next.isSealed === true
-        ? `changes from revision ${next.revision} on are left out, since they are encrypted with another key; they were made ${when}`
+        ? `changes from revision ${next.revision} on are omitted, because they are encrypted with another key; they were made ${when}`
         : `the next change, revision ${next.revision}, was made ${when}${isUnclear ? ', while no changes reached the backup' : ''}`,
     );
   }

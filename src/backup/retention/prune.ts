@@ -34,7 +34,7 @@ export async function findExpiredFiles(
 ): Promise<ExpiredFiles> {
   const files = await storage.list();
   const { entries, problems, incomplete = [] } = await backups.readBackupCatalog(storage, files);
-  for (const problem of problems) report(`left alone: ${problem}\n`);
+  for (const problem of problems) report(`not pruned: ${problem}\n`);
   const candidates = clusterId === '' ? entries : entries.filter((e) => e.clusterId === clusterId);
   const { bases, expired: segments } = backups.planChainRetention(
     candidates,

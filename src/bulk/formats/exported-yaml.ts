@@ -44,7 +44,7 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
     const [list, ...more] = parseYamlTrees(text, name, line);
     if (!isDocumentList(list) || more.length > 0)
       throw invalidInputError(
-        `${name}:${line}: an exported file must have exactly one list of key-value pairs before its end marker`,
+        `${name}:${line}: expected a single YAML list of key-value pairs, as \`export\` writes it; correct the file or export it again`,
       );
     return list;
   };

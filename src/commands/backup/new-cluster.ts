@@ -114,7 +114,7 @@ export function adviseOnQuota(sizeBytes: number, revision: number, quotaBytes = 
   const size = `the restored store has ${humanBytes(sizeBytes)}`;
   if (sizeBytes > quotaBytes * quotaShareMax)
     return [
-      `warning: ${size}, and a member takes no writes above its quota, ${humanBytes(quotaBytes)}: start every member with a larger --quota-backend-bytes, or restore again with --compact-revision=${revision} to leave out the history`,
+      `warning: ${size}, and a member rejects writes above its quota, ${humanBytes(quotaBytes)}: start every member with a larger --quota-backend-bytes, or restore again with --compact-revision=${revision} to omit the history`,
     ];
   if (sizeBytes <= defaultQuotaBytes * quotaShareMax) return [size];
   return [
@@ -145,6 +145,6 @@ export function adviseOnAlarms(alarms: readonly AlarmType[]): string[] {
   ];
   if (names.length === 0) return [];
   return [
-    `the backup has the alarm ${names.join(' and ')}: the new cluster takes no writes until \`tsetcd alarm disarm\``,
+    `the backup contains the alarm ${names.join(' and ')}: the new cluster rejects writes until \`tsetcd alarm disarm\``,
   ];
 }

@@ -51,7 +51,7 @@ export const backupRelistCommand = defineCommand({
           });
           quiet();
           relisted.push({ name: manifest.name, revision: manifest.revision });
-          if (!inv.printsJson) writeStdout(`${manifest.name}: listed again, revision ${manifest.revision}\n`);
+          if (!inv.printsJson) writeStdout(`${manifest.name}: manifest rebuilt, revision ${manifest.revision}\n`);
         } catch (error) {
           quiet();
           writeStderr(`${name}: ${backups.describeStorageError(error)}\n`);

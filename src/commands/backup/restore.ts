@@ -44,7 +44,7 @@ async function compact(
   if (content === selected.content) return { content, compacted: 0 };
   if (!flags.given(compactFlag.name) && !flags.bool('mark-compacted'))
     writeStderr(
-      `the history before revision ${compacted} is left out, since the cluster had compacted it; --compact-revision=0 keeps it\n`,
+      `the history before revision ${compacted} is omitted, because the cluster had compacted it; --compact-revision=0 keeps it\n`,
     );
   return { content, compacted };
 }

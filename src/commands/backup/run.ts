@@ -130,7 +130,7 @@ async function backUpOnce(
         return attempt();
       });
       quiet();
-      if (cleared > 0) writeStderr(`cleared what ${pluralizeCount(cleared, 'unfinished backup')} had left\n`);
+      if (cleared > 0) writeStderr(`removed the files of ${pluralizeCount(cleared, 'unfinished backup')}\n`);
       for (const note of notes) writeStderr(`${note}\n`);
       if (format !== 'json') for (const note of describeDifferentialBackups([entry])) writeStderr(`${note}\n`);
       writeStdout(

@@ -43,7 +43,7 @@ async function check(
       throw new backups.BackupError('checksum mismatch: it is corrupt or was altered', undefined, {
         reason: 'backupFileCorrupt',
       });
-    if (hidden) return 'its checksum is right; what is in it needs the key';
+    if (hidden) return 'checksum verified; verifying the contents requires the decryption key';
     const tracer = new backups.Fingerprinter();
     backup = await backups.attachFullBackup(storage, await keys.open(file, manifest), keys, last);
     const { revision } = await last.check({ offline, tool }, backup, tracer);
@@ -96,7 +96,7 @@ async function checkRestore(inv: CommandInvocation<VerifyFlags>, all: BackupCont
     quotaBytes: inv.flags.int('quota-backend-bytes'),
     createStopSignal,
   });
-  const message = `restored, started and written to; revision ${result.revision}, size ${humanBytes(result.bytes)}, duration ${formatDuration(result.durationMs)}`;
+  const message = `test restore succeeded; revision ${result.revision}, size ${humanBytes(result.bytes)}, duration ${formatDuration(result.durationMs)}`;
   return { check: 'restore', ok: true, message, ...result };
 }
 
@@ -131,7 +131,9 @@ async function checkFiles(
       // Verification can take hours, so a backup may be pruned meanwhile. That is an error only if the user named it.
       const ok = inv.args.length === 0 && (await backups.wasBackupRemoved(storage, manifest));
       if (ok) removed++;
-      const message = ok ? 'was removed meanwhile' : backups.describeStorageError(error).replace(`${backup} `, '');
+      const message = ok
+        ? 'skipped: it was removed during verification'
+        : backups.describeStorageError(error).replace(`${backup} `, '');
       report({ check: 'backup', backup, ok, message });
     }
   }

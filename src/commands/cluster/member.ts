@@ -347,7 +347,7 @@ const promote = defineCommand({
   async run(inv) {
     const id = memberId(inv);
     const change: MembershipChange = {
-      action: (members) => `give member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, its vote`,
+      action: (members) => `promote member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, to a voter`,
       toleranceChange: (present) =>
         computeFaultToleranceChange(
           present,

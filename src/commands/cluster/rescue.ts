@@ -482,12 +482,12 @@ function formatRescueReport(
   const lines = [`Cluster ${formatUnpaddedHexId(newest.clusterId)}, ${newest.members.length} members:`];
   for (const s of found) {
     lines.push(
-      `  ${name(s.memberId)}: log up to index ${s.lastIndex} of term ${s.lastTerm}${s === newest && found.length > 1 ? ', the newest' : ''} (${s.dataDir}${isRescued(s) ? ', rescued already, and nothing was written since' : ''})`,
+      `  ${name(s.memberId)}: log up to index ${s.lastIndex} of term ${s.lastTerm}${s === newest && found.length > 1 ? ', the newest' : ''} (${s.dataDir}${isRescued(s) ? ', already rescued, with no writes since' : ''})`,
     );
     if (s.lost !== undefined) lines.push(`    It lacks writes that were acknowledged: ${s.lost}`);
   }
   if (silent !== '') lines.push(`  ${silent}: no data directory given, and no answer`);
-  for (const { who, why } of doubts) lines.push(`  ${who}: may run; ${why}`);
+  for (const { who, why } of doubts) lines.push(`  ${who}: may be running; ${why}`);
   if (hasMajority(here.length, voters.length) && voters.length > 1)
     lines.push(
       '',

@@ -80,7 +80,9 @@ class ImportPlan {
   get text(): string {
     const { create, change, unchanged, conflict } = this.#counts;
     const out = this.#skipped === 0 ? '' : `, ${this.#skipped} with a lease left out`;
-    return `plan as of revision ${this.#lookUps.revision}: create ${create}, change ${change}, unchanged ${unchanged}, in the way ${conflict}${out}`;
+    // Scripts parse these counters, so the label in a pipe must not change.
+    const conflictLabel = process.stdout.isTTY === true ? 'conflicting' : 'in the way';
+    return `plan as of revision ${this.#lookUps.revision}: create ${create}, change ${change}, unchanged ${unchanged}, ${conflictLabel} ${conflict}${out}`;
   }
 }
 

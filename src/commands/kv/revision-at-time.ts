@@ -137,7 +137,7 @@ export async function findRevisionAtTime(inv: CommandInvocation, time: string, i
   if (known > 0) {
     const written = sound.find((a) => a.revision === known && a.written !== undefined)?.written;
     const suffix = written === undefined ? '' : `; it was written at ${written}`;
-    if (isTold) writeStderr(`taking revision ${known}, the newest ${when}${suffix}\n`);
+    if (isTold) writeStderr(`using revision ${known}, the newest ${when}${suffix}\n`);
     return known;
   }
   const [other] = answers;

@@ -371,7 +371,8 @@ function* checkExpiry(
     ...about,
     id: 'certificate-ends',
     severity: isDue(expiryThresholds.critical) ? 'critical' : 'warning',
-    what: leftMs < 0 ? `${whose} ended on ${when}` : `${whose} ends on ${when}, in ${Math.floor(leftMs / dayMs)} days`,
+    what:
+      leftMs < 0 ? `${whose} expired on ${when}` : `${whose} expires on ${when}, in ${Math.floor(leftMs / dayMs)} days`,
     remedy: 'issue a new one: use `cert issue` with the CA from `cert init`; members load new files without a restart',
   };
 }

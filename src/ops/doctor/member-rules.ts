@@ -79,7 +79,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         break;
       case 'quorum-at-risk':
         yield found(
-          `${here} of ${voters.length} voters are up: ${hasMajority(here, voters.length) ? 'if one more fails, writes stop' : 'too few to write'}`,
+          `${here} of ${voters.length} voters are up: ${hasMajority(here, voters.length) ? 'if one more fails, writes stop' : 'no quorum, so writes fail'}`,
           'start the members that are down, or replace them: cluster replace',
         );
         break;
@@ -301,7 +301,7 @@ function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
     id: 'no-space',
     severity: 'critical',
     member: id.toString(16),
-    what: `${c.nameOf(id)} has no space left: the cluster takes no writes`,
+    what: `${c.nameOf(id)} has no space left: the cluster rejects writes`,
     remedy: `${first}${c.freeSpaceCommand()} && ${c.command('alarm disarm')}  # ${why}${fullDatabaseRemedy}`,
   };
 }
@@ -329,13 +329,13 @@ function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   if (c.facts.members?.length === 1 && c.facts.hashes.length === 0)
     return {
       ...about,
-      what: 'the alarm CORRUPT is on: a record is corrupt on the disk, or the data differed between this member and former members',
+      what: 'the CORRUPT alarm is active: a record is corrupt on the disk, or the data differed between this member and former members',
       remedy: `see the log of the member. If it names a corrupt record, follow docs/runbooks/damaged-data.md. If not, take a snapshot, verify the data, and then run: ${disarm}`,
     };
   if (c.facts.members?.length === 1)
     return {
       ...about,
-      what: 'the alarm CORRUPT is still on, so the cluster may refuse writes, although no corrupt record remains. The alarm was raised either by a hash mismatch with members that have since been removed, or by a corrupt record that has since been dropped',
+      what: 'the CORRUPT alarm is still active, so the cluster may refuse writes, although no corrupt record remains. The alarm was raised either by a hash mismatch with members that have since been removed, or by a corrupt record that has since been dropped',
       remedy: `${disarm}  # when you have taken a snapshot and verified the data yourself, since no other member is left to compare the data with`,
     };
   const compare = c.commandAt('endpoint hashkv');
@@ -361,7 +361,7 @@ function staleCorruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
     id: 'corrupt',
     severity: 'critical',
     member: id.toString(16),
-    what: `the alarm of a member that has been removed, ${id.toString(16)}, is still on: the cluster takes no writes`,
+    what: `the alarm of a member that has been removed, ${id.toString(16)}, is still active: the cluster rejects writes`,
     remedy: c.command('alarm disarm'),
   };
 }
@@ -434,7 +434,7 @@ function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFi
       id: 'same-id',
       severity: 'critical',
       member: id.toString(16),
-      what: `${endpoints.map((endpoint) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')} are ${endpoints.length} processes with the same member id: each takes writes that the others never get`,
+      what: `${endpoints.map((endpoint) => quoteIfUnprintable(argumentToBytes(endpoint))).join(', ')} are ${endpoints.length} processes with the same member id: each accepts writes that the others never get`,
       remedy:
         'take a snapshot of each, keep one, and let the others join it with empty data directories: server --join. Either the processes were started without --initial-cluster, or one has a copy of the data directory of the other',
     };
@@ -475,7 +475,7 @@ function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[
       id: 'two-clusters',
       severity: 'critical',
       endpoint: other.endpoint,
-      what: `${known.where} and ${other.where} have different leaders, and do not know each other: each takes writes that the other never gets`,
+      what: `${known.where} and ${other.where} have different leaders, and do not know each other: each accepts writes that the other never gets`,
       remedy:
         'give the endpoints of one cluster. If they were one, and each was rescued or forced into a new cluster: take a snapshot of both, keep one, and let the other join it with an empty data directory',
     };
@@ -501,7 +501,7 @@ function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
     yield {
       id: 'downgrade',
       severity: 'warning',
-      what: `a downgrade to ${majorMinorVersion(under.targetVersion)} is under way`,
+      what: `a downgrade to ${majorMinorVersion(under.targetVersion)} is in progress`,
       remedy: `${c.command('downgrade cancel')}  # cancels the downgrade; to finish it instead, restart each member with the target version`,
     };
   for (const { id, name, status } of c.met) {

@@ -92,7 +92,7 @@ function* checkLatency(
     const found = detectSlowDisk(latency, limits);
     if (found?.isSure !== true) continue;
     const { severity, times, of, seconds } = found;
-    const what = `${name} ${verb} slowly: just now it took ${Math.round(seconds * 1000)} ms or more in ${times} of ${of} samples`;
+    const what = `${name} ${verb} slowly: during this check it took ${Math.round(seconds * 1000)} ms or more in ${times} of ${of} samples`;
     yield { ...about, id: kind, severity, what, remedy };
   }
   // A linearizable read on a follower takes two round trips: to the leader, and from the leader to the other members.
@@ -123,7 +123,7 @@ function* checkEventRates(
     if (hours <= recentHours)
       return times >= least && times > hours * perHour ? `${times} times in ${since}` : undefined;
     const risen = (latency?.metrics?.sum(counter) ?? 0) - (latency?.before?.sum(counter) ?? Infinity);
-    return risen >= now ? `${risen} times just now` : undefined;
+    return risen >= now ? `${risen} times during this check` : undefined;
   };
   const lastHour = metrics.sum('tsetcd_leader_changes_last_hour');
   const changes =

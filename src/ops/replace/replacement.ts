@@ -142,7 +142,7 @@ export class Replacement {
     }
     const isLeftBehind = others.length > 0 && !given.some((endpoint) => others.includes(endpoint));
     completeMemberRemovalRecord(note, env, isLeftBehind ? { id: plan.oldId, endpoints: others, given } : undefined);
-    this.#options.print(`${this.#name} is in the place of ${this.#old}\n`);
+    this.#options.print(`${this.#name} has replaced ${this.#old}\n`);
   }
 
   async #remove(old: Member, text: string): Promise<void> {

@@ -284,7 +284,7 @@ export class Http2ClientConnection {
 
   #frame(type: number, flags: number, id: number, payload: Buffer): void {
     if (this.#block !== undefined && (type !== Http2FrameType.continuation || id !== this.#block.id))
-      throw new H2Error(Http2ErrorCode.protocolError, 'a header block was interrupted');
+      throw new H2Error(Http2ErrorCode.protocolError, 'expected a CONTINUATION frame to complete the header block');
     switch (type) {
       case Http2FrameType.data:
         return this.#data(id, flags, payload);

@@ -492,7 +492,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     const flags = b[at + 4] as number;
     const id = readUint32(b, at + 5) & 0x7fffffff;
     if (this.#blockStream !== 0 && (type !== Http2FrameType.continuation || id !== this.#blockStream)) {
-      throw new H2Error(Http2ErrorCode.protocolError, 'a header block was interrupted');
+      throw new H2Error(Http2ErrorCode.protocolError, 'expected a CONTINUATION frame to complete the header block');
     }
     if (!this.#settingsSeen && type !== Http2FrameType.settings)
       throw new H2Error(Http2ErrorCode.protocolError, 'the first frame must be SETTINGS');

@@ -78,7 +78,7 @@ it.each([
     ]);
     expect(restored.code, restored.stderr).toBe(0);
     expect(restored.stdout).toContain(`restored to ${dir}, revision ${revision}\n`);
-    expect(restored.stderr).toContain(`the history before revision ${compacted} is left out`);
+    expect(restored.stderr).toContain(`the history before revision ${compacted} is omitted`);
   },
 );
 

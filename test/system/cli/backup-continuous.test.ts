@@ -423,7 +423,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     const shown = await commandLine(['backup', 'show', 'rekeyed', at, ...from('first.key')], { cwd: place.dir });
     expect(shown, shown.stderr).toMatchObject({ code: 0, stdout: 'rekeyed\nfirst.key\n' });
     expect(shown.stderr).toMatch(
-      /^changes from revision \d+ on are left out, since they are encrypted with another key/m,
+      /^changes from revision \d+ on are omitted, because they are encrypted with another key/m,
     );
     for (const key of ['first.key', 'second.key']) {
       const past = await commandLine(['history', 'rekeyed', ...from(key)], { cwd: place.dir });

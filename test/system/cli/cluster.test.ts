@@ -44,7 +44,7 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
         },
       });
       expect(done.code, done.stderr).toBe(0);
-      expect(done.stdout).toMatch(new RegExp(`it is new is in the place of ${name}\n$`));
+      expect(done.stdout).toMatch(new RegExp(`it is new has replaced ${name}\n$`));
       const there = await c.client(c.members.find((m) => m !== old) ?? old).members();
       expect(there.filter((m) => !m.isLearner).map((m) => m.name)).toHaveLength(3);
       expect(there.map((m) => m.name)).toContain('it is new');
@@ -52,7 +52,7 @@ describe.each(kinds)('`cluster replace` on a cluster of %s', { timeout: 180_000 
 
       // Done is done: nothing is left that would let it go on, and a name that was never there is a mistake.
       const again = await run(process.execPath, words, { env });
-      expect(again).toMatchObject({ code: 0, stdout: `it is new is in the place of ${name}\n` });
+      expect(again).toMatchObject({ code: 0, stdout: `it is new has replaced ${name}\n` });
       const typo = await run(
         process.execPath,
         [...words.slice(0, 3), 'm7', '--name=x', `--peer-urls=${url.slice(0, -1)}`, endpoints, jsonErrors],

@@ -135,7 +135,8 @@ class SegmentRewrite {
   }
 
   #slice(): void {
-    if (this.#job.snapshot.expired) throw new SnapshotExpiredError('the rewrite lost its snapshot');
+    if (this.#job.snapshot.expired)
+      throw new SnapshotExpiredError('the read view of the store expired while a log segment was being rewritten');
     const file = this.#job.files[this.#source];
     if (file === undefined) {
       if (this.#inFlight === 0) this.#finish();

@@ -200,7 +200,9 @@ describe('a differential backup taken after a delete and a compaction', () => {
     const { code, stdout, stderr } = await commandLine(['backup', 'relist', from()]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout.split('\n')).toEqual(
-      expect.arrayContaining([whole, later].map(({ name, revision }) => `${name}: listed again, revision ${revision}`)),
+      expect.arrayContaining(
+        [whole, later].map(({ name, revision }) => `${name}: manifest rebuilt, revision ${revision}`),
+      ),
     );
     const { backups } = JSON.parse((await commandLine(['backup', 'list', from(), '-w', 'json'])).stdout) as {
       backups: Made[];
@@ -357,7 +359,7 @@ it('continuous backup records restorable changes on top of a differential backup
   running.interrupt();
   expect(await running.done).toMatchObject({ code: 0 });
   const { stdout, stderr } = await commandLine(['backup', 'show', 'followed', `--from=${folder}`]);
-  expect([stdout, stderr]).toEqual(['followed\n1\n', expect.stringContaining('and the changes up to revision')]);
+  expect([stdout, stderr]).toEqual(['followed\n1\n', expect.stringContaining('with the changes up to revision')]);
 });
 
 it("the next backup is full when the cluster no longer has the last backup's marker lease", async () => {

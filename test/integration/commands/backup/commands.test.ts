@@ -123,7 +123,7 @@ it('`backup verify` skips backups deleted while it runs, and fails if none remai
   const from = `--from=${at('gone')}`;
   expect(await backup(['verify', from])).toMatchObject({
     code: 0,
-    stdout: `${second.name}: sound\n${first.name}: was removed meanwhile\n`,
+    stdout: `${second.name}: sound\n${first.name}: skipped: it was removed during verification\n`,
   });
   goes = [second.name];
   expect(await desk.failure(['backup', 'verify', from])).toEqual(exitsWith(1, 'noBackups', at('gone')));
@@ -161,7 +161,7 @@ describe('a backup encrypted with a key file', () => {
     expect(readFileSync(join(at('sealed'), name)).includes('do not tell')).toBe(false);
     const from = `--from=${at('sealed')}`;
     expect((await backup(['verify', from])).stdout).toBe(
-      `${name}: its checksum is right; what is in it needs the key\n`,
+      `${name}: checksum verified; verifying the contents requires the decryption key\n`,
     );
     expect((await backup(['verify', from, right])).stdout).toBe(`${name}: sound\n`);
     expect(await backup(['fetch', at('out.db'), from])).toMatchObject({
@@ -172,7 +172,7 @@ describe('a backup encrypted with a key file', () => {
     expect(fetched).toMatchObject({
       code: 0,
       stdout: '',
-      stderr: expect.stringMatching(new RegExp(`^taking ${name} of `)) as string,
+      stderr: expect.stringMatching(new RegExp(`^using ${name} of `)) as string,
     });
     expect(readFileSync(at('out.db')).includes('do not tell')).toBe(true);
     expect(statSync(at('out.db')).mode & 0o777).toBe(0o600);
@@ -200,7 +200,7 @@ describe('backup fetch', () => {
     const second = await made('times');
     const taken = async (...words: string[]): Promise<string> => {
       const { stderr } = await backup(['fetch', at('t.db'), `--from=${at('times')}`, ...words]);
-      return /^taking (\S+)/.exec(stderr)?.[1] ?? stderr;
+      return /^using (\S+)/.exec(stderr)?.[1] ?? stderr;
     };
     expect(await taken()).toBe(second.name);
     expect(await taken(`--at=${between}`)).toBe(first.name);
@@ -232,7 +232,7 @@ describe('backups encrypted for an age recipient', () => {
     const from = `--from=${at('age')}`;
     expect(await backup(['verify', from])).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining('needs the key') as string,
+      stdout: expect.stringContaining('requires the decryption key') as string,
     });
     expect(await backup(['verify', from, identity()])).toMatchObject({
       code: 0,
@@ -356,7 +356,7 @@ describe('backup relist', () => {
     expect(relisted.code).toBe(0);
     // By name, which tells the second only.
     expect(relisted.stdout.split('\n').sort()).toEqual(
-      ['', ...[first, second].map((e) => `${e.name}: listed again, revision ${e.revision}`)].sort(),
+      ['', ...[first, second].map((e) => `${e.name}: manifest rebuilt, revision ${e.revision}`)].sort(),
     );
     const { backups } = JSON.parse((await backup(['list', from, '-w', 'json'])).stdout) as {
       backups: Record<string, string>[];

@@ -46,7 +46,7 @@ it('`backup restore` creates a data directory, names the backup, and refuses to 
     code: 0,
     stdout: `${first.name} restored to ${dir}, revision ${first.revision}\n`,
     stderr:
-      `taking ${first.name} of ${first.time}, revision ${first.revision}\n` +
+      `using ${first.name} of ${first.time}, revision ${first.revision}\n` +
       `${further.name} is older (${further.time} by the clock of ${hostname()}), but reaches the later revision ${further.revision}; --backup selects it\n`,
   });
   expect([existsSync(join(dir, 'member/wal')), existsSync(join(dir, 'member/snap/db'))]).toEqual([true, true]);
@@ -58,7 +58,7 @@ it('`backup restore` prefers the backup that contains the others to one dated la
   expect(await restore(`--data-dir=${at('furthest')}`, key)).toMatchObject({
     code: 0,
     stderr:
-      `taking ${further.name} of ${further.time}, revision ${further.revision}\n` +
+      `using ${further.name} of ${further.time}, revision ${further.revision}\n` +
       `this backup contains the data of ${first.name}, although that backup is dated later (${first.time} by the clock of ${hostname()}): a clock was wrong\n`,
   });
 });
@@ -88,11 +88,11 @@ it("`backup restore` takes a replacement cluster's newest backup, and mentions t
     expect(await restore(`--data-dir=${at('now')}`)).toMatchObject({
       code: 0,
       stderr:
-        `taking ${name} of ${time}, revision ${first.revision}\n` +
+        `using ${name} of ${time}, revision ${first.revision}\n` +
         `${further.name} contains the data of ${first.name}, although that backup is dated later (${first.time} by the clock of ${hostname()}): a clock was wrong\n${more}`,
     });
     expect((await restore(`--data-dir=${at('then')}`, `--at=${first.time}`)).stderr).toBe(
-      `taking ${first.name} of ${first.time}, revision ${first.revision}\n${more}` +
+      `using ${first.name} of ${first.time}, revision ${first.revision}\n${more}` +
         `there is no proof that this cluster continues the history of ${name} of ${time}, revision ${first.revision}; --backup selects that one\n`,
     );
   } finally {
@@ -105,7 +105,7 @@ it("`backup restore --at` warns of possible later writes when a backup's clock w
   expect(await restore(`--data-dir=${at('before')}`, `--at=${before}`, key)).toMatchObject({
     code: 0,
     stderr:
-      `taking ${further.name} of ${further.time}, revision ${further.revision}\n` +
+      `using ${further.name} of ${further.time}, revision ${further.revision}\n` +
       `this backup contains the data of ${first.name}, although that backup is dated later (${first.time} by the clock of ${hostname()}): a clock was wrong, so the restored data may contain writes made after --at\n`,
   });
 });
@@ -119,7 +119,7 @@ it('`backup restore` warns when the selected backup is dated in the future', asy
     expect(await restore(`--data-dir=${at('future')}`, key)).toMatchObject({
       code: 0,
       stderr:
-        `taking ${further.name} of ${time}, revision ${further.revision}\n` +
+        `using ${further.name} of ${time}, revision ${further.revision}\n` +
         `this backup is dated in the future: the clock of ${hostname()} or of this machine is wrong, so check \`backup list\` for a newer backup\n`,
     });
   } finally {
@@ -137,7 +137,7 @@ it('`backup restore` skips a future-dated backup when another reaches a later re
     expect(await restore(`--data-dir=${at('come')}`, key)).toMatchObject({
       code: 0,
       stderr:
-        `taking ${further.name} of ${further.time}, revision ${further.revision}\n` +
+        `using ${further.name} of ${further.time}, revision ${further.revision}\n` +
         `${first.name} is ignored: it is dated in the future (${time} by the clock of ${hostname()}), and another backup reaches a later revision\n`,
     });
   } finally {
@@ -223,7 +223,7 @@ it('`backup restore` warns that restored alarms block writes until `alarm disarm
     alarms: [1, 2],
   } as never);
   expect((await restore(key)).stderr).toMatch(
-    /alarm NOSPACE and CORRUPT: the new cluster takes no writes until `tsetcd alarm disarm`\n$/,
+    /alarm NOSPACE and CORRUPT: the new cluster rejects writes until `tsetcd alarm disarm`\n$/,
   );
 });
 
@@ -243,7 +243,7 @@ it('`backup restore` verifies the backup, then passes the member flags to restor
     code: 0,
     stdout: `${further.name} restored to m.etcd, revision 9\n`,
     stderr: expect.stringContaining(
-      `taking ${further.name} of ${further.time}, revision ${further.revision}\n`,
+      `using ${further.name} of ${further.time}, revision ${further.revision}\n`,
     ) as string,
   });
   expect(into.mock.calls[0]?.[1]).toMatchObject({
@@ -256,7 +256,7 @@ it('`backup restore` verifies the backup, then passes the member flags to restor
   check.mockRejectedValue(new offline.OfflineToolError('damaged'));
   const refused = await restore(key, jsonErrors);
   expect(failureOf(refused)).toEqual(exitsWith(1, 'backupNotRestorable', '.db', 'damaged', '--backup', 'backup list'));
-  expect(refused.stderr).toMatch(/^taking .*\n.*\n.*\n$/);
+  expect(refused.stderr).toMatch(/^using .*\n.*\n.*\n$/);
   expect(into).toHaveBeenCalledOnce();
 });
 

@@ -64,7 +64,7 @@ it('`backup run --every` keeps its interval, and backs off from one minute after
   expect([code, stdout]).toEqual([0, line + line]);
   const failure = 'TIME no backup was made\nError: no room\n';
   expect(stderr.replace(/^\d{4}-\d\d-\d\dT[\d:.]+Z/gm, 'TIME')).toBe(
-    `${failure.repeat(5)}cleared what 2 unfinished backups had left\n`,
+    `${failure.repeat(5)}removed the files of 2 unfinished backups\n`,
   );
   expect(make.mock.calls[0]?.[0]).toMatchObject({ silenceMs: 20_000, key: undefined });
 });
@@ -94,7 +94,7 @@ it('`backup run --keep` distinguishes a pruning failure from a failed backup', a
 
 it('a single `backup run` exits with 0 on success, 1 on failure and 5 when interrupted', async () => {
   const make = vi.spyOn(backups, 'makeBackup').mockResolvedValue({ entry, cleared: 1 });
-  expect(await run()).toMatchObject({ code: 0, stdout: line, stderr: 'cleared what 1 unfinished backup had left\n' });
+  expect(await run()).toMatchObject({ code: 0, stdout: line, stderr: 'removed the files of 1 unfinished backup\n' });
   make.mockRejectedValue(new BackupError('no room'));
   expect(await run()).toMatchObject({ code: 1, stdout: '', stderr: 'Error: no room\n' });
   stop.abort();

@@ -387,7 +387,7 @@ describe('member', () => {
     expect(asked).toEqual([{ ID: 0xabcn }, { ID: 0xabcn, peerURLs: ['http://a:1', 'http://b:2'] }, { ID: 0xabcn }]);
     const would = async (id: string): Promise<string> => words('remove', id, '--dry-run');
     expect([await would('1'), await would('2')]).toEqual([
-      'would remove member 1, called m1, from a cluster of 2\n  http://10.0.0.1:2380\n  0 of 2 voters may fail now, nothing can be written afterwards: too few of 1 voters take part\n',
+      'would remove member 1, called m1, from a cluster of 2\n  http://10.0.0.1:2380\n  0 of 2 voters may fail now, nothing can be written afterwards: no quorum among 1 voters\n',
       // There is no such member.
       '',
     ]);

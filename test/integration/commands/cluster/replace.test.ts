@@ -96,7 +96,7 @@ describe('`cluster replace` of a running member', () => {
   it('adds and promotes the new member before removing the old one', async () => {
     expect(await replace()).toMatchObject({
       code: 0,
-      stdout: 'm4 is in the place of m2\n',
+      stdout: 'm4 has replaced m2\n',
       stderr: `${may(0)}added m4 as a learner\nremoved m2 (2)\n`,
     });
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
@@ -172,7 +172,7 @@ describe('`cluster replace` of a running member', () => {
       return { members };
     });
     const ran = await replace();
-    expect(ran).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
+    expect(ran).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
     expect(ran.stderr).toMatch(/removed m2 \(2\)\nadded m4 as a learner\n$/);
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
   });
@@ -208,7 +208,7 @@ describe('`cluster replace` of a dead member', () => {
     expect(ids()).toHaveLength(3);
     expect(await replace()).toMatchObject({
       code: 0,
-      stdout: 'm4 is in the place of m2\n',
+      stdout: 'm4 has replaced m2\n',
       stderr: `${may(0)}removed m2 (2)\nadded m4 as a learner\n`,
     });
     expect(one.asked.filter((name) => /^Member(?!List)/.test(name))).toEqual([
@@ -253,7 +253,7 @@ it.each(['is running', 'is down'])(
     await commandLine(['cluster', 'replace', 'm2', '--name=m4', `--peer-urls=${wrong}`, '--for=0s'], { env });
     [startsAs, runs] = ['m4', true];
     const ran = await replace();
-    expect(ran).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
+    expect(ran).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
     expect(ran.stderr).toContain(
       `removed 4 at ${wrong}, which was added before and never started\nadded m4 as a learner\n`,
     );
@@ -291,7 +291,7 @@ describe('cluster replace', () => {
     members = members.map((m) => (m.ID === 4n ? { ...m, name: 'm4' } : m));
     expect(await replace()).toMatchObject({
       code: 0,
-      stdout: 'm4 is in the place of m2\n',
+      stdout: 'm4 has replaced m2\n',
       stderr: `${may(0)}removed m2 (2)\n`,
     });
   });
@@ -379,7 +379,7 @@ it("`cluster replace` lets the new member reuse a dead member's name and URLs", 
   const env = { ETCDCTL_ENDPOINTS: one.endpoint, XDG_CACHE_HOME: dir };
   refusals = [errors.memberBadURLs];
   expect((await commandLine(again, { env })).code).toBe(1);
-  expect(await commandLine(again, { env })).toMatchObject({ code: 0, stdout: 'm2 is in the place of m2\n' });
+  expect(await commandLine(again, { env })).toMatchObject({ code: 0, stdout: 'm2 has replaced m2\n' });
   expect(ids()).toEqual(['1 m1', '3 m3', '4 m2']);
 });
 
@@ -395,7 +395,7 @@ describe('`cluster replace` with a stale record of an earlier run', () => {
     members = members.map((m) => (m.ID === 4n ? { ...m, name: 'm2', isLearner: false } : m));
     one.asked.length = 0;
     [startsAs, runs] = ['m2', true];
-    expect(await commandLine(words, { env: env() })).toMatchObject({ code: 0, stdout: 'm2 is in the place of m2\n' });
+    expect(await commandLine(words, { env: env() })).toMatchObject({ code: 0, stdout: 'm2 has replaced m2\n' });
     const steps = one.asked.filter((name) => /^Member(?!List)/.test(name));
     expect([steps, notes()]).toEqual([['MemberRemove', 'MemberAdd', 'MemberPromote'], []]);
   });
@@ -406,7 +406,7 @@ describe('`cluster replace` with a stale record of an earlier run', () => {
     // m4 got its vote and was replaced by a new m2 in its turn.
     members = [named(1n, 'm1', [one.url]), named(3n, 'm3', []), { ...named(2n, 'm2', [old.url]), ID: 5n }];
     [startsAs, runs] = ['m4', true];
-    expect(await replace()).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
+    expect(await replace()).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
     expect(ids()).toEqual(['1 m1', '3 m3', '4 m4']);
   });
 });
@@ -442,7 +442,7 @@ describe('`cluster replace` of the only member', () => {
 
   it('retries the removal when the cluster refuses it', async () => {
     refusals = [errors.unhealthy, errors.unhealthy];
-    expect(await typed(old.endpoint)).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
+    expect(await typed(old.endpoint)).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
     expect(ids()).toEqual(['4 m4']);
   });
 
@@ -453,7 +453,7 @@ describe('`cluster replace` of the only member', () => {
     expect((await typed(endpoint)).code).toBe(0);
     expect(ids()).toEqual(['4 m4']);
     await old.close();
-    expect(await typed(endpoint)).toMatchObject({ code: 0, stdout: 'm4 is in the place of m2\n' });
+    expect(await typed(endpoint)).toMatchObject({ code: 0, stdout: 'm4 has replaced m2\n' });
     one.asked.length = 0;
     expect((await typed(`127.0.0.1:${first}`)).code).toBe(1);
     expect(one.asked).toEqual([]);

@@ -140,7 +140,7 @@ Forcing a new cluster from m1:
     logs = [log(1n, [1, 1], { rescuedFrom: '/m1.before-rescue' }), log(2n, [1, 1])];
     const { stdout } = await rescue(['/m1', '/m2', '--dry-run']);
     expect(stdout).toContain(
-      'm1: log up to index 2 of term 1, the newest (/m1, rescued already, and nothing was written since)\n',
+      'm1: log up to index 2 of term 1, the newest (/m1, already rescued, with no writes since)\n',
     );
     expect(stdout).not.toContain('majority');
   });
@@ -421,7 +421,7 @@ describe('`cluster rescue` safety checks', () => {
     expect(real).toEqual(dryRun);
     expect([real.code, made]).toEqual([1, []]);
     expect(real.stdout).toContain(
-      '  m3: may run; it cannot be probed from this machine: the name m3.invalid does not resolve on this machine\n',
+      '  m3: may be running; it cannot be probed from this machine: the name m3.invalid does not resolve on this machine\n',
     );
     expect((await rescue(['/m1', '--yes', '--end-other-members'])).code).toBe(0);
   });

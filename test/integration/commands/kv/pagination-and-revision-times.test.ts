@@ -200,7 +200,7 @@ describe('resolving a time to a revision', () => {
     a.pages[`/revision?at=${at.getTime() / 1000}`] = () => '{"revision":5,"since":"2026-01-01"}';
     expect(await commandLine(['rollback', 'k', `--to=${text}`, `--endpoints=${a.endpoint}`])).toMatchObject({
       code: 0,
-      stderr: `taking revision 5, the newest at ${at.toISOString()}\n`,
+      stderr: `using revision 5, the newest at ${at.toISOString()}\n`,
     });
   });
 
@@ -208,7 +208,7 @@ describe('resolving a time to a revision', () => {
     a.pages['/revision?ago=600'] = () => '{"revision":5,"written":"2026-01-02T10:00:00.000Z","since":"2026-01-01"}';
     expect(await commandLine(['rollback', 'k', '--to=10m', `--endpoints=${a.endpoint}`])).toMatchObject({
       code: 0,
-      stderr: 'taking revision 5, the newest 10m ago; it was written at 2026-01-02T10:00:00.000Z\n',
+      stderr: 'using revision 5, the newest 10m ago; it was written at 2026-01-02T10:00:00.000Z\n',
     });
   });
 

@@ -87,7 +87,7 @@ function untrue({ stage }: Scene, code: number | null, report: Report): string |
   }
   if (report.findings.some((f) => f.id === 'no-leader' && /cluster (rescue|replace)|member remove/.test(f.remedy)))
     return 'doctor advises to give up members while the cluster serves';
-  if (critical.some((what) => /too few to write/.test(what)))
+  if (critical.some((what) => /no quorum, so writes fail/.test(what)))
     return `doctor says that a cluster takes no writes that does: ${critical.join('; ')}`;
   if (fit.length === voters && critical.length > 0)
     return `doctor finds a healthy cluster in a critical state: ${critical.join('; ')}`;

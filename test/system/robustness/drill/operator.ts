@@ -107,7 +107,7 @@ const protectedAdd: Deed = async (scene) => {
     return {
       fault: code === 0 || count() !== before ? 'a protected cluster takes a member without a question' : undefined,
     };
-  return { mayCost: /takes no writes|may fail/.test(stderr) };
+  return { mayCost: /may fail/.test(stderr) };
 };
 
 /** Somebody tries `server --join` and ends it again. */

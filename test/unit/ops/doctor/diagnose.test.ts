@@ -187,7 +187,7 @@ describe('doctor on member metrics', () => {
     expect([found(undefined), found(at(49_999)), found(at(49_998))]).toEqual([
       [],
       [],
-      [mentioning(`warning ${id}:`, 'm1', 2, 'just now')],
+      [mentioning(`warning ${id}:`, 'm1', 2, 'during this check')],
     ]);
   });
 
@@ -261,7 +261,7 @@ describe('doctor on cluster members', () => {
       'm3 is down, at 10.0.0.3:2379: nothing listens there',
     ]);
     const two = findings({ probes: [visitOf(1), away(2), away(3)], peerProbes: knocks }).map((f) => f.what);
-    expect(two).toContain('1 of 3 voters are up: too few to write');
+    expect(two).toContain('1 of 3 voters are up: no quorum, so writes fail');
     const five = {
       peerProbes: knocks,
       members: membersOf({}, {}, {}, {}, {}),
@@ -654,7 +654,7 @@ describe('doctor on cluster members', () => {
 
   it('advises disarming the alarm of a removed member', () => {
     const [found] = findings({ alarms: [{ memberID: 0x7bn, alarm: 2 }] });
-    expect(found?.what).toContain('the alarm of a member that has been removed, 7b, is still on');
+    expect(found?.what).toContain('the alarm of a member that has been removed, 7b, is still active');
     expect(found?.remedy).toMatch(/^tsetcd alarm disarm/);
   });
 
@@ -909,10 +909,10 @@ describe('doctor on connectivity', () => {
       visitOf(1, { certificate: { fromMs: nowMs - 300 * 24 * hourMs, untilMs: nowMs + days * 24 * hourMs } });
     const about = (days: number): string[] => said({ probes: [until(days), visitOf(2), visitOf(3)] });
     expect(about(30)).toEqual([]);
-    expect(about(29.5)).toEqual(['warning certificate-ends: the certificate of m1 ends on 2026-01-30, in 29 days']);
-    expect(about(3)).toEqual(['warning certificate-ends: the certificate of m1 ends on 2026-01-04, in 3 days']);
-    expect(about(2.5)).toEqual(['critical certificate-ends: the certificate of m1 ends on 2026-01-03, in 2 days']);
-    expect(about(-1)).toEqual(['critical certificate-ends: the certificate of m1 ended on 2025-12-31']);
+    expect(about(29.5)).toEqual(['warning certificate-ends: the certificate of m1 expires on 2026-01-30, in 29 days']);
+    expect(about(3)).toEqual(['warning certificate-ends: the certificate of m1 expires on 2026-01-04, in 3 days']);
+    expect(about(2.5)).toEqual(['critical certificate-ends: the certificate of m1 expires on 2026-01-03, in 2 days']);
+    expect(about(-1)).toEqual(['critical certificate-ends: the certificate of m1 expired on 2025-12-31']);
   });
 });
 
