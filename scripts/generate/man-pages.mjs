@@ -1,7 +1,7 @@
-// `node scripts/generate/man-pages.mjs`: generates man/*.1 from the command tree, which is also the source of `--help`. Also
-// lists the pages in package.json, since npm installs only listed pages.
+// Part of `npm run docs`: generates man/*.1 and docs/commands from the command tree, which is also the source of
+// `--help`. Also lists the man pages in package.json, since npm installs only listed pages.
 import { build } from 'esbuild';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -9,15 +9,17 @@ import { fileURLToPath } from 'node:url';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 
-/** Page name → text. */
-export async function manPages() {
+/** Returns the pages for each output directory, as a map from file name to text. */
+export async function renderPages() {
   const dir = mkdtempSync(join(tmpdir(), 'tsetcd-man-'));
   try {
     const outfile = join(dir, 'man.cjs');
     await build({
       stdin: {
-        contents: "export * from './man.ts'; export * from './client-commands.ts';",
-        resolveDir: join(top, 'src/commands'),
+        contents: ['src/commands/man.ts', 'src/commands/client-commands.ts', 'scripts/generate/command-reference.mjs']
+          .map((file) => `export * from './${file}';`)
+          .join(''),
+        resolveDir: top,
       },
       bundle: true,
       platform: 'node',
@@ -38,20 +40,22 @@ export async function manPages() {
         },
       ],
     });
-    const { renderManPages, clientRootCommand } = createRequire(import.meta.url)(outfile);
-    return renderManPages(clientRootCommand);
+    const { renderManPages, renderCommandReference, clientRootCommand } = createRequire(import.meta.url)(outfile);
+    return { man: renderManPages(clientRootCommand), 'docs/commands': renderCommandReference() };
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const out = join(top, 'man');
-  for (const old of readdirSync(out)) if (old.endsWith('.1')) rmSync(join(out, old));
-  const pages = await manPages();
-  for (const [name, text] of pages) writeFileSync(join(out, name), text);
+  const pages = await renderPages();
+  for (const [dir, files] of Object.entries(pages)) {
+    rmSync(join(top, dir), { recursive: true, force: true });
+    mkdirSync(join(top, dir));
+    for (const [name, text] of files) writeFileSync(join(top, dir, name), text);
+  }
   const manifest = join(top, 'package.json');
   const content = JSON.parse(readFileSync(manifest, 'utf8'));
-  content.man = [...pages.keys()].sort().map((name) => `man/${name}`);
+  content.man = [...pages.man.keys()].sort().map((name) => `man/${name}`);
   writeFileSync(manifest, `${JSON.stringify(content, undefined, 2)}\n`);
 }

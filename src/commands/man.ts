@@ -6,6 +6,7 @@ import { featureGates, serverFlagTable } from '../server/config/flag-table.ts';
 import { serverHelpExamples } from '../server/config/usage.ts';
 import { envVariableForFlag } from './cli/environment.ts';
 import { allGlobalFlags } from './cli/globals.ts';
+import { exitCodeMeanings } from './cli/help.ts';
 import type { CommandSpec, FlagSpec } from './cli/spec.ts';
 import { tsetcdVersion } from '../base/version.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from './util-commands.ts';
@@ -36,7 +37,8 @@ function flagItem(flag: FlagSpec, variable: boolean): string {
   return `.TP\n${short}\\fB\\-\\-${escapeRoff(flag.name)}\\fR${value}\n${formatProse(sentence(flag.usage))}${notes.map((n) => `\n${n}`).join('')}\n`;
 }
 
-function sentence(text: string): string {
+/** Capitalizes the text, and ends it with a period. */
+export function sentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`;
 }
 
@@ -88,29 +90,7 @@ function renderManPage(
   return out.join('');
 }
 
-const exitStatus = `.SH EXIT STATUS
-.TP
-0
-Success.
-.TP
-1
-A server error, a timeout, or an unknown flag.
-.TP
-2
-Connection failure.
-.TP
-3
-Bad input.
-.TP
-4
-A value or output format that is not supported.
-.TP
-5
-Interrupted.
-.TP
-128
-Wrong arguments.
-`;
+const exitStatus = `.SH EXIT STATUS\n${exitCodeMeanings.map(([code, text]) => `.TP\n${code}\n${formatProse(sentence(text))}\n`).join('')}`;
 
 /** The server flags come from their own table, grouped into etcd's sections. */
 function serverPage(): string {
@@ -157,13 +137,15 @@ function serverPage(): string {
 
 const serverVariable = (flag: string): string => `ETCD_${flag.toUpperCase().replaceAll('-', '_')}`;
 
-const serverAbout = [
+/** The description of `tsetcd server`, by paragraph. */
+export const serverAbout = [
   'Runs a member of a cluster: raft, write-ahead log and store, with the flags, environment variables and configuration file of etcd. Without flags it is a single-member cluster with its data in `default.etcd`, and serves clients on port 2379.',
-  'A flag overrides its environment variable. With `--config-file`, both flags and variables are ignored. `--check-config` prints the effective configuration without starting a member.',
+  'Setting both a flag and its environment variable is an error. With `--config-file`, both flags and variables are ignored. `--check-config` prints the effective configuration without starting a member.',
   'In a container, `--container-defaults` keeps the data in `/var/lib/tsetcd/data` and listens for clients on all interfaces, unless flags or variables say otherwise. `--check-health` exits with status 0 if the member in the same container, started with `TSETCD_HEALTH_SOCKET=1`, is healthy. `--chart` is reserved for the pods and jobs of the Helm chart.',
 ];
 
-const memberExamples = [
+/** Examples of `tsetcd server`: a description and a command line each. */
+export const memberExamples = [
   ...serverHelpExamples.map(([about, flags]) => [about, `tsetcd server ${flags}`.trimEnd()] as const),
   [
     'Prints the effective configuration without starting a member.',

@@ -108,20 +108,22 @@ export function formatFlagsHelp(flags: readonly FlagSpec[]): string {
     .join('');
 }
 
+/** Each exit code with its meaning, for the help and the manual page. */
+export const exitCodeMeanings: readonly (readonly [string, string])[] = [
+  ['0', 'success'],
+  ['1', 'a server error, a timeout, an unhealthy endpoint, an unknown command or flag, or a refused change'],
+  ['2', 'connection failure: no endpoints, a failed login, or an error in lease timetolive or keep-alive'],
+  ['3', 'invalid input: a file, a value, a txn or watch line, or a check on a prefix that is in use'],
+  ['4', 'a value or output format that is not supported'],
+  ['5', 'interrupted: the server canceled a watch, or a snapshot could not be saved'],
+  ['6', 'a file could not be read or written'],
+  ['75', '`lock --on-lost stop` lost its lock, and stopped its command'],
+  ['128', 'invalid arguments, or unusable certificate files'],
+  ['130, 143', 'terminated by SIGINT or SIGTERM'],
+  ['141', 'the program that was reading the output has exited'],
+  ['N', 'the exit status of the command that `lock`, `register` or `exec` ran'],
+];
+
 export function formatExitCodesHelp(): string {
-  const rows: readonly (readonly [string, string])[] = [
-    ['0', 'success'],
-    ['1', 'a server error, a timeout, an unhealthy endpoint, an unknown command or flag, or a refused change'],
-    ['2', 'connection failure: no endpoints, a failed login, or an error in lease timetolive or keep-alive'],
-    ['3', 'invalid input: a file, a value, a txn or watch line, or a check on a prefix that is in use'],
-    ['4', 'a value or output format that is not supported'],
-    ['5', 'interrupted: the server canceled a watch, or a snapshot could not be saved'],
-    ['6', 'a file could not be read or written'],
-    ['75', '`lock --on-lost stop` lost its lock, and stopped its command'],
-    ['128', 'invalid arguments, or unusable certificate files'],
-    ['130, 143', 'terminated by SIGINT or SIGTERM'],
-    ['141', 'the program that was reading the output has exited'],
-    ['N', 'the exit status of the command that `lock`, `register` or `exec` ran'],
-  ];
-  return `Exit codes:\n${rows.map(([code, text]) => `  ${code.padEnd(9)} ${text}\n`).join('')}`;
+  return `Exit codes:\n${exitCodeMeanings.map(([code, text]) => `  ${code.padEnd(9)} ${text}\n`).join('')}`;
 }

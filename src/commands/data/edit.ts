@@ -85,16 +85,12 @@ export const editCommand = defineCommand({
   tsetcdOnly: true,
   summary: 'Change a value in your editor',
   about: [
-    "Opens the value in VISUAL, EDITOR or the system's default editor, and writes it back if you changed it. A missing key is created. If the value had no trailing newline, the one that the editor adds is removed.",
+    "Opens the value in VISUAL, EDITOR or the system's default editor, and writes it back if you changed it. A graphical editor must wait for the file to be closed, as with `EDITOR='code --wait'`. A missing key is created. If the value had no trailing newline, the one that the editor adds is removed.",
     'If another client changes the key in the meantime, or the editor fails, nothing is written; your text is kept in a file whose path is printed.',
     'With --decode you edit the decoded value: single-line JSON is pretty-printed and compacted again on save, and MessagePack is shown as JSON. Invalid JSON or YAML is not written. Protobuf and Kubernetes objects are read-only.',
   ],
   examples: [
     { command: 'edit config/app.yaml', about: 'the temporary file has the same extension, for syntax highlighting' },
-    {
-      command: 'EDITOR="code --wait" tsetcd edit config/app.yaml',
-      about: 'a graphical editor must be told to wait',
-    },
     { command: 'edit config/app --decode=json', about: 'pretty-prints single-line JSON for editing' },
   ],
   flags: decodeFlags,

@@ -3,18 +3,18 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { manPages } from '../../../scripts/generate/man-pages.mjs';
+import { renderPages } from '../../../scripts/generate/man-pages.mjs';
 import { top } from '../../support/member.ts';
 
-it('man/ is up to date (node scripts/generate/man-pages.mjs)', async () => {
-  const dir = join(top, 'man');
-  const there = new Map(readdirSync(dir).map((f) => [f, readFileSync(join(dir, f), 'utf8')]));
-  const wanted = await manPages();
-  expect([...there.keys()].sort()).toEqual([...wanted.keys()].sort());
-  for (const [name, text] of wanted) expect(there.get(name), name).toBe(text);
+it('the man pages and the command reference are up to date (npm run docs)', async () => {
+  const pages: Record<'man' | 'docs/commands', Map<string, string>> = await renderPages();
+  for (const [dir, files] of Object.entries(pages)) {
+    expect(readdirSync(join(top, dir)).sort()).toEqual([...files.keys()].sort());
+    for (const [name, text] of files) expect(readFileSync(join(top, dir, name), 'utf8'), name).toBe(text);
+  }
   // npm installs those that are listed.
   const { man } = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8')) as { man: string[] };
-  expect(man).toEqual([...wanted.keys()].sort().map((name) => `man/${name}`));
+  expect(man).toEqual([...pages.man.keys()].sort().map((name) => `man/${name}`));
 });
 
 const groff = spawnSync('groff', ['--version']).status === 0;

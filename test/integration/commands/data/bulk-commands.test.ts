@@ -173,7 +173,7 @@ describe('import', () => {
     expect(plan(await desk.ok(['import', '--dry-run'], { stdin }))).toBe(
       '+ a\n! b\nplan as of revision R: create 1, change 0, unchanged 1, in the way 1\n',
     );
-    const file = join(scratch().dir, 'keys.jsonl');
+    const file = at('conflicting.jsonl');
     writeFileSync(file, stdin);
     expect(await desk.ok(['import', '--dry-run', file], { terminal: true })).toContain('unchanged 1, conflicting 1');
     const refused = await desk.run([jsonErrors, 'import'], { stdin });

@@ -1,1 +1,0 @@
-export function manPages(): Promise<Map<string, string>>;
