@@ -14,6 +14,13 @@ kept() { find "$BACKUPS" -name '*.db' | wc -l; }
 [ "$(kept)" -eq 1 ] || fail 'no backup'
 first=$(find "$BACKUPS" -name '*.db')
 
+step 'the cron job takes a backup, and has nothing to mail'
+job=$(block '30 2 * * *' | tail -n 1 | cut -d ' ' -f 6-)
+mail=$(env -i PATH="$PATH" BACKUPS="$BACKUPS" ETCDCTL_ENDPOINTS="$ETCDCTL_ENDPOINTS" sh -c "$job" 2>&1 || true)
+[ -z "$mail" ] || fail "cron would mail: $mail"
+first=$(find "$BACKUPS" -name '*.db' ! -path "$first")
+[ -n "$first" ] || fail 'the cron job took no backup'
+
 step 'a new backup replaces the old one, even while a member is down'
 touch "$BACKUPS/notes"
 stop a KILL

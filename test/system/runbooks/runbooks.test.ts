@@ -3,6 +3,7 @@ import { mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { oneMember, program, reference, referenceBin, run, scratch, top } from '../../support/member.ts';
+import { blocksOf } from '../docs/page.ts';
 
 const folder = join(top, 'docs/runbooks');
 const files = readdirSync(folder);
@@ -24,6 +25,14 @@ it('every runbook has a script, a page and an index entry', () => {
     expect(index).toContain(`(${page}.md)`);
     expect(readFileSync(join(folder, `${page}.md`), 'utf8')).toContain(`docs/runbooks/${page}.sh`);
   }
+});
+
+it("the index's commands create working links", async () => {
+  const script = blocksOf('docs/runbooks/README.md')[0]!
+    .lines.join('\n')
+    .replace(/docs\S+$/, 'etcdutl version');
+  const result = await run('bash', ['-ec', script], { cwd: top, env: { PATH: process.env['PATH'], HOME: place.dir } });
+  expect(result).toMatchObject({ code: 0, stdout: expect.stringContaining('etcdutl version: ') });
 });
 
 describe('runbook', () => {
