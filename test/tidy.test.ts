@@ -397,7 +397,11 @@ describe('tidy', () => {
 
   it('documentation links point to existing files and headings', () => {
     const pages = readdirSync(top)
-      .concat(readdirSync(join(top, 'docs'), { recursive: true, encoding: 'utf8' }).map((f) => join('docs', f)))
+      .concat(
+        ['docs', 'src'].flatMap((dir) =>
+          readdirSync(join(top, dir), { recursive: true, encoding: 'utf8' }).map((f) => join(dir, f)),
+        ),
+      )
       .filter((f) => f.endsWith('.md'));
     const textOf = (page: string): string => readFileSync(join(top, page), 'utf8');
     const links = pages.flatMap((page) =>

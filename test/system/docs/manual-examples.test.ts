@@ -15,9 +15,9 @@ interface Typed {
   readonly prints: string | undefined;
 }
 
-/** Reduces a systemd unit to the tsetcd command that it starts. */
+/** Reduces a systemd unit or a crontab to the tsetcd command that it starts. */
 function unitToShell(block: Block): Block {
-  const lines = block.lines.flatMap((line) => /^ExecStart=(tsetcd .*)/.exec(line)?.[1] ?? []);
+  const lines = block.lines.flatMap((line) => /^(?:ExecStart=|(?:[\d*/]+ ){5})(tsetcd .*)/.exec(line)?.[1] ?? []);
   return lines.length === 0 ? block : { ...block, language: 'sh', lines };
 }
 
@@ -76,7 +76,7 @@ describe('the manual', () => {
       if (typed.length === 0 && program === undefined) return;
       const session = await Session.open();
       try {
-        if (!typed.some(({ command }) => command.startsWith('tsetcd server'))) await session.type('tsetcd server');
+        if (!typed.some(({ command }) => /^tsetcd (server|dev)\b/.test(command))) await session.type('tsetcd server');
         for (const command of before) await session.type(command);
         const late: (() => Promise<void>)[] = [];
         for (const { command, prints } of typed) {

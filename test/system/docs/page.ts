@@ -11,7 +11,7 @@ export interface Block {
   readonly lines: readonly string[];
 }
 
-/** Pages whose blocks are typed here. Runbooks are typed by their rehearsals, and `api` is made from comments. */
+/** Pages whose blocks are typed here. Runbooks are typed by their rehearsals, and `api` and `commands` are generated. */
 export const pages: readonly string[] = [
   'README.md',
   ...['tutorials', 'guides', 'reference', 'internals'].flatMap((part) =>

@@ -13,6 +13,7 @@ import { type Program, run } from './programs.ts';
 const lasting: readonly (readonly [command: RegExp, ready: RegExp | 'counted'])[] = [
   [/^tsetcd server\b(?!.*--check-config)/, /ready to serve client requests/],
   [/^tsetcd (--\S+ \S+ )*ui\b/, /https?:\/\//],
+  [/^tsetcd dev\b/, /Ctrl-C stops/],
   [/^tsetcd gateway start\b/, /ready to proxy client requests/],
   [/^tsetcd grpc-proxy start\b/, /started gRPC proxy/],
   [/^tsetcd backup run\b.* --(every|continuous)\b/, /./],
@@ -87,6 +88,9 @@ export class Session {
     await until(command, isReady).catch((error: unknown) => {
       throw new Error(log(), { cause: error });
     });
+    // `dev --port 0` chooses its own port, which the later commands must use.
+    const devPort = /export ETCDCTL_ENDPOINTS=127\.0\.0\.1:(\d+)/.exec(log())?.[1];
+    if (devPort !== undefined) this.#ports.set('2379', devPort);
     return { goesOn: true, output: () => this.#there(log()) };
   }
 

@@ -10,7 +10,6 @@ export interface Setting {
 
 const packages = 'test/system/package/package.test.ts';
 const installs = 'scripts/test/install.mjs';
-const backups = 'test/integration/commands/backup/commands.test.ts';
 const images = 'test/system/containers/images.test.ts';
 const chart = 'test/system/kubernetes/chart.test.ts';
 const kubeadm = 'test/system/kubernetes/kubeadm.test.ts';
@@ -18,6 +17,7 @@ const discovery = 'test/system/processes/discovery.test.ts';
 
 export const settings: Readonly<Record<string, Setting>> = {
   'README.md': {
+    here: { 'tsetcd dev': 'tsetcd dev --port 0' },
     elsewhere: {
       'npm pack': [packages, "'pack'"],
       'npm start': [packages, "['start'"],
@@ -33,6 +33,8 @@ export const settings: Readonly<Record<string, Setting>> = {
   },
   'docs/guides/backups.md': {
     here: {
+      '/mnt/backups --recipients-file': 'encrypted --recipients-file',
+      '/mnt/backups --identity-file': 'encrypted --identity-file',
       '/mnt/backups': 'backups',
       '2026-01-31 08:03:20': '0s',
       '10.0.0.1:2380': '127.0.0.1:2380',
@@ -42,11 +44,6 @@ export const settings: Readonly<Record<string, Setting>> = {
       'tsetcd backup restore': 'rm -rf restored; tsetcd backup restore',
       'etcdutl snapshot restore': 'rm -rf restored; etcdutl snapshot restore',
       '/var/lib/etcd': 'restored',
-    },
-    elsewhere: {
-      age: ['test/unit/backup/crypto/age-file.test.ts', 'decrypter.decrypt'],
-      'tsetcd backup run --to=backups --recipient': [backups, '--recipient='],
-      'rm -rf restored; tsetcd backup restore --from=backups --identity-file': [backups, '--identity-file='],
     },
   },
   'docs/guides/service-discovery.md': {
@@ -84,7 +81,8 @@ export const settings: Readonly<Record<string, Setting>> = {
       'mv /var/lib/etcd/member': [kubeadm, 'member.old'],
     },
   },
-  'docs/guides/command-line.md': { here: { 'https://10.1.0.1:2379': 'http://127.0.0.1:2379' } },
+  'docs/guides/scripting.md': { here: { '/etc/app': 'app.yaml' } },
+  'docs/guides/contexts.md': { here: { 'https://10.1.0.1:2379': 'http://127.0.0.1:2379' } },
   'docs/reference/configuration.md': {
     elsewhere: {
       'tsetcd server --name m1 --discovery': [discovery, "'--discovery-srv'"],
