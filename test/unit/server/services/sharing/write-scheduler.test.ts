@@ -30,19 +30,19 @@ it.each([
 ])('WriteScheduler lets a small write overtake the %s of another connection', (_, call) => {
   submit('heavy', 50, call);
   submit('light', 1);
+  expect(proposed.map((write) => write.call.peer.address)).toEqual(['heavy', 'light']);
   for (const write of proposed) writes.finish(write);
-  expect(proposed.findIndex((write) => write.call.peer.address === 'light')).toBe(4);
   expect(proposed).toHaveLength(51);
 });
 
 it('WriteScheduler rejects writes of the heaviest connection when the queue is full', () => {
-  submit('heavy', 259, large);
+  submit('heavy', 256, large);
   submit('light', 2, large);
   expect(refused).toEqual(['heavy', 'heavy']);
 });
 
 it('WriteScheduler does not propose a write that was cancelled or timed out in the queue', () => {
-  submit('overdue', 5, large);
+  submit('overdue', 2, large);
   clock.now += 7000;
   submit('cancelled', 1, { cancelled: true });
   writes.finish(proposed[0]!);
@@ -50,13 +50,13 @@ it('WriteScheduler does not propose a write that was cancelled or timed out in t
 });
 
 it('WriteScheduler frees the slots of lost proposals after a leader change', () => {
-  submit('lost', 4, large);
+  submit('lost', 1, large);
   submit('waiting', 5, large);
   const lost = proposed.splice(0);
   writes.leaderChanged();
-  expect(proposed).toHaveLength(4);
+  expect(proposed).toHaveLength(1);
   for (const write of lost) writes.finish(write);
-  expect(proposed).toHaveLength(4);
+  expect(proposed).toHaveLength(1);
 });
 
 it('WriteScheduler does not starve a million-key delete while another connection floods it', () => {
@@ -67,4 +67,12 @@ it('WriteScheduler does not starve a million-key delete while another connection
     writes.finish(write);
   }
   expect(proposed.map((write) => write.call.peer.address)).toContain('operator');
+});
+
+it('WriteScheduler proposes a large write while another connection keeps the window full of small ones', () => {
+  submit('small', 10_000);
+  submit('large', 1, large);
+  expect(proposed.length).toBeLessThan(5000);
+  for (const write of proposed) if (proposed.length < 6000) writes.finish(write);
+  expect(proposed.map((write) => write.call.peer.address)).toContain('large');
 });
