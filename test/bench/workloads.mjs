@@ -11,6 +11,7 @@ import { muchAtOnce } from './much-at-once.mjs';
 import { mirror } from './mirror.mjs';
 import { noisy } from './noisy.mjs';
 import { outages } from './outages/faults.mjs';
+import { latency } from './outages/topologies.mjs';
 import { scale } from './scale.mjs';
 import { sidecars } from './sidecars.mjs';
 import { threeMembers } from './three-members.mjs';
@@ -109,6 +110,18 @@ function startTimes(commands, runs, dir) {
   return Object.fromEntries(Object.entries(times).map(([name, list]) => [name, median(list)]));
 }
 
+/** Compares both transports of the library with npm's `etcd3`. */
+function libraryGets({ endpoints }, { seconds = 3 }) {
+  const metrics = {};
+  for (const client of ['etcd3', 'grpc-js', 'builtin']) {
+    const args = [join(top, 'test/bench/library-gets.mjs'), client, endpoints, String(seconds)];
+    const { rate, cpuUs } = JSON.parse(execFileSync(node, args).toString());
+    Object.assign(metrics, { [`${client} rate`]: rate, [`${client} cpuUs`]: cpuUs });
+    if (client !== 'etcd3') metrics[`${client} / etcd3`] = rate / metrics['etcd3 rate'];
+  }
+  return metrics;
+}
+
 /** The same calls to etcd, tsetcd and ZooKeeper: 1,000 clients on 100 connections, 100,000 keys of 256 bytes. */
 function peers(count) {
   const [total, keys] = [count(200_000), count(100_000)];
@@ -194,6 +207,7 @@ export function workloadsFor(count) {
     },
     // The library (library.mjs): 1,000 test clusters of three members; a view of 100,000 keys.
     'test-cluster': { bare: true, only: 'tsetcd', run: () => library('cluster', count(1000)) },
+    'library-gets': { setup: oneKey, warm: (m) => range(m, count(20_000)), run: libraryGets },
     view: { run: (m) => library('view', m.endpoints, count(100_000)) },
     // A Kubernetes control plane: pods by transactions, watchers that list by RangeStream and follow, leases, compaction (test/reference/kubeload).
     kubernetes,
@@ -295,6 +309,7 @@ export function workloadsFor(count) {
     ...mirror,
     ...sidecars(count),
     ...noisy,
+    ...latency,
     ...outages,
   };
 }

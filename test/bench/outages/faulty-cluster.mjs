@@ -9,6 +9,7 @@ import { Member } from '../members.mjs';
 import { Link } from './link.mjs';
 
 const runMsMax = 300_000;
+const slowSync = '/run/slow-sync';
 const hubAddress = '10.9.9.9';
 const addressOf = (i) => `10.9.0.${i + 1}`;
 const ip = (words) => execFileSync('ip', words.split(' '));
@@ -24,11 +25,15 @@ export class FaultyCluster {
   /** `links[from][to]` */
   links = [0, 1, 2].map(() => [new Link(), new Link(), new Link()]);
   #tracers = [];
+  #syncMs;
 
-  constructor(kind, dir) {
+  /** @param syncMs  a permanent delay for each member's syncs. Unlike `delaySyncs`, it slows no other system call. */
+  constructor(kind, dir, syncMs) {
+    this.#syncMs = syncMs;
     if (process.pid !== 1) throw new Error('a FaultyCluster needs namespaces of its own: use runIsolated');
     // In memory, a sync takes only the time that is injected.
     for (const path of [dir, '/run']) execFileSync('mount', ['-t', 'tmpfs', 'none', path]);
+    if (syncMs) execFileSync('cc', ['-o', slowSync, fileURLToPath(new URL('slow-sync.c', import.meta.url))]);
     this.members = [0, 1, 2].map((i) =>
       Object.assign(new Member(kind, `m${i}`, dir, 'http', []), {
         endpoint: `${addressOf(i)}:2379`,
@@ -69,6 +74,7 @@ export class FaultyCluster {
     const member = this.members[i];
     const command = member.command(this.members.map((m) => `${m.name}=${m.peer}`).join(), []);
     command[command.indexOf('--listen-peer-urls') + 1] = `http://${addressOf(i)}:2380`;
+    if (this.#syncMs) command.unshift(slowSync, String(this.#syncMs[i]));
     return member.run(['ip', 'netns', 'exec', member.name, ...command]);
   }
 

@@ -34,7 +34,7 @@ export class Link {
       if (this.#blocked !== undefined) await new Promise((resume) => this.#blocked.push(resume));
       if (generation !== this.#generation) return;
       const dueMs = performance.now() + this.delayMs;
-      delivered = delivered.then(() => sleepUntil(dueMs)).then(action);
+      delivered = delivered.then(() => sleepExactlyUntil(dueMs)).then(action);
     };
     try {
       for await (const chunk of from)
@@ -60,4 +60,15 @@ export class Link {
 function sleepUntil(dueMs) {
   const ms = dueMs - performance.now();
   return ms <= 0 ? undefined : new Promise((resolve) => setTimeout(resolve, Math.ceil(ms)));
+}
+
+const neverNotified = new Int32Array(new SharedArrayBuffer(4));
+
+/** Timers count whole milliseconds, so the last one passes in short blocking waits. */
+async function sleepExactlyUntil(dueMs) {
+  await sleepUntil(dueMs - 1.5);
+  while (performance.now() < dueMs) {
+    Atomics.wait(neverNotified, 0, 0, 0.05);
+    await new Promise(setImmediate);
+  }
 }

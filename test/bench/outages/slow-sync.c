@@ -1,0 +1,47 @@
+// `slow-sync MS PROGRAM ARG…`: runs a program and delays each of its syncs. Unlike strace, a seccomp filter adds no
+// cost to other system calls; unlike LD_PRELOAD, it also works for Go programs. Needs root and Linux 5.5.
+#include <err.h>
+#include <errno.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <signal.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <sys/ioctl.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum { concurrent_syncs_max = 4 };
+
+static void delay_syncs(int listener, int ms) {
+  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  for (;;) {
+    struct seccomp_notif call = {0};
+    if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) != 0) {
+      if (errno == ENOENT || errno == EINTR) continue;
+      err(1, "receiving a sync");
+    }
+    usleep(1000 * ms);
+    struct seccomp_notif_resp reply = {.id = call.id, .flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE};
+    ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &reply);
+  }
+}
+
+int main(int argc, char **argv) {
+  if (argc < 3) errx(2, "usage: slow-sync MS PROGRAM ARG...");
+  struct sock_filter rules[] = {
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+      BPF_JUMP(BPF_JMP | BPF_JEQ, SYS_fsync, 1, 0),
+      BPF_JUMP(BPF_JMP | BPF_JEQ, SYS_fdatasync, 0, 1),
+      BPF_STMT(BPF_RET, SECCOMP_RET_USER_NOTIF),
+      BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW),
+  };
+  struct sock_fprog filter = {sizeof rules / sizeof *rules, rules};
+  int listener = syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_NEW_LISTENER, &filter);
+  if (listener < 0) err(1, "seccomp");
+  for (int i = 0; i < concurrent_syncs_max; i++)
+    if (fork() == 0) delay_syncs(listener, atoi(argv[1]));
+  execvp(argv[2], argv + 2);
+  err(127, "%s", argv[2]);
+}

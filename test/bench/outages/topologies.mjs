@@ -1,0 +1,17 @@
+// `npm run bench -- latency`: three members whose disks and links, not their CPUs, limit the latency.
+import { runIsolated } from './faulty-cluster.mjs';
+
+/** Member 0 leads. `roundTripMs` is for the pairs 0–1, 0–2 and 1–2; `syncMs` is by member. */
+export const topologies = {
+  zone: { roundTripMs: [1, 1, 1], syncMs: [2, 2, 2] },
+  '20ms': { roundTripMs: [20, 20, 20], syncMs: [20, 20, 20] },
+  regions: { roundTripMs: [30, 80, 100], syncMs: [2, 2, 2] },
+  'slow-disk': { roundTripMs: [1, 1, 1], syncMs: [50, 2, 2] },
+};
+
+export const latency = Object.fromEntries(
+  Object.keys(topologies).map((name) => [
+    `latency-${name}`,
+    { bare: true, run: ({ kind, dir }) => runIsolated(new URL('latency.mjs', import.meta.url), [name, kind, dir]) },
+  ]),
+);
