@@ -47,12 +47,14 @@ const onWindowsDisk = [
   'test/integration/server/{consensus,wal}/crash.test.ts',
 ];
 
-function windowsDiskProject(): TestProjectInlineConfiguration {
-  const setupFiles = [path('test/support/windows-disk-setup.ts')];
-  return {
-    extends: true,
-    test: { ...project('isolated').test, name: 'windows-disk', include: onWindowsDisk, setupFiles },
-  };
+/** The client's tests that open connections run a second time, on the builtin transport. */
+const onBuiltinTransport = files
+  .map(({ file }) => file)
+  .filter((file) => /^test\/(integration|system\/etcd)\/client\/(?!transports)/.test(file))
+  .filter((file) => /(?<!\.)\bconnect\(|startProcessTarget/.test(readFileSync(path(file), 'utf8')));
+
+function secondRun(name: string, include: string[], setupFile: string): TestProjectInlineConfiguration {
+  return { extends: true, test: { ...project('isolated').test, name, include, setupFiles: [path(setupFile)] } };
 }
 
 function project(mode: Mode): TestProjectInlineConfiguration {
@@ -98,7 +100,11 @@ export default defineConfig({
     setupFiles: ['register-type-stripping.mjs', 'loopback-only.ts', 'clean-up.ts']
       .concat(process.env['TSETCD_DISK'] === 'windows' ? ['windows-disk-setup.ts'] : [])
       .map((name) => path(`test/support/${name}`)),
-    projects: [...(['isolated', 'mocking', 'shared'] as const).map(project), windowsDiskProject()],
+    projects: [
+      ...(['isolated', 'mocking', 'shared'] as const).map(project),
+      secondRun('windows-disk', onWindowsDisk, 'test/support/windows-disk-setup.ts'),
+      secondRun('builtin-transport', onBuiltinTransport, 'test/support/net/builtin-transport-setup.ts'),
+    ],
     sequence: { sequencer: LongestFirst },
     // A busy machine may need this long for a condition to hold.
     expect: { poll: { timeout: 30_000 } },

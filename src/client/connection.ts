@@ -293,7 +293,9 @@ export class FailoverConnection implements CallLayer {
       return answer;
     }
     const over = new AbortController();
-    const { signal, release } = combineAbortSignals(options.signal, over.signal);
+    // Signals are expensive to create, and most calls have none of their own.
+    const combined = options.signal && combineAbortSignals(options.signal, over.signal);
+    const { signal } = combined ?? over;
     let moved = false;
     return new Promise<Res>((resolve, reject) => {
       const leave = (): void => {
@@ -322,7 +324,7 @@ export class FailoverConnection implements CallLayer {
       // If the call was sent to two members, abort the attempt that is still pending. It would otherwise keep the
       // process running.
       if (moved) over.abort();
-      release();
+      combined?.release();
     });
   }
 

@@ -6,11 +6,11 @@
  *   await client.put('greeting', 'hello');
  *   for await (const batch of client.watch('greeting')) …
  */
-import { connectGrpcJs } from '../wire/grpc-js-channel.ts';
 import { Client } from './client.ts';
 import { validateOptions } from './known-options.ts';
 import { resolveChannelTls, clientOptionSchema, type ClientOptions, type ConnectOptions } from './options.ts';
 import { type ClusterHealth, type HealthOptions, checkCluster } from './health/cluster-check.ts';
+import { chooseTransport } from './transports.ts';
 
 /** The default client port. */
 const defaultPort = 2379;
@@ -57,19 +57,20 @@ export function clusterHealth(
 }
 
 function resolveClientOptions(given: ConnectOptions | string | readonly string[] | null): ClientOptions {
-  const more = normalizeConnectOptions(given);
-  validateOptions(more, clientOptionSchema, 'connect');
-  const { endpoints: where = `127.0.0.1:${defaultPort}` } = more;
+  const options = normalizeConnectOptions(given);
+  validateOptions(options, { ...clientOptionSchema, transport: true }, 'connect');
+  const { transport: _transport, ...more } = options;
+  const { endpoints: where = `127.0.0.1:${defaultPort}` } = options;
   const endpoints: unknown = typeof where === 'string' ? where.split(',') : (where ?? [`127.0.0.1:${defaultPort}`]);
   if (!Array.isArray(endpoints) || endpoints.some((e) => typeof e !== 'string'))
     throw new TypeError('endpoints must be a list of strings such as "127.0.0.1:2379"');
   return {
-    connect: connectGrpcJs,
     ...more,
-    reachTimeoutMs: more.reachTimeoutMs ?? defaultReachTimeoutMs,
-    keepaliveMs: more.keepaliveMs ?? pingMs,
-    keepaliveTimeoutMs: more.keepaliveTimeoutMs ?? (more.keepaliveMs === undefined ? pingTimeoutMs : undefined),
-    tls: resolveChannelTls(more.tls),
+    connect: chooseTransport(options),
+    reachTimeoutMs: options.reachTimeoutMs ?? defaultReachTimeoutMs,
+    keepaliveMs: options.keepaliveMs ?? pingMs,
+    keepaliveTimeoutMs: options.keepaliveTimeoutMs ?? (options.keepaliveMs === undefined ? pingTimeoutMs : undefined),
+    tls: resolveChannelTls(options.tls),
     endpoints: (endpoints as string[]).map(withDefaultPort),
   };
 }

@@ -186,6 +186,12 @@ export interface ConnectOptions extends Omit<ClientOptions, 'endpoints' | 'tls'>
   readonly endpoints?: readonly string[] | string | undefined;
   /** TLS settings. If given, endpoints without a scheme also use TLS. */
   readonly tls?: TlsOptions | undefined;
+  /**
+   * The gRPC implementation. Default: `'grpc-js'`. `'builtin'`, which the command line uses, needs much less CPU time
+   * per call. It supports no HTTP proxy (`https_proxy`, `grpc_proxy`), no gRPC name resolver (`dns:///…`) and no
+   * `GRPC_SSL_CIPHER_SUITES`; if one of these applies to an endpoint, `connect` throws a TypeError.
+   */
+  readonly transport?: 'grpc-js' | 'builtin' | undefined;
 }
 
 /** Parses one endpoint. @throws TypeError when it is empty. */

@@ -98,6 +98,8 @@ class GrpcJsChannel implements Channel {
         'grpc.max_reconnect_backoff_ms': backoffMaxMs,
         // The client library decides on retries; it never repeats a write that may have been applied.
         'grpc.enable_retries': 0,
+        // Channelz's statistics cost time on every call. The library reports through diagnostics channels.
+        'grpc.enable_channelz': 0,
         'grpc.use_local_subchannel_pool': 1,
         'grpc.service_config_disable_resolution': 1,
         'grpc.default_authority': authorityHeader(target),
@@ -131,25 +133,27 @@ class GrpcJsChannel implements Channel {
     if (this.#open.closed) throw new RpcError(channelClosedStatus, { unsent: true });
     return new Promise<Res>((resolve, reject) => {
       let canceled = false;
-      const call = this.#client.makeUnaryRequest(
-        method.path,
-        (b: Buffer) => b,
-        (b: Buffer) => decodeOrError(method.response, b),
-        body,
-        metadata,
-        deadline === Infinity ? {} : { deadline },
-        (error, response) => {
-          this.#open.forget(handle);
-          options.signal?.removeEventListener('abort', abort);
-          if (error !== null) {
-            const unsent = wasNotProcessed(error);
-            const status = unsent
-              ? rstStreamToGrpcStatus(Http2ErrorCode.refusedStream)
-              : localStatus(error, { canceled, closed: this.#open.closed, deadline });
-            reject(new RpcError(status, { cause: error, unsent }));
-          } else if (response instanceof RpcError) reject(response);
-          else resolve(response as Res);
-        },
+      const call = withoutStackTraces(() =>
+        this.#client.makeUnaryRequest(
+          method.path,
+          (b: Buffer) => b,
+          (b: Buffer) => decodeOrError(method.response, b),
+          body,
+          metadata,
+          deadline === Infinity ? {} : { deadline },
+          (error, response) => {
+            this.#open.forget(handle);
+            options.signal?.removeEventListener('abort', abort);
+            if (error !== null) {
+              const unsent = wasNotProcessed(error);
+              const status = unsent
+                ? rstStreamToGrpcStatus(Http2ErrorCode.refusedStream)
+                : localStatus(error, { canceled, closed: this.#open.closed, deadline });
+              reject(new RpcError(status, { cause: error, unsent }));
+            } else if (response instanceof RpcError) reject(response);
+            else resolve(response as Res);
+          },
+        ),
       );
       const abort = (): void => {
         canceled = true;
@@ -405,6 +409,18 @@ class GrpcJsStream<Req, Res> implements ClientStream<Req, Res> {
     this.#forget();
     this.onClosed?.();
     this.onEnd?.(status);
+  }
+}
+
+/** grpc-js captures a stack trace for every call, which takes a tenth of its time. Our errors have their own. */
+function withoutStackTraces<T>(start: () => T): T {
+  const limit = Error.stackTraceLimit;
+  // An assignment would throw under `--frozen-intrinsics`.
+  Reflect.set(Error, 'stackTraceLimit', 0);
+  try {
+    return start();
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', limit);
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * A small client `Channel` for short commands, which spend most of their time on start-up. It has
+ * The client `Channel` on our own HTTP/2, for commands and for the library's `builtin` transport. It has
  * one connection, opened when first needed and again after it was lost, and no compression.
  */
 import { connect as connectSocket, isIP, type OnReadOpts, type Socket } from 'node:net';
@@ -178,7 +178,8 @@ class Http2Channel implements Channel {
       'user-agent': 'tsetcd',
     };
     if (deadline !== Infinity) headers['grpc-timeout'] = formatGrpcTimeout(deadline - performance.now());
-    for (const [name, value] of Object.entries(options.metadata ?? {})) {
+    for (const [given, value] of Object.entries(options.metadata ?? {})) {
+      const name = given.toLowerCase();
       headers[name] = name.endsWith('-bin')
         ? Buffer.from(value, 'latin1').toString('base64').replace(/=+$/, '')
         : value;
@@ -279,7 +280,7 @@ class Http2Channel implements Channel {
   async #socket(timeoutMs: number, onread: OnReadOpts | undefined): Promise<Socket> {
     const target = this.#target;
     const where = target.unix ? { path: target.address } : splitTcpAddress(target.address);
-    const autoSelectFamilyAttemptTimeout = Math.max(familyMsMin, this.#options.connectTimeoutMs / 2);
+    const autoSelectFamilyAttemptTimeout = Math.max(familyMsMin, Math.floor(this.#options.connectTimeoutMs / 2));
     const dial = { ...where, autoSelectFamilyAttemptTimeout, ...tcpKeepaliveOptions, onread };
     if (!target.secure) return connectSocket({ ...dial, noDelay: true });
     const { tls } = this.#options;
@@ -303,6 +304,8 @@ class Http2Channel implements Channel {
         () => socket.destroy(new ConnectAbortedError('connection timed out')),
         Math.max(1, timeoutMs),
       );
+      // `tls.connect` does not pass these options on to its socket in every Node version.
+      socket.setNoDelay(true).setKeepAlive(tcpKeepaliveOptions.keepAlive, tcpKeepaliveOptions.keepAliveInitialDelay);
       socket.on('error', reject);
       socket.on('close', () => {
         clearTimeout(timer);
@@ -336,7 +339,7 @@ function keepAlive(
       timeout = setTimeout(() => {
         if (session.bytesRead !== bytesRead) wait();
         else session.destroy(new Error('keepalive ping failed to receive ACK within timeout'));
-      }, timeoutMs);
+      }, timeoutMs).unref();
     };
     wait();
     session.ping(() => clearTimeout(timeout));

@@ -33,7 +33,9 @@ const headersMax = 100_000;
 const headerTableBytes = 4_096;
 /** The characters that a header value may contain. */
 const validHeaderValue = /^[\t\x20-\x7e\x80-\xff]*$/;
-const streamIdMax = 2 ** 31 - 1;
+const validHeaderName = /^:?[a-z0-9_.-]+$/;
+/** Each request takes one of the odd stream ids below 2^31. A busy client uses them up in a day. */
+const requestsMax = 2 ** 30;
 /** How long a socket may take to close before it is destroyed, ms. */
 const lingerMs = 1_000;
 
@@ -52,11 +54,13 @@ export interface Http2ClientOptions {
   /** Flow-control windows in bytes, per stream and per connection. */
   readonly streamWindowBytes: number;
   readonly connectionWindowBytes: number;
+  /** The number of requests after which the connection is retired. Default: as many as HTTP/2 allows. */
+  readonly requestsMax?: number;
   /** Delivers the socket's incoming data. Default: its `data` events. */
   readonly receive?: ((take: (bytes: Buffer) => void) => void) | undefined;
   /** Called when the server has answered in HTTP/2. */
   onReady(): void;
-  /** Called when the server wants no further requests on this connection. */
+  /** Called when the server wants no further requests on this connection, or its stream ids are used up. */
   onGoaway(code: Http2ErrorCode, text: string): void;
   /** Called when the connection is closed, with an error if it failed. */
   onClose(error: Error | undefined): void;
@@ -83,6 +87,7 @@ export class Http2ClientConnection {
   #waiting: Http2ClientStream[] = [];
   #streamsMax = Infinity;
   #nextId = 1;
+  #requests = 0;
   #rest: Buffer | undefined;
   /** A header block that continues in the next frame. */
   #block: HeaderBlock | undefined;
@@ -123,12 +128,17 @@ export class Http2ClientConnection {
    * @throws when a header is invalid, or the connection accepts no more requests
    */
   request(headers: Readonly<Record<string, string>>, handler: Http2ResponseHandler): Http2ClientStream {
-    if (this.#closing || this.destroyed || this.#nextId > streamIdMax) throw new Error('connection closed');
+    if (this.#closing || this.destroyed) throw new Error('connection closed');
     for (const [name, value] of Object.entries(headers))
-      if (!validHeaderValue.test(value)) throw new Error(`invalid character in header ${name}`);
+      if (!validHeaderName.test(name) || !validHeaderValue.test(value))
+        throw new Error(`invalid character in header ${name}`);
     const stream = new Http2ClientStream(this, headers, handler, this.#options.streamWindowBytes);
     if (this.#streams.size < this.#streamsMax) this.#open(stream);
     else this.#waiting.push(stream);
+    if (++this.#requests === (this.#options.requestsMax ?? requestsMax)) {
+      this.close();
+      this.#options.onGoaway(Http2ErrorCode.noError, '');
+    }
     return stream;
   }
 

@@ -480,3 +480,22 @@ describe('Http2ClientConnection protocol errors', () => {
     expect(told).toEqual([]);
   });
 });
+
+it('a connection that has used up its stream ids asks for a new one, and finishes its open requests', async () => {
+  const events = [];
+  socket = new ClientSocket();
+  connection = new Http2ClientConnection(socket.duplex, {
+    streamWindowBytes,
+    connectionWindowBytes,
+    requestsMax: 1,
+    onReady() {},
+    onGoaway: () => events.push('goaway'),
+    onClose: () => events.push('closed'),
+  });
+  await ready();
+  const last = ask();
+  expect(events).toEqual(['goaway']);
+  receive(ok(1), data(1, 'body', Http2Flag.endStream));
+  expect(last).toMatchObject({ body: 'body', end: '0' });
+  expect(events).toEqual(['goaway', 'closed']);
+});
