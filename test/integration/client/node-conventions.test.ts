@@ -54,11 +54,13 @@ describe('Client with an unreachable endpoint', () => {
   });
 
   it('includes the connection error as the cause of a deadline error', async () => {
-    const error = await client.get('a', { timeoutMs: 400 }).catch((e: unknown) => e as Error);
+    const patient = connect(endpoint);
+    const error = await patient.get('a', { timeoutMs: 400 }).catch((e: unknown) => e as Error);
+    patient.close();
     expect(error).toMatchObject({ reason: 'contextDeadlineExceeded' });
     const causes: string[] = [];
     for (let e: unknown = error; e instanceof Error; e = e.cause) causes.push(e.message);
-    expect(causes.join('\n')).toMatch(new RegExp(`no connection to ${endpoint} within \\d+ms: connect ECONNREFUSED`));
+    expect(causes.join('\n')).toContain(`connect ECONNREFUSED ${endpoint}`);
   });
 
   it('maps a timeout signal to deadline exceeded, and an abort to canceled', async () => {

@@ -235,12 +235,9 @@ describe('the data directory (D-14, F-12)', () => {
 });
 
 describe('a signal (F-14)', () => {
-  it.each([
-    ['SIGTERM', 143],
-    ['SIGINT', 130],
-  ] as const)(
+  it.each(['SIGTERM', 'SIGINT'] as const)(
     '%s fails streams and pending calls with Unavailable, then terminates the process',
-    async (signal, code) => {
+    async (signal) => {
       const member = await oneMember();
       const client = connect({ endpoints: [member.endpoint] });
       const lease = await client.grantLease(100);
@@ -274,7 +271,6 @@ describe('a signal (F-14)', () => {
       expect(await waiting).toBe(Code.Unavailable);
       client.close();
       await member.remove();
-      expect({ SIGTERM: 143, SIGINT: 130 }[signal]).toBe(code);
     },
   );
 
