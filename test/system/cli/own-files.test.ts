@@ -198,7 +198,7 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
     expect({ code, says: stderr.includes('same cluster') }).toEqual({ code: 128, says: true });
   });
 
-  it('prints keys that are not valid UTF-8 byte for byte', () => {
+  it('prints non-UTF-8 keys unchanged, but rejects such user and role names', () => {
     const env = { ...process.env, ETCDCTL_ENDPOINTS: member.endpoint };
     const line = `k=$(printf 'b\\377'); "$0" "$1" role add r >/dev/null && "$0" "$1" role grant-permission r read "$k" >/dev/null && "$0" "$1" role get r`;
     const { stdout } = spawnSync('bash', ['-c', line, process.execPath, program], { env });

@@ -119,7 +119,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await at.done(opened);
   });
 
-  it('stops a running deletion when its dialog closes, and can undo it from another view', async () => {
+  it('can stop a running deletion and undo it from another view', async () => {
     // So many that a fast machine has not deleted them before it is told to stop.
     const folders = 300;
     for (let i = 0; i < folders; i++)

@@ -132,7 +132,7 @@ describe('RotatingLogFile retention', () => {
     expect(names()).toEqual([...strangers, ...days.slice(2)].sort());
   });
 
-  it('compresses each old file once, with owner-only permissions', async () => {
+  it('compresses old files and leaves already compressed ones unchanged', async () => {
     put(...strangers, ...days.slice(0, 2));
     writeFileSync(join(dir, `${days[2]}.gz`), 'as it was');
     new RotatingLogFile(join(dir, 'm.log'), { ...rotation, compress: true });
