@@ -17,7 +17,7 @@ export const modules = {
   client: {
     near: ['client'],
     wide: ['server/proxy', 'server/server', 'server/embed', 'server/listening'],
-    built: ['system/cli/own', 'system/robustness/failover'],
+    built: ['system/cli/extensions', 'system/robustness/failover'],
   },
   host: {
     near: ['host'],
@@ -27,11 +27,15 @@ export const modules = {
   commands: {
     near: ['commands/FOLDER'],
     wide: ['commands', 'conformance/cli'],
-    built: ['system/cli/own', 'system/cli/terminal'],
+    built: ['system/cli/extensions', 'system/cli/terminal'],
   },
   backup: { near: ['backup'], wide: ['commands/backup'], built: ['system/cli/backup'] },
-  ops: { near: ['ops'], wide: ['commands/cluster', 'commands/server', 'commands/cert'], built: ['system/cli/own'] },
-  bulk: { near: ['bulk'], wide: ['commands/data', 'console'], built: ['system/cli/own'] },
+  ops: {
+    near: ['ops'],
+    wide: ['commands/cluster', 'commands/server', 'commands/cert'],
+    built: ['system/cli/extensions'],
+  },
+  bulk: { near: ['bulk'], wide: ['commands/data', 'console'], built: ['system/cli/extensions'] },
   'server/config': {
     near: ['server/config'],
     wide: ['server/server', 'server/embed', 'server/listening'],
@@ -105,7 +109,7 @@ export const modules = {
   'server/offline': {
     near: ['server/offline'],
     wide: ['server/bootstrap'],
-    built: ['system/cli/own', 'system/cli/terminal'],
+    built: ['system/cli/extensions', 'system/cli/terminal'],
   },
   'server/proxy': { near: ['server/proxy'], wide: [], built: ['system/processes/proxy-flags'] },
   'server/observe': { near: ['server/observe'], wide: ['server/services'], built: ['system/processes/tracing'] },
