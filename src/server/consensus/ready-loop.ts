@@ -13,19 +13,17 @@
  *     5. Committed entries, which raft returns only when they are also durable locally (D-3), are queued
  *        and applied in time slices. The consistent index advances with each entry (D-4), and the caller
  *        gets its response after that (D-5).
- *     6. Periodically, this member takes its own snapshot: backend commit, file, commit index,
- *        WAL record, release of old segments (D-7).
+ *     6. Periodically, `RaftSnapshotter` takes this member's own snapshot (D-7), and `RaftLogCompactor`
+ *        trims the in-memory log.
  *
  * After a restart, entries up to the backend's consistent index are not applied again (D-6).
  *
  * One turn of the event loop handles everything that arrived since the last one, so that requests which arrive together
  * share one write and one sync.
  */
-import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { failpoint, areFailpointsEnabled, failpointWithCallback } from '../../base/failpoint.ts';
 import { invariant } from '../../base/invariant.ts';
-import type { Log } from '../../base/log.ts';
 import { type RaftMachine, type ReadState, type Ready, type SoftState, StateType } from '../../raft/machine.ts';
 import {
   type Entry,
@@ -37,16 +35,15 @@ import {
   noMemberId,
   type Snapshot,
 } from '../../raft/types.ts';
-import type { Backend, BackendView } from '../../store/backend.ts';
 import { ApplyBacklog } from './apply-backlog.ts';
-import type { DurableRaftLog, RaftSnapshotFiles } from './raft-storage.ts';
 import { CatchUpLogRetention } from './log-retention.ts';
-import { WalCatchUpSender } from './wal-catch-up-sender.ts';
 import { ForwardedProposalQueue } from './forwarded-proposals.ts';
-import type { PeerTransport, SnapshotTransferSource } from './peer-transport.ts';
 import { type PendingWrite, PendingWrites } from './pending-writes.ts';
 import type { RaftTraceSpans } from './raft-spans.ts';
 import { RowRepairPendingError } from '../mvcc/errors.ts';
+import { type RaftLogCompactorOptions, RaftLogCompactor } from './log-compactor.ts';
+import { type FollowerCatchUpOptions, type FollowerCatchUpHost, FollowerCatchUp } from './follower-catch-up.ts';
+import { type RaftSnapshotterOptions, type RaftSnapshotterHost, RaftSnapshotter } from './raft-snapshotter.ts';
 
 /**
  * Maximum time spent applying entries in one event-loop turn, ms. A leader whose event loop is blocked for longer could
@@ -64,74 +61,10 @@ const awaitedRowPauseMs = 4;
 const inboxMax = 4096;
 /** A candidate waits at most this many additional election timeouts for voters whose disks are as slow as its own. */
 const voteGraceElectionsMax = 3;
-/**
- * The in-memory raft log is compacted after this many applied entries, after `logCompactBytes` bytes of them, and with
- * each raft snapshot. Each compaction copies the entries that remain.
- */
-const logCompactEntriesDefault = 100;
-const logCompactBytes = 4 * 1024 * 1024;
-/**
- * Compacting the in-memory log copies all unapplied entries. To limit that cost, compaction is postponed until it can
- * remove at least one entry per `waitingPerCutEntry` entries copied.
- */
-const waitingPerCutEntry = 8;
-/**
- * Bytes of applied entries that the in-memory log keeps for slow followers; the second number is
- * for a member without peers. A limit on the number of entries alone would let entries of a
- * megabyte each hold gigabytes.
- */
-const retainedLogBytesDefault = 64 * 1024 * 1024;
-const retainedLogBytesSingle = 4 * 1024 * 1024;
-/**
- * Factor by which the in-memory log's byte limit grows while a database snapshot is sent to a member, since that member
- * will need the entries written after the snapshot. Entries beyond the raised limit are read from the WAL, whose old
- * segments are kept meanwhile, using up to half of the free disk space.
- */
-const retainedLogFactorWhileSending = 4;
-/**
- * A lagging member gets entries from the WAL instead of a database snapshot if the store is at least `largeStoreBytes`
- * in size, and `storeToLogBytes` times as large as the missing entries. A small snapshot arrives within seconds, and
- * installing it is faster than applying the entries.
- */
-const largeStoreBytes = 256 * 1024 * 1024;
-const storeToLogBytes = 4;
-/**
- * Bytes of applied entries after which a raft snapshot is taken, however few the entries are, since
- * a restart replays everything after the snapshot.
- */
-const snapshotEveryBytes = 16 * 1024 * 1024;
-/** Maximum number of entries for which `keepsLog` can postpone a raft snapshot, since startup reads all of them. */
-const retainedEntriesMax = 1_000_000;
 
-export interface ReadyLoopOptions {
-  readonly raft: RaftMachine;
-  readonly log: DurableRaftLog;
-  readonly snapshots: RaftSnapshotFiles;
-  readonly backend: () => Backend;
-  readonly transport: PeerTransport;
-  readonly clock: Clock;
+export interface ReadyLoopOptions extends FollowerCatchUpOptions, RaftLogCompactorOptions, RaftSnapshotterOptions {
   readonly spans: RaftTraceSpans;
-  readonly logger: Log;
-  readonly memberId: MemberId;
   readonly heartbeatMs: number;
-  readonly electionMs: number;
-  readonly snapshotCount: number;
-  readonly snapshotCatchupEntries: number;
-  /** Index of the newest raft snapshot on disk. */
-  readonly snapshotIndex: number;
-  /** Bytes of applied entries kept in memory for slow followers; absent: 64 MiB. */
-  readonly retainedLogBytes?: number | undefined;
-  /** Number of applied entries between compactions of the in-memory log. Default: 100. */
-  readonly logCutEntries?: number | undefined;
-  /**
-   * Whether lagging members get entries from the WAL rather than a database snapshot. Default: whichever is cheaper.
-   */
-  readonly prefersLog?: boolean | undefined;
-  /**
-   * Postpones raft snapshots for as long as it returns true for every applied entry. Used after `cluster rescue`, when
-   * the next startup needs to read entries that a snapshot would discard.
-   */
-  readonly keepsLog?: ((entry: Entry) => boolean) | undefined;
   readonly events: ReadyLoopHooks;
 }
 
@@ -220,32 +153,12 @@ export class ReadyLoop {
   /** Whether applying is paused until the store has written its backlog to disk. The store then calls back. */
   #waiting = false;
   #storeWaitTicks = 0;
-  #applied: number;
-  #appliedTerm: number;
-
-  #snapshotIndex: number;
-  #snapshotRequested = false;
-  #savingOwnSnapshot = false;
-  #keepsLogAfter: ReadyLoopOptions['keepsLog'];
-  #compactedFrom: number;
-  /** Total bytes of applied entries: now, at the newest snapshot, and at the last compaction of the in-memory log. */
-  #appliedBytes = 0;
+  readonly #applied: { index: number; term: number; bytes: number };
   readonly #backlog = new ApplyBacklog();
-  #snapshotAtBytes = 0;
-  #compactedAtBytes = 0;
-  /**
-   * Points at which the in-memory log may be compacted, oldest first: an applied index and the value of `#appliedBytes`
-   * at that index.
-   */
-  readonly #cuts: { readonly index: number; readonly bytes: number }[] = [];
-  readonly #retention = new CatchUpLogRetention();
-  readonly #logSender: WalCatchUpSender;
-  /**
-   * Members that are being sent a snapshot as a bbolt file rather than store files: etcd members and older releases.
-   */
-  readonly #rowsSentTo = new Set<MemberId>();
-  /** The applied index when this process started. */
-  readonly #appliedFrom: number;
+
+  readonly #catchUp: FollowerCatchUp;
+  readonly #snapshotter: RaftSnapshotter;
+  readonly #compactor: RaftLogCompactor;
 
   #ticker: Timer | undefined;
   #lastTick: number;
@@ -260,19 +173,24 @@ export class ReadyLoop {
     this.#raft = options.raft;
     this.#peerProposals = new ForwardedProposalQueue(options.raft, options.electionMs);
     this.#clock = options.clock;
-    this.#applied = options.backend().consistentIndex;
-    this.#appliedFrom = this.#applied;
-    this.#appliedTerm = options.backend().consistentTerm;
-    this.#logSender = new WalCatchUpSender(options);
-    this.#snapshotIndex = options.snapshotIndex;
-    this.#keepsLogAfter = options.keepsLog;
-    this.#compactedFrom = this.#applied;
-    this.#cuts.push({ index: this.#applied, bytes: 0 });
+    const { consistentIndex, consistentTerm } = options.backend();
+    this.#applied = { index: consistentIndex, term: consistentTerm, bytes: 0 };
+    const host: FollowerCatchUpHost & RaftSnapshotterHost = {
+      applied: this.#applied,
+      retention: new CatchUpLogRetention(),
+      snapshotOf: (index, term) => options.events.snapshotOf(index, term),
+      isStopped: () => this.#stopped,
+      wake: () => this.wake(),
+      flushCommit: () => this.#flushCommit(),
+    };
+    this.#catchUp = new FollowerCatchUp(options, host);
+    this.#snapshotter = new RaftSnapshotter(options, host);
+    this.#compactor = new RaftLogCompactor(options, host.applied, host.retention);
     this.#lastTick = this.#raftTick = options.clock.mono();
   }
 
   get applied(): number {
-    return this.#applied;
+    return this.#applied.index;
   }
 
   /** Bytes of entries that are committed, but not applied yet. */
@@ -297,7 +215,7 @@ export class ReadyLoop {
 
   /** Index of the newest raft snapshot on disk. */
   get snapshotIndex(): number {
-    return this.#snapshotIndex;
+    return this.#snapshotter.snapshotIndex;
   }
 
   start(): void {
@@ -314,7 +232,7 @@ export class ReadyLoop {
     this.#flushCommit();
     this.#stopped = true;
     this.#ticker?.cancel();
-    this.#logSender.stop();
+    this.#catchUp.stop();
   }
 
   /** Schedules an iteration of the ready loop. */
@@ -343,8 +261,8 @@ export class ReadyLoop {
 
   /** Writes a raft snapshot now, or after the one that is being written. */
   snapshotNow(): void {
-    this.#snapshotRequested = this.#savingOwnSnapshot;
-    if (!this.#savingOwnSnapshot && !this.#installing) this.#saveOwnSnapshot();
+    this.#snapshotter.repeatIfSaving();
+    if (!this.#installing) this.#snapshotter.save();
   }
 
   reportUnreachable(id: MemberId): void {
@@ -358,13 +276,7 @@ export class ReadyLoop {
 
   /** Called when the transport has delivered a MsgSnap, or failed to. */
   reportSnapshot(id: MemberId, ok: boolean): void {
-    this.#retention.end(id, { ok, nowMs: this.#clock.mono() });
-    // After an etcd member has received a snapshot, propose an empty entry. etcd counts the snapshot's entries as
-    // applied only when the next entry arrives, which in an idle cluster would never happen. Until then, a member that
-    // was over 5000 entries behind cannot publish its client URLs (`too many requests`), and serves no clients.
-    if (this.#rowsSentTo.delete(id) && ok && this.#raft.state === StateType.Leader) this.#raft.propose(emptyBytes);
-    this.#raft.reportSnapshot(id, ok);
-    this.wake();
+    this.#catchUp.finish(id, ok);
   }
 
   #tick(): void {
@@ -415,7 +327,7 @@ export class ReadyLoop {
       if (message.type === MessageType.MsgProp) this.#peerProposals.offer(message, this.#lastTick);
       else if (this.#raft.step(message) === 'log-lost') return this.#handleLostLog(message);
     }
-    if (inbox.length > 0) this.#logSender.check();
+    if (inbox.length > 0) this.#catchUp.checkProgress();
     this.#peerProposals.retry(this.#lastTick, false);
     this.#options.events.feed();
     this.#drain();
@@ -573,87 +485,13 @@ export class ReadyLoop {
     for (const m of messages) {
       invariant(m.to !== memberId, 'raft sends no message to its own member', { type: m.type });
       if (m.type === MessageType.MsgSnap) {
-        this.#sendSnapshot(m);
+        this.#catchUp.begin(m);
         continue;
       }
       if (m.type === MessageType.MsgHeartbeat) this.#watchHeartbeat(m.to);
       (out ??= []).push(m);
     }
     if (out !== undefined) transport.send(out);
-  }
-
-  /** Sends the entries that the member lacks, or a database snapshot if that is cheaper. */
-  #sendSnapshot(message: Message): void {
-    const { to } = message;
-    const after = this.#options.log.history === undefined ? 0 : (this.#raft.status().progress.get(to)?.endsAt ?? 0);
-    this.#retention.begin(to, { after, appliedBytes: this.#appliedBytes, nowMs: this.#clock.mono() });
-    if (after === 0 || !(this.#retention.hasRecentStore(to, after) || this.#isLogShorter(after)))
-      return this.#sendStore(message);
-    void this.#logSender.send(to, after).then((isDone) => {
-      if (this.#stopped) return;
-      if (isDone) this.reportSnapshot(to, true);
-      else this.#sendStore(message);
-    });
-  }
-
-  #isLogShorter(after: number): boolean {
-    const { prefersLog, backend } = this.#options;
-    if (prefersLog !== undefined) return prefersLog;
-    const storeBytes = backend().sizeInUseBytes;
-    const entryBytes = this.#appliedBytes / Math.max(1, this.#applied - this.#appliedFrom);
-    return storeBytes >= largeStoreBytes && (this.#applied - after) * entryBytes * storeToLogBytes <= storeBytes;
-  }
-
-  /**
-   * Sends a member a snapshot of the current store. The transport chooses the format that the member can read: tsetcd
-   * store files or a bbolt file.
-   */
-  #sendStore(message: Message): void {
-    const { transport } = this.#options;
-    this.#retention.recordStoreTransfer(message.to, {
-      index: message.snapshot?.metadata?.index ?? 0,
-      appliedBytes: this.#appliedBytes,
-    });
-    const asRows = (): void => {
-      this.#rowsSentTo.add(message.to);
-      const view = this.#options.backend().view();
-      transport.sendSnapshot(
-        this.#snapshotMessage(message, view, this.#dataOf(view.consistentIndex, view.consistentTerm)),
-        view,
-      );
-    };
-    if (transport.sendStore === undefined || this.#options.backend().files === undefined) asRows();
-    else transport.sendStore(message.to, { files: () => this.#storeFiles(message), asRows });
-  }
-
-  async #storeFiles(message: Message): ReturnType<SnapshotTransferSource['files']> {
-    let data: Uint8Array = emptyBytes;
-    const files = await this.#options.backend().files?.((index, term) => (data = this.#dataOf(index, term)));
-    invariant(files !== undefined, 'the store consists of files');
-    return { message: this.#snapshotMessage(message, files, data), files };
-  }
-
-  #dataOf(index: number, term: number): Uint8Array {
-    return this.#options.events.snapshotOf(index, term).data;
-  }
-
-  /**
-   * Builds the MsgSnap with the backend's own index and term, which are at or past the position that raft asked for.
-   */
-  #snapshotMessage(
-    message: Message,
-    {
-      consistentIndex,
-      consistentTerm,
-      confState,
-    }: Pick<BackendView, 'consistentIndex' | 'consistentTerm' | 'confState'>,
-    data: Uint8Array,
-  ): Message {
-    invariant(
-      consistentIndex >= (message.snapshot?.metadata?.index ?? 0),
-      'a snapshot that is sent reaches what raft asked for',
-    );
-    return { ...message, snapshot: { data, metadata: { index: consistentIndex, term: consistentTerm, confState } } };
   }
 
   #watchHeartbeat(to: MemberId): void {
@@ -671,9 +509,9 @@ export class ReadyLoop {
   #saveReceivedSnapshot(rd: Ready, snapshot: Snapshot, pending: PendingWrite): void {
     const { log, snapshots, logger } = this.#options;
     const index = snapshot.metadata?.index ?? 0;
-    invariant(index > this.#applied, 'a received snapshot is newer than what is applied', {
+    invariant(index > this.#applied.index, 'a received snapshot is newer than what is applied', {
       index,
-      applied: this.#applied,
+      applied: this.#applied.index,
     });
     this.#savingSnapshot = true;
     failpoint('raftBeforeSaveSnap');
@@ -723,16 +561,12 @@ export class ReadyLoop {
     } else {
       this.#applyAt = i;
     }
-    this.#raft.applied(this.#applied);
-    events.appliedTo(this.#applied);
-    const snapshotDue =
-      !this.#savingOwnSnapshot &&
-      (this.#keepsLogAfter === undefined || this.#applied - this.#snapshotIndex > retainedEntriesMax) &&
-      (this.#snapshotRequested ||
-        this.#applied - this.#snapshotIndex > this.#options.snapshotCount ||
-        this.#appliedBytes - this.#snapshotAtBytes > snapshotEveryBytes);
-    this.#compactLog(snapshotDue);
-    if (snapshotDue) this.#saveOwnSnapshot();
+    this.#raft.applied(this.#applied.index);
+    events.appliedTo(this.#applied.index);
+    // Step 6.
+    const snapshotDue = this.#snapshotter.isDue;
+    this.#compactor.compactIfDue(snapshotDue);
+    if (snapshotDue) this.#snapshotter.save();
     return !timeUp;
   }
 
@@ -767,9 +601,9 @@ export class ReadyLoop {
   #applyEntry(entry: Entry, deadline: number): boolean {
     const { events } = this.#options;
     const backend = this.#options.backend();
-    invariant(entry.Index === this.#applied + 1, 'entries are applied one after the other', {
+    invariant(entry.Index === this.#applied.index + 1, 'entries are applied one after the other', {
       index: entry.Index,
-      applied: this.#applied,
+      applied: this.#applied.index,
     });
     // After a received snapshot was installed, the backend may already contain the effect of this entry (rule D-6).
     if (entry.Index > backend.consistentIndex) {
@@ -795,11 +629,11 @@ export class ReadyLoop {
     } else if (entry.Type !== EntryType.EntryNormal) {
       events.confChangeInStore(entry);
     }
-    this.#applied = entry.Index;
-    this.#appliedTerm = entry.Term;
-    this.#appliedBytes += entry.Data.length;
+    this.#applied.index = entry.Index;
+    this.#applied.term = entry.Term;
+    this.#applied.bytes += entry.Data.length;
     this.#backlog.applied(entry, this.#raft.lastIndex);
-    if (this.#keepsLogAfter?.(entry) === false) this.#keepsLogAfter = undefined;
+    this.#snapshotter.entryApplied(entry);
     events.entryApplied(entry);
     return true;
   }
@@ -814,10 +648,10 @@ export class ReadyLoop {
       failpoint('raftAfterApplySnap');
       this.#installing = false;
       this.#applyQueue.shift();
-      this.#applied = metadata.index;
-      this.#appliedTerm = metadata.term;
-      this.#snapshotIndex = metadata.index;
-      this.#compactedFrom = metadata.index;
+      this.#applied.index = metadata.index;
+      this.#applied.term = metadata.term;
+      this.#snapshotter.snapshotInstalled(metadata.index);
+      this.#compactor.snapshotInstalled(metadata.index);
       this.#backlog.reset();
       this.#raft.applied(metadata.index);
       this.#options.log.release(metadata.index);
@@ -825,90 +659,6 @@ export class ReadyLoop {
       events.appliedTo(metadata.index);
       this.wake();
     });
-  }
-
-  /**
-   * Step 6: saves a snapshot of this member (rule D-7). Only one is written at a time; applying continues meanwhile.
-   */
-  #saveOwnSnapshot(): void {
-    if (this.#savingOwnSnapshot || this.#applied <= this.#snapshotIndex) return;
-    this.#savingOwnSnapshot = true;
-    this.#snapshotRequested = false;
-    this.#snapshotAtBytes = this.#appliedBytes;
-    const { backend, snapshots, log, logger, events, memberId } = this.#options;
-    const index = this.#applied;
-    const snapshot = events.snapshotOf(index, this.#appliedTerm);
-    logger.info('triggering snapshot', {
-      'local-member-id': memberId,
-      'local-member-applied-index': index,
-      'local-member-snapshot-index': this.#snapshotIndex,
-      'local-member-snapshot-count': this.#options.snapshotCount,
-      'snapshot-forced': false,
-    });
-    backend().commit(() => {
-      if (this.#stopped) return;
-      const durable = backend().durableIndex;
-      invariant(durable >= index, 'a raft snapshot stands on a durable backend', { durable, index });
-      snapshots.save(snapshot, () => {
-        // Write the commit index before the snapshot record, since startup ignores snapshots above the log's commit
-        // index.
-        this.#flushCommit();
-        log.saveSnapshot(snapshot, () => {
-          snapshots.recorded(index);
-          this.#snapshotIndex = Math.max(this.#snapshotIndex, index);
-          this.#savingOwnSnapshot = false;
-          logger.info('saved snapshot to disk', { 'snapshot-index': index });
-          // Release old WAL segments, except those that lagging members need. The entries kept for those members may
-          // take up at most as much space as is still free on the disk.
-          const sinceBytes = this.#appliedBytes - (log.freeBytes?.() ?? 0);
-          log.release(Math.min(index, this.#retention.neededAfter(this.#clock.mono(), sinceBytes)));
-        });
-      });
-    });
-  }
-
-  /**
-   * Compacts the in-memory log. Retains some entries for slow followers, and more while a database snapshot is being
-   * sent.
-   */
-  #compactLog(now: boolean): void {
-    // Each compaction copies the unapplied entries, so a member that is far behind compacts less often.
-    const every = Math.max(
-      this.#options.logCutEntries ?? logCompactEntriesDefault,
-      (this.#raft.lastIndex - this.#applied) / waitingPerCutEntry,
-    );
-    const due =
-      now ||
-      this.#applied - this.#compactedFrom >= every ||
-      this.#appliedBytes - this.#compactedAtBytes >= logCompactBytes;
-    if (!due) return;
-    this.#compactedFrom = this.#applied;
-    this.#compactedAtBytes = this.#appliedBytes;
-    const cuts = this.#cuts;
-    cuts.push({ index: this.#applied, bytes: this.#appliedBytes });
-    const neededAfter = this.#retention.neededAfter(this.#clock.mono());
-    const alone = this.#raft.isLone;
-    // A member without peers keeps applied entries only while its log still starts at index 1, so that a second member
-    // can catch up from the log. After that, a new member needs a snapshot anyway.
-    let upTo = Math.min(
-      neededAfter,
-      this.#applied - (alone && this.#raft.firstIndex > 1 ? 0 : this.#options.snapshotCatchupEntries),
-    );
-    const { retainedLogBytes = retainedLogBytesDefault } = this.#options;
-    const kept =
-      neededAfter < Infinity
-        ? retainedLogFactorWhileSending * retainedLogBytes
-        : alone
-          ? retainedLogBytesSingle
-          : retainedLogBytes;
-    let passed = 0;
-    while (passed < cuts.length && this.#appliedBytes - (cuts[passed] as { bytes: number }).bytes >= kept) passed++;
-    if (passed > 0) upTo = Math.max(upTo, (cuts[passed - 1] as { index: number }).index);
-    while (passed < cuts.length && (cuts[passed] as { index: number }).index <= upTo) passed++;
-    cuts.splice(0, passed);
-    if (upTo < this.#raft.firstIndex) return;
-    this.#raft.compactLog(upTo);
-    if (this.#options.logger.debugEnabled) this.#options.logger.debug('compacted Raft logs', { 'compact-index': upTo });
   }
 }
 
