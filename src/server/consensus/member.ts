@@ -35,6 +35,8 @@ import { SlowLeaderHandover } from './slow-leader.ts';
 import { StallMonitor, type StallState } from './stall-monitor.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 import type { MvccStore } from '../mvcc/mvcc-store.ts';
+import { LateEntryDetector } from './late-entries.ts';
+import { handOverLeadership } from './shutdown-handover.ts';
 
 /**
  * New requests are refused while more committed entries than this wait to be applied. The second
@@ -52,8 +54,6 @@ const applyGapBytesMax = 256 * 1024 * 1024;
  * learn of the commit.
  */
 const removedStopMs = 1000;
-/** Time within which the leader is assumed to send any missed entries after this member reconnects to it, ms. */
-const resentMs = 10_000;
 /**
  * Maximum time for which a removed member keeps running while it waits for a peer to confirm the removal. It waits only
  * if it was the leader or one of two voters. Such a member may be the only one that knows of the removal, so a
@@ -148,6 +148,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   readonly #initialCampaign: InitialCampaign;
   readonly #handover: SlowLeaderHandover;
   readonly #entries: EntryApplier;
+  readonly #lateEntries: LateEntryDetector;
   readonly #onStop = new HandleList<() => void>();
   #backend: Backend;
   /** The timer that fails timed-out requests. */
@@ -164,21 +165,6 @@ export class Member implements MemberFacade, ReadyLoopHooks {
    */
   #uncertainTerm = 0;
   heartbeatFailures = 0;
-  /**
-   * Entries up to this index may have been committed long before this member applies them, so the current time is not
-   * their write time (see `isLate`).
-   */
-  #lateUpTo: number;
-  #leaderHeardMs = -Infinity;
-  /** Time of the last message from the leader by the wall clock, Unix ms. */
-  #leaderHeardWallMs = -Infinity;
-  #wasPartitioned = false;
-  /** When contact with the leader was restored, monotonic ms. */
-  #reconnectedMs = 0;
-  /** Until this time, the leader is assumed to be sending entries that it committed earlier, monotonic ms. */
-  #catchesUpUntilMs = -Infinity;
-  /** A sample of the commit index, and the time at which it was taken, monotonic ms. */
-  #committed = { index: 0, atMs: -Infinity };
 
   constructor(options: MemberOptions) {
     this.#options = options;
@@ -198,7 +184,6 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     const { config, clock, memberId } = options;
     this.requestTimeoutMs = 5000 + 2 * config.electionMs;
     this.#ids = new RequestIdGenerator(memberId, clock.wall(), options.newestIdMs);
-    this.#lateUpTo = options.raft.lastIndex;
     this.leadership = new LeaderTracker(clock, config.electionMs);
     // The order matters: each component uses those created before it.
     this.proposals = this.#makeProposals();
@@ -208,6 +193,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     this.duties = this.#makeBackgroundTasks();
     this.#entries = this.#makeEntries();
     this.loop = this.#makeLoop();
+    this.#lateEntries = this.#makeLateEntries();
     this.#initialCampaign = this.#makeInitialCampaign();
     this.#handover = new SlowLeaderHandover(this.#componentOptions);
     this.stall = new StallMonitor({ electionMs: config.electionMs, requestTimeoutMs: this.requestTimeoutMs }, this.log);
@@ -338,6 +324,15 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     });
   }
 
+  #makeLateEntries(): LateEntryDetector {
+    return new LateEntryDetector({
+      ...this.#componentOptions,
+      electionMs: this.config.electionMs,
+      loop: this.loop,
+      mayBeDeposed: () => this.#mayBeDeposed(),
+    });
+  }
+
   #makeInitialCampaign(): InitialCampaign {
     return new InitialCampaign({ ...this.#componentOptions, soleVoter: () => this.#soleVoter });
   }
@@ -378,39 +373,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
    * the transfer, or when there is nothing to transfer.
    */
   handOver(done: () => void): void {
-    const { cluster, memberId, log, config } = this.#options;
-    const { isLeader, lead } = this.leadership;
-    const ids = { 'local-member-id': memberId, 'current-leader-member-id': lead };
-    if (!isLeader) log.info('skipped leadership transfer; local server is not leader', ids);
-    if (isLeader && cluster.members().filter((m) => !m.isLearner).length <= 1)
-      log.info('skipped leadership transfer for single voting member cluster', ids);
-    const best = isLeader ? this.#successor() : undefined;
-    if (best === undefined) {
-      done();
-      return;
-    }
-    let over = false;
-    const finish = (): void => {
-      if (over) return;
-      over = true;
-      done();
-    };
-    this.changes.moveLeader(best, finish);
-    this.clock.after(config.electionMs, finish);
-  }
-
-  /**
-   * The connected voter with the longest log, which is not the one whose disk or link is slow. Among equals, the one
-   * that has been connected longest.
-   */
-  #successor(): MemberId | undefined {
-    const { cluster, transport, memberId } = this.#options;
-    const { progress } = this.#raft.status();
-    const voters = cluster.members().flatMap(({ id, isLearner }) => {
-      const since = isLearner || id === memberId ? undefined : transport.activeSince(id);
-      return since === undefined ? [] : [{ id, since, match: progress.get(id)?.match ?? 0 }];
-    });
-    return voters.sort((a, b) => b.match - a.match || a.since - b.since)[0]?.id;
+    handOverLeadership(this.#componentOptions, this.changes, done);
   }
 
   get backend(): Backend {
@@ -554,57 +517,13 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   step(message: Message): void {
     if (message.type === MessageType.MsgTimeoutNow && this.stall.state !== 'none') return;
     if (message.type === MessageType.MsgApp || message.type === MessageType.MsgHeartbeat)
-      this.#recordLeaderContact(message);
+      this.#lateEntries.recordLeaderContact(message);
     this.loop.step(message);
   }
 
-  /**
-   * Records a message from the leader, and detects whether this member was out of contact before it. The entries
-   * committed during such a gap arrive late (see `isLate`). Gaps are also measured by the wall clock, since the
-   * monotonic clock stops while the machine sleeps or is paused.
-   */
-  #recordLeaderContact(message: Message): void {
-    const { electionMs } = this.config;
-    const now = this.loop.lastTickMs;
-    const monoMs = this.clock.mono();
-    const wallMs = this.clock.wall();
-    const downMs = Math.max(now - this.#leaderHeardMs, wallMs - this.#leaderHeardWallMs);
-    if (downMs > electionMs) [this.#wasPartitioned, this.#reconnectedMs] = [true, monoMs];
-    // If no MsgApp has arrived within `resentMs` of the reconnect, this member had missed no entries.
-    else if (monoMs - this.#reconnectedMs > resentMs) this.#wasPartitioned = false;
-    this.#leaderHeardMs = now;
-    this.#leaderHeardWallMs = wallMs;
-    if (this.#wasPartitioned && message.type === MessageType.MsgApp) {
-      this.#wasPartitioned = false;
-      // Assume that catching up continues for an election timeout: messages buffered in the connection arrive first,
-      // and cover only some of the missed entries.
-      this.#catchesUpUntilMs = monoMs + electionMs;
-    }
-    // A leader normally sends entries before they are committed. If they are already committed, this member is catching
-    // up, so they may be old.
-    const isOld = message.entries.length > 0 && message.commit > message.index;
-    if (isOld || this.#wasPartitioned || monoMs < this.#catchesUpUntilMs)
-      this.#lateUpTo = Math.max(this.#lateUpTo, message.commit);
-    // Entries that arrived on time can still be applied late, if they wait for the disk or for earlier entries. So
-    // sample the commit index every half election timeout, and treat entries up to the previous sample as late.
-    if (monoMs - this.#committed.atMs < electionMs / 2) return;
-    this.#lateUpTo = Math.max(this.#lateUpTo, this.#committed.index);
-    this.#committed = { index: this.#raft.commit, atMs: monoMs };
-  }
-
-  /**
-   * Whether the entry being applied was written some time ago: before startup, or while this member was partitioned or
-   * lagging.
-   */
+  /** Whether the entry being applied was written some time ago. */
   get isLate(): boolean {
-    const { applied } = this.loop;
-    // Check this before `#lateUpTo`, which may be beyond the end of the log if a new leader has shortened the log.
-    if (applied >= this.#raft.lastIndex) return false;
-    if (applied < this.#lateUpTo) return true;
-    // A process that was suspended may apply old entries before it hears from the leader or a quorum again, so treat
-    // entries as late while that contact is overdue.
-    if (this.isLeader) return this.#mayBeDeposed();
-    return this.clock.wall() - this.#leaderHeardWallMs > this.config.electionMs;
+    return this.#lateEntries.isLate;
   }
 
   /** Timestamp in the newest request id, Unix ms. */
