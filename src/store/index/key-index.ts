@@ -32,7 +32,8 @@ import {
 } from './page-format.ts';
 import type { IndexPageStore } from './page-store.ts';
 import type { IndexRunState } from './run.ts';
-import { IndexBTree, liveKeyDelta } from './tree.ts';
+import { IndexBTree } from './tree.ts';
+import { liveKeyDelta } from './cell-codec.ts';
 import { verifyIndexLevels } from './verify-levels.ts';
 import {
   versionFieldBytes,

@@ -8,7 +8,8 @@
  */
 import { indexCellFlag, mainRevisionSentinel, subRevisionSentinel } from './page-format.ts';
 import { type BloomFilterState, murmurHashKey, type KeyBloomFilter } from './key-filter.ts';
-import { type IndexBTree, liveKeyDelta } from './tree.ts';
+import type { IndexBTree } from './tree.ts';
+import { liveKeyDelta } from './cell-codec.ts';
 
 export interface IndexRun {
   readonly tree: IndexBTree;
