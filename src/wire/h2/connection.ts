@@ -7,29 +7,23 @@
  * useless work that a peer can cause is limited (limits.ts).
  */
 import type { Socket } from 'node:net';
-import type { ProtoWriter } from '../../api/proto-io.ts';
 import type { Timer } from '../../base/clock.ts';
 import { IntMap } from '../../base/int-map.ts';
 import type { ConnectionLoad, CallPeerInfo } from '../call.ts';
 import type { HttpHandler } from '../http.ts';
 import { KeepalivePolicy } from '../keepalive.ts';
 import type { WireLimits } from '../limits.ts';
-import { type GrpcServer } from '../server-call.ts';
+import type { GrpcServer } from '../server-call.ts';
 import {
   Http2ErrorCode,
   Http2Flag,
-  http2FrameBytesMax,
-  http2FrameHeaderBytes,
   Http2FrameType,
   H2Error,
   initialFlowWindowBytes,
-  http2Preface,
-  writeFrameHeaderAt,
   readUint32,
   Http2Setting,
   TokenBucket,
   flowWindowBytesMax,
-  writeFrameHeader,
   writeGoaway,
   writePingFrame,
   writeRstStream,
@@ -40,11 +34,12 @@ import {
 import { getHeaderTrace } from '../header-trace.ts';
 import { RequestHeadCache } from './head-cache.ts';
 import { HpackDecoder, type HpackEntry } from './hpack-decoder.ts';
-import { HpackEncoder } from './hpack-encoder.ts';
 import { areValidTrailers, readGrpcTimeoutMs } from './request-head.ts';
-import { inlineCopyBytesMax, Http2Stream } from './stream.ts';
+import { Http2Stream } from './stream.ts';
 import { RecentStreamIds } from './recent-stream-ids.ts';
-import { scratchWriter, type OutputBufferPool } from './writer-pool.ts';
+import type { OutputBufferPool } from './writer-pool.ts';
+import { type FrameReceiver, FrameReader } from './frame-reader.ts';
+import { type FrameWriterOwner, FrameWriter } from './frame-writer.ts';
 
 /** What a connection needs from the `Http2Binding` that owns it. */
 export interface Http2ConnectionHost {
@@ -115,7 +110,7 @@ const drainPingTimeoutMs = 1_000;
 const drainPing = Buffer.from('drain\0\0\0', 'latin1');
 const keepalivePing = Buffer.from('alive\0\0\0', 'latin1');
 
-export class Http2ServerConnection implements ConnectionLoad {
+export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, FrameWriterOwner {
   readonly host: Http2ConnectionHost;
   readonly peer: CallPeerInfo;
   readonly secure: boolean;
@@ -127,14 +122,8 @@ export class Http2ServerConnection implements ConnectionLoad {
   readonly #acceptedMs: number;
 
   // Input.
-  #prefaceSeen = 0;
+  readonly #reader = new FrameReader(this);
   #settingsSeen = false;
-  /**
-   * Buffers a frame that has only partly arrived. It is sized for the frame header at first, and for the whole frame
-   * once the length is known.
-   */
-  #partial: Buffer | undefined = undefined;
-  #partialFill = 0;
   #lastStreamId = 0;
   readonly #decoder: HpackDecoder;
   #recvWindow: number;
@@ -153,16 +142,8 @@ export class Http2ServerConnection implements ConnectionLoad {
   readonly #heads: RequestHeadCache;
 
   // Output.
-  #writer: ProtoWriter | undefined = undefined;
-  #sealed = 0;
-  /** The last DATA frame in the buffer: its stream, and where it begins and ends. */
-  #dataStream = 0;
-  #dataAt = 0;
-  #dataEnd = -1;
-  #chunks: Uint8Array[] = [];
-  #chunkBytes = 0;
+  readonly writer: FrameWriter;
   #dirty = false;
-  readonly #encoder = new HpackEncoder();
   #sendWindow = initialFlowWindowBytes;
   #peerInitialWindow = initialFlowWindowBytes;
   /** Streams that have data to send, oldest first, starting at `#sendAt`. */
@@ -208,6 +189,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     this.limits = limits;
     this.#heads = new RequestHeadCache(host.grpc);
     this.#socket = socket;
+    this.writer = new FrameWriter(this, host.writers);
     this.nowMs = clock.mono();
     this.#acceptedMs = this.nowMs;
     this.#socketProgressMs = this.nowMs;
@@ -229,7 +211,7 @@ export class Http2ServerConnection implements ConnectionLoad {
    */
   start(head: Uint8Array | undefined): void {
     const { limits } = this;
-    const w = this.out();
+    const w = this.writer.out();
     writeSettingsFrame(w, [
       [Http2Setting.headerTableSize, limits.hpackTableBytes],
       [Http2Setting.maxConcurrentStreams, limits.concurrentStreamsMax],
@@ -273,9 +255,9 @@ export class Http2ServerConnection implements ConnectionLoad {
    * names the last accepted call.
    */
   drain(): void {
-    if (this.#draining || this.#closing) return;
+    if (this.#draining || this.closing) return;
     this.#draining = true;
-    const w = this.out();
+    const w = this.writer.out();
     writeGoaway(w, flowWindowBytesMax, Http2ErrorCode.noError, 'graceful_stop');
     writePingFrame(w, drainPing, false);
     this.#drainTimer = this.host.grpc.clock.after(drainPingTimeoutMs, () => this.#finishDrain());
@@ -288,7 +270,7 @@ export class Http2ServerConnection implements ConnectionLoad {
   get busy(): boolean {
     if (this.#isClosed) return false;
     if (this.#socket.writableLength > 0) return true;
-    if (this.#closing) return false;
+    if (this.closing) return false;
     if (this.#goawayLast === Infinity) return true;
     for (const stream of this.#streams.values()) if (!stream.lasting && !stream.localClosed) return true;
     return false;
@@ -311,7 +293,7 @@ export class Http2ServerConnection implements ConnectionLoad {
       this.destroy();
       return;
     }
-    if (this.#closing) return;
+    if (this.closing) return;
     if (!this.#settingsSeen && nowMs - this.#acceptedMs > limits.handshakeMs) {
       this.destroy();
       return;
@@ -321,11 +303,11 @@ export class Http2ServerConnection implements ConnectionLoad {
       return;
     }
     // Deferred calls may have been waiting for other connections' output to drain.
-    if (this.#deferred.size > 0) this.#markDirty();
+    if (this.#deferred.size > 0) this.markDirty();
     for (const stream of this.#streams.values()) this.#sweepStream(stream, nowMs);
     switch (this.#keepalive.tick(nowMs)) {
       case 'ping':
-        writePingFrame(this.out(), keepalivePing, false);
+        writePingFrame(this.writer.out(), keepalivePing, false);
         break;
       case 'dead':
         this.destroy();
@@ -357,7 +339,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     }
   }
 
-  get #closing(): boolean {
+  get closing(): boolean {
     return this.#closingMs !== Infinity || this.#isClosed;
   }
 
@@ -368,9 +350,8 @@ export class Http2ServerConnection implements ConnectionLoad {
     this.#drainTimer?.cancel();
     if (!this.#socket.destroyed) this.#socket.destroy();
     this.#abortStreams();
-    this.#chunks = [];
-    this.#writer = undefined;
-    this.#partial = undefined;
+    this.writer.discard();
+    this.#reader.discard();
     this.host.closed(this);
   }
 
@@ -390,9 +371,9 @@ export class Http2ServerConnection implements ConnectionLoad {
    * frames.
    */
   #fatal(code: Http2ErrorCode, reason: string): void {
-    if (this.#closing) return;
+    if (this.closing) return;
     this.#abortStreams();
-    writeGoaway(this.out(), this.#lastStreamId, code, reason);
+    writeGoaway(this.writer.out(), this.#lastStreamId, code, reason);
     this.#closingMs = this.nowMs;
     this.#failed = true;
     this.flush();
@@ -402,7 +383,7 @@ export class Http2ServerConnection implements ConnectionLoad {
   // ---- input
 
   #onData(chunk: Buffer): void {
-    if (this.#closing) {
+    if (this.closing) {
       this.#lateBytes += chunk.length;
       if (this.#failed && this.#lateBytes > lingerBytesMax) this.#socket.pause();
       return;
@@ -411,7 +392,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     this.#keepalive.activity(this.nowMs);
     this.#reading = true;
     try {
-      this.#parse(chunk);
+      this.#reader.read(chunk);
     } catch (error) {
       if (error instanceof H2Error) this.#fatal(error.code, error.message);
       else {
@@ -435,59 +416,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     }
   }
 
-  #parse(chunk: Buffer): void {
-    let p = 0;
-    const n = chunk.length;
-    while (this.#prefaceSeen < http2Preface.length) {
-      if (p === n) return;
-      if (chunk[p++] !== http2Preface[this.#prefaceSeen++])
-        throw new H2Error(Http2ErrorCode.protocolError, 'bad connection preface');
-    }
-    while (this.#partial !== undefined) {
-      if (p === n) return;
-      p = this.#fill(this.#partial, chunk, p);
-      if (this.#closing) return;
-    }
-    while (n - p >= http2FrameHeaderBytes) {
-      const end = p + http2FrameHeaderBytes + this.#frameLength(chunk, p);
-      if (end > n) break;
-      this.#frame(chunk, p, p + http2FrameHeaderBytes, end);
-      p = end;
-      if (this.#closing) return;
-    }
-    if (p === n) return;
-    const size =
-      n - p >= http2FrameHeaderBytes ? http2FrameHeaderBytes + this.#frameLength(chunk, p) : http2FrameHeaderBytes;
-    this.#partial = Buffer.allocUnsafeSlow(size);
-    this.#partialFill = chunk.copy(this.#partial, 0, p, n);
-  }
-
-  #frameLength(b: Buffer, at: number): number {
-    const length = ((b[at] as number) << 16) | ((b[at + 1] as number) << 8) | (b[at + 2] as number);
-    if (length > http2FrameBytesMax) throw new H2Error(Http2ErrorCode.frameSizeError, 'frame too large');
-    return length;
-  }
-
-  /** Copies bytes into the incomplete frame; returns where the rest of the chunk begins. */
-  #fill(partial: Buffer, chunk: Buffer, p: number): number {
-    const took = Math.min(partial.length - this.#partialFill, chunk.length - p);
-    chunk.copy(partial, this.#partialFill, p, p + took);
-    this.#partialFill += took;
-    if (this.#partialFill < partial.length) return p + took;
-    const size = http2FrameHeaderBytes + this.#frameLength(partial, 0);
-    if (partial.length < size) {
-      // The frame's size is now known, so replace the header-sized buffer with one for the whole frame.
-      const whole = Buffer.allocUnsafeSlow(size);
-      partial.copy(whole);
-      this.#partial = whole;
-      if (this.#partialFill < size) return p + took;
-    }
-    this.#partial = undefined;
-    this.#frame(partial, 0, http2FrameHeaderBytes, size);
-    return p + took;
-  }
-
-  #frame(b: Buffer, at: number, start: number, end: number): void {
+  onFrame(b: Buffer, at: number, start: number, end: number): void {
     const type = b[at + 3] as number;
     const flags = b[at + 4] as number;
     const id = readUint32(b, at + 5) & 0x7fffffff;
@@ -692,7 +621,7 @@ export class Http2ServerConnection implements ConnectionLoad {
         // HPACK decoding can expand a frame a thousandfold. Count oversized headers as many stream resets, so that a
         // client that keeps sending them soon exceeds the reset rate limit and is disconnected.
         this.#chargeReset(oversizedHeadersCost);
-        this.headers(id, 431, [], true);
+        this.writer.headers(id, 431, [], true);
         this.#resetId(id, Http2ErrorCode.noError);
         return;
       }
@@ -799,13 +728,13 @@ export class Http2ServerConnection implements ConnectionLoad {
     this.#settingsSeen = true;
     for (let p = start; p < end; p += 6)
       this.#setting(((b[p] as number) << 8) | (b[p + 1] as number), readUint32(b, p + 2));
-    writeSettingsAck(this.out());
+    writeSettingsAck(this.writer.out());
   }
 
   #setting(id: number, value: number): void {
     switch (id) {
       case Http2Setting.headerTableSize:
-        this.#encoder.setTableSize(value);
+        this.writer.setHeaderTableSize(value);
         return;
       case Http2Setting.enablePush:
         if (value > 1) throw new H2Error(Http2ErrorCode.protocolError, 'bad ENABLE_PUSH');
@@ -845,30 +774,30 @@ export class Http2ServerConnection implements ConnectionLoad {
       this.#heldPing = Buffer.from(b.subarray(start, end));
       this.#pingHeldSinceMs = this.nowMs;
       this.#pingTimer ??= this.host.grpc.clock.after(pingHeldMs, this.#releasePing);
-    } else writePingFrame(this.out(), b.subarray(start, end), true);
+    } else writePingFrame(this.writer.out(), b.subarray(start, end), true);
   }
 
   readonly #releasePing = (): void => {
     this.#pingTimer = undefined;
     // Send nothing once the connection is closing.
-    if (this.#heldPing === undefined || this.#closing) return;
+    if (this.#heldPing === undefined || this.closing) return;
     // The timer may have been started for an earlier ping, so wait for the rest of this ping's delay. Starting a timer
     // for each ping would cost more than sending the ack.
     const left = this.#pingHeldSinceMs + pingHeldMs - this.host.grpc.clock.mono();
     if (left > 1) this.#pingTimer = this.host.grpc.clock.after(left, this.#releasePing);
-    else this.out();
+    else this.writer.out();
   };
 
   #finishDrain(): void {
-    if (this.#closing || this.#goawayLast !== Infinity) return;
+    if (this.closing || this.#goawayLast !== Infinity) return;
     this.#drainTimer?.cancel();
     this.#goawayLast = this.#lastStreamId;
-    writeGoaway(this.out(), this.#lastStreamId, Http2ErrorCode.noError, '');
+    writeGoaway(this.writer.out(), this.#lastStreamId, Http2ErrorCode.noError, '');
     this.#closeWhenDrained();
   }
 
   #closeWhenDrained(): void {
-    if (this.#goawayLast === Infinity || this.#streams.size > 0 || this.#closing) return;
+    if (this.#goawayLast === Infinity || this.#streams.size > 0 || this.closing) return;
     this.#closingMs = this.nowMs;
     // End the socket in the next tick, after flushing whatever else is written until then.
     process.nextTick(() => {
@@ -887,7 +816,7 @@ export class Http2ServerConnection implements ConnectionLoad {
       this.#sendWindow += increment;
       if (this.#sendWindow > flowWindowBytesMax)
         throw new H2Error(Http2ErrorCode.flowControlError, 'connection window too large');
-      if (this.#hasSendList) this.#markDirty();
+      if (this.#hasSendList) this.markDirty();
       return;
     }
     const stream = this.#streams.get(id);
@@ -926,7 +855,7 @@ export class Http2ServerConnection implements ConnectionLoad {
   }
 
   #resetId(id: number, code: Http2ErrorCode): void {
-    writeRstStream(this.out(), id, code);
+    writeRstStream(this.writer.out(), id, code);
     this.#recentResets.add(id);
   }
 
@@ -943,25 +872,13 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (this.#deferred.size === 0) return;
     this.#deferred.delete(stream);
     // Schedule a flush, which starts any deferred calls if the connection is no longer congested.
-    this.#markDirty();
+    this.markDirty();
   }
 
   // ---- output
 
-  /** The buffer that collects outgoing frames until the next flush writes them to the socket. */
-  out(): ProtoWriter {
-    let w = this.#writer;
-    if (w === undefined) {
-      w = this.host.writers.take();
-      this.#writer = w;
-      this.#sealed = 0;
-      this.#dataEnd = -1;
-    }
-    if (!this.#dirty) this.#markDirty();
-    return w;
-  }
-
-  #markDirty(): void {
+  /** Schedules a flush. */
+  markDirty(): void {
     if (this.#dirty) return;
     this.#dirty = true;
     if (!this.#reading) this.host.flushSoon(this);
@@ -974,7 +891,7 @@ export class Http2ServerConnection implements ConnectionLoad {
   }
 
   windowUpdate(id: number, increment: number): void {
-    writeWindowUpdate(this.out(), id, increment);
+    writeWindowUpdate(this.writer.out(), id, increment);
   }
 
   /** Whether the connection's window and the socket allow sending this much DATA now. */
@@ -983,12 +900,7 @@ export class Http2ServerConnection implements ConnectionLoad {
   }
 
   get #socketHasSpace(): boolean {
-    return (
-      this.#socket.writableLength +
-        this.#chunkBytes +
-        (this.#writer === undefined ? 0 : this.#writer.pos - this.#sealed) <
-      this.limits.socketHighWaterBytes
-    );
+    return this.#socket.writableLength + this.writer.pendingBytes < this.limits.socketHighWaterBytes;
   }
 
   consumeSendWindow(length: number): void {
@@ -1001,100 +913,6 @@ export class Http2ServerConnection implements ConnectionLoad {
     this.host.grpc.queuedBytes += bytes;
   }
 
-  /**
-   * Returns the output buffer for `length` bytes of DATA, which the caller writes next. They are appended to the
-   * stream's last frame if nothing else follows it: a client handles one large frame faster than many small ones.
-   */
-  dataOut(id: number, length: number): ProtoWriter {
-    const w = this.out();
-    const joined = w.pos - this.#dataAt - http2FrameHeaderBytes + length;
-    if (
-      w.pos !== this.#dataEnd ||
-      id !== this.#dataStream ||
-      joined > http2FrameBytesMax ||
-      this.#dataAt < this.#sealed
-    ) {
-      this.#dataStream = id;
-      this.#dataAt = w.pos;
-      writeFrameHeader(w, length, Http2FrameType.data, 0, id);
-    } else writeFrameHeaderAt(w.buf, this.#dataAt, joined, Http2FrameType.data, 0, id);
-    this.#dataEnd = w.pos + length;
-    return w;
-  }
-
-  /** Writes the response headers of a successful call. */
-  grpcHeaders(id: number): void {
-    const w = this.out();
-    const at = w.pos;
-    w.reserve(http2FrameHeaderBytes);
-    w.pos = at + http2FrameHeaderBytes;
-    this.#encoder.writeGrpcHeaders(w);
-    writeFrameHeaderAt(w.buf, at, w.pos - at - http2FrameHeaderBytes, Http2FrameType.headers, Http2Flag.endHeaders, id);
-  }
-
-  /** Writes the trailers of a successful call. */
-  grpcOk(id: number): void {
-    const w = this.out();
-    const at = w.pos;
-    w.reserve(http2FrameHeaderBytes);
-    w.pos = at + http2FrameHeaderBytes;
-    this.#encoder.writeGrpcOk(w);
-    writeFrameHeaderAt(
-      w.buf,
-      at,
-      w.pos - at - http2FrameHeaderBytes,
-      Http2FrameType.headers,
-      Http2Flag.endHeaders | Http2Flag.endStream,
-      id,
-    );
-  }
-
-  /**
-   * Writes any other header block; with `status` 0, trailers. A block larger than one frame
-   * continues in CONTINUATION frames.
-   */
-  headers(id: number, status: number, fields: readonly (readonly [string, string])[], endStream: boolean): void {
-    const block = scratchWriter();
-    this.#encoder.writeFields(block, status, fields);
-    const w = this.out();
-    let at = 0;
-    do {
-      const n = Math.min(block.pos - at, http2FrameBytesMax);
-      const last = at + n === block.pos;
-      writeFrameHeader(
-        w,
-        n,
-        at === 0 ? Http2FrameType.headers : Http2FrameType.continuation,
-        (last ? Http2Flag.endHeaders : 0) | (endStream && at === 0 ? Http2Flag.endStream : 0),
-        id,
-      );
-      w.raw(block.buf.subarray(at, at + n));
-      at += n;
-    } while (at < block.pos);
-  }
-
-  /**
-   * Writes the content of a DATA frame. Small parts are copied; large ones are kept by reference
-   * until they are sent.
-   */
-  writeBytes(bytes: Uint8Array): void {
-    const w = this.out();
-    if (bytes.length <= inlineCopyBytesMax) {
-      w.raw(bytes);
-      return;
-    }
-    this.#seal(w);
-    this.#chunks.push(bytes);
-    this.#chunkBytes += bytes.length;
-  }
-
-  #seal(w: ProtoWriter): void {
-    if (w.pos === this.#sealed) return;
-    this.#chunks.push(w.buf.subarray(this.#sealed, w.pos));
-    this.#chunkBytes += w.pos - this.#sealed;
-    this.#sealed = w.pos;
-  }
-
   get #hasSendList(): boolean {
     return this.#sendAt < this.#sendList.length;
   }
@@ -1104,7 +922,7 @@ export class Http2ServerConnection implements ConnectionLoad {
     if (stream.inSendList || !stream.sendable) return;
     stream.inSendList = true;
     this.#sendList.push(stream);
-    this.#markDirty();
+    this.markDirty();
   }
 
   /** Called when a stream's window has opened. */
@@ -1148,7 +966,7 @@ export class Http2ServerConnection implements ConnectionLoad {
       this.#dirty = false;
       if (this.#isClosed) return;
       if (this.#hasSendList) this.#pump();
-      this.#write();
+      if (this.writer.hasOutput) this.#write();
       // Start deferred calls before notifying the streams, which would otherwise fill the output queue again.
       if (this.#deferred.size > 0) this.#beginDeferred();
       if (this.#drained.length > 0) for (const stream of this.#drained.splice(0)) stream.notifyDrained();
@@ -1177,27 +995,9 @@ export class Http2ServerConnection implements ConnectionLoad {
   }
 
   #write(): void {
-    const w = this.#writer;
-    if (w === undefined) return;
-    if (this.#heldPing !== undefined) {
-      writePingFrame(w, this.#heldPing, true);
-      this.#heldPing = undefined;
-    }
-    const socket = this.#socket;
-    this.#writer = undefined;
-    if (this.#chunks.length === 0) {
-      if (w.pos > 0) socket.write(w.buf.subarray(0, w.pos));
-    } else {
-      this.#seal(w);
-      socket.cork();
-      for (const chunk of this.#chunks) socket.write(chunk);
-      socket.uncork();
-      this.#chunks = [];
-      this.#chunkBytes = 0;
-    }
-    // If the socket buffers nothing, the kernel has copied all bytes and the buffer can be reused.
-    // Otherwise the socket still refers to it.
-    if (socket.writableLength === 0) this.host.writers.give(w);
+    const ping = this.#heldPing;
+    this.#heldPing = undefined;
+    this.writer.writeTo(this.#socket, ping);
   }
 
   /** Resumes reading after yielding to other connections, unless backpressure, an error or a close has stopped it. */
@@ -1212,6 +1012,6 @@ export class Http2ServerConnection implements ConnectionLoad {
       if (!this.#resting) this.#resumeReading();
     }
     this.nowMs = this.host.grpc.clock.mono();
-    if (this.#hasSendList) this.#markDirty();
+    if (this.#hasSendList) this.markDirty();
   }
 }

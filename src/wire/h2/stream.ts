@@ -3,7 +3,7 @@
  * exchange.
  */
 import type { Timer } from '../../base/clock.ts';
-import type { ProtoCodec, ProtoWriter } from '../../api/proto-io.ts';
+import type { ProtoCodec } from '../../api/proto-io.ts';
 import { Code, type Status } from '../../api/status.ts';
 import { encodeGrpcMessageHeader } from '../grpc-headers.ts';
 import type { ConnectionLoad, CallPeerInfo } from '../call.ts';
@@ -22,16 +22,12 @@ import {
   Http2FrameType,
   writeFrameHeaderAt,
 } from './frames.ts';
+import { type FrameWriter, inlineCopyBytesMax } from './frame-writer.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { RequestHead } from './request-head.ts';
 import type { HttpHandler } from '../http.ts';
 import { progressBytes, type WireLimits } from '../limits.ts';
 
-/**
- * Parts up to this size are copied into the connection's buffer; larger ones are passed to the
- * socket directly.
- */
-export const inlineCopyBytesMax = 4_096;
 const messagePrefixBytes = 5;
 /**
  * A congested connection defers new calls. Requests up to this size, in bytes, are decoded anyway, and start at once if
@@ -56,19 +52,14 @@ export interface StreamConnection extends ConnectionLoad {
   readonly limits: WireLimits;
   readonly nowMs: number;
   readonly congested: boolean;
+  readonly writer: FrameWriter;
   resetStream(stream: Http2Stream, code: Http2ErrorCode): void;
   removeStream(stream: Http2Stream): void;
-  out(): ProtoWriter;
   sent(): void;
   windowUpdate(id: number, increment: number): void;
   maySend(length: number): boolean;
   consumeSendWindow(length: number): void;
   queued(bytes: number): void;
-  dataOut(id: number, length: number): ProtoWriter;
-  grpcHeaders(id: number): void;
-  grpcOk(id: number): void;
-  headers(id: number, status: number, fields: readonly (readonly [string, string])[], endStream: boolean): void;
-  writeBytes(bytes: Uint8Array): void;
   wantSend(stream: Http2Stream): void;
   beginNow(stream: Http2Stream): void;
 }
@@ -159,7 +150,7 @@ export class Http2Stream implements CallTransport {
         !this.exchange.headSent &&
         this.exchange.headers.get('expect')?.toLowerCase() === '100-continue'
       )
-        this.connection.headers(this.id, 100, [], false);
+        this.connection.writer.headers(this.id, 100, [], false);
       return;
     }
     if (call.refusal !== undefined) {
@@ -330,7 +321,7 @@ export class Http2Stream implements CallTransport {
   sendMessage(codec: ProtoCodec<unknown>, message: unknown, last: boolean): number {
     if (this.localClosed) return 0;
     const { connection } = this;
-    const w = connection.out();
+    const w = connection.writer.out();
     connection.sent();
     if (!this.headersSent) this.#writeHeaders();
     const at = w.pos;
@@ -374,7 +365,7 @@ export class Http2Stream implements CallTransport {
       length <= this.sendWindow &&
       connection.maySend(length)
     ) {
-      const w = connection.dataOut(this.id, length);
+      const w = connection.writer.dataOut(this.id, length);
       w.reserve(length);
       putMessagePrefix(w.buf, w.pos, bytes, compressed);
       w.pos += messagePrefixBytes;
@@ -427,25 +418,25 @@ export class Http2Stream implements CallTransport {
   #writeHeaders(): void {
     this.headersSent = true;
     const call = this.head.call as GrpcRequestHead;
-    if (call.contentType === grpcContentType && !call.gzip) this.connection.grpcHeaders(this.id);
+    if (call.contentType === grpcContentType && !call.gzip) this.connection.writer.grpcHeaders(this.id);
     else {
       const fields: [string, string][] = [['content-type', call.contentType]];
       if (call.gzip) fields.push(['grpc-encoding', 'gzip']);
-      this.connection.headers(this.id, call.httpStatus, fields, false);
+      this.connection.writer.headers(this.id, call.httpStatus, fields, false);
     }
   }
 
   /** Writes the trailers of a gRPC response; undefined means OK. */
   #writeTrailers(status: Status | undefined): void {
     this.localClosed = true;
-    if (this.headersSent && (status === undefined || status.code === 0)) this.connection.grpcOk(this.id);
+    if (this.headersSent && (status === undefined || status.code === 0)) this.connection.writer.grpcOk(this.id);
     else {
       const fields: [string, string][] = [];
       if (!this.headersSent) fields.push(['content-type', this.head.call?.contentType ?? grpcContentType]);
       fields.push(['grpc-status', String(status?.code ?? 0)]);
       if (status !== undefined && status.message !== '')
         fields.push(['grpc-message', encodeGrpcMessageHeader(status.message)]);
-      this.connection.headers(this.id, this.headersSent ? 0 : (this.head.call?.httpStatus ?? 200), fields, true);
+      this.connection.writer.headers(this.id, this.headersSent ? 0 : (this.head.call?.httpStatus ?? 200), fields, true);
       this.headersSent = true;
     }
     this.#closeLocal();
@@ -458,7 +449,7 @@ export class Http2Stream implements CallTransport {
     if (this.localClosed || this.headersSent) return;
     this.headersSent = true;
     const now = end && this.remoteClosed;
-    this.connection.headers(this.id, status, fields, now);
+    this.connection.writer.headers(this.id, status, fields, now);
     if (now) {
       this.localClosed = true;
       this.#closeLocal();
@@ -513,7 +504,7 @@ export class Http2Stream implements CallTransport {
     if (length > 0 || (all && this.#end === 'data')) {
       const ends = all && this.#end === 'data';
       const { connection } = this;
-      const w = connection.out();
+      const w = connection.writer.out();
       w.reserve(http2FrameHeaderBytes);
       writeFrameHeaderAt(w.buf, w.pos, length, Http2FrameType.data, ends ? Http2Flag.endStream : 0, this.id);
       w.pos += http2FrameHeaderBytes;
@@ -521,7 +512,7 @@ export class Http2Stream implements CallTransport {
       while (left > 0) {
         const chunk = this.#queue[this.#queueAt] as Uint8Array;
         const n = Math.min(left, chunk.length);
-        connection.writeBytes(n === chunk.length ? chunk : chunk.subarray(0, n));
+        connection.writer.writeBytes(n === chunk.length ? chunk : chunk.subarray(0, n));
         if (n === chunk.length) this.#queue[this.#queueAt++] = emptyChunk;
         else this.#queue[this.#queueAt] = chunk.subarray(n);
         left -= n;
