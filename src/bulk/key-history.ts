@@ -6,7 +6,8 @@ import { emptyBytes } from '../base/bytes.ts';
 import type { Client } from '../client/client.ts';
 import { EtcdError, WatchCanceledError } from '../client/errors.ts';
 import { responseRevision } from '../client/revision.ts';
-import { WatchClient, type Watcher } from '../client/watch.ts';
+import { WatchClient } from '../client/watch.ts';
+import type { Watcher } from '../client/watcher.ts';
 import { isTsetcdMember } from '../client/revision-metadata.ts';
 
 export interface KeyChange {

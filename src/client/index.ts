@@ -138,7 +138,7 @@ export type { KeyChange } from './view/contents.ts';
 export { InvalidValueError, type ParseValue, type StandardSchema } from './view/parse.ts';
 export type { View, ViewChange, ViewOptions } from './view/view.ts';
 export type { BackgroundRetry, CallTrace, ConnectionChange } from './diagnostics.ts';
-export type { WatchBatch, Watcher } from './watch.ts';
+export type { WatchBatch, Watcher } from './watcher.ts';
 export type { CallOptions } from '../wire/channel.ts';
 export { Code, errors, RpcError, type ErrorName, type Status } from '../api/status.ts';
 /**

@@ -3,7 +3,7 @@ import type { RangeResponse } from '../api/gen/etcdserverpb.ts';
 import { prefixEnd } from '../base/bytes.ts';
 import { toBytes, checkClient, type Bytes, type Client } from './client.ts';
 import { validateOptions, type OptionSchema } from './known-options.ts';
-import type { Watcher } from './watch.ts';
+import type { Watcher } from './watcher.ts';
 import { readPages } from './pages.ts';
 import type { StorePosition } from './watch-continuity.ts';
 

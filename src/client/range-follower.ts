@@ -17,7 +17,7 @@ import type { KeyRange } from './pages.ts';
 import { decideRecovery } from './retry.ts';
 import { clientClock } from './timers.ts';
 import type { StorePosition } from './watch-continuity.ts';
-import type { WatchBatch, Watcher } from './watch.ts';
+import type { WatchBatch, Watcher } from './watcher.ts';
 
 /** Pause after a failure, ms; doubled up to the maximum while failures follow each other. */
 const pauseMsMin = 10;

@@ -1,7 +1,8 @@
 import type { Event } from '../../api/gen/mvccpb.ts';
 import type { WatchResponse } from '../../api/gen/etcdserverpb.ts';
 import { EtcdError, WatchCanceledError } from '../../client/errors.ts';
-import { WatchClient, type WatchBatch, type Watcher } from '../../client/watch.ts';
+import { WatchClient } from '../../client/watch.ts';
+import type { WatchBatch, Watcher } from '../../client/watcher.ts';
 import { runChildCommand } from '../process/child.ts';
 import { badArgsError, CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
 import { FlagError, HelpRequested } from '../cli/flag-errors.ts';

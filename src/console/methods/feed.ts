@@ -4,7 +4,7 @@
  */
 import { sleep } from '../../base/sleep.ts';
 import type { Event } from '../../api/gen/mvccpb.ts';
-import type { Watcher } from '../../client/watch.ts';
+import type { Watcher } from '../../client/watcher.ts';
 import { effectiveUserName } from '../access.ts';
 import { mergeOverlappingRanges, idToHex, parseWireRange, type WireRange } from '../bytes.ts';
 import { createFocusFilter, FeedChangeBuffer } from '../change-buffer.ts';

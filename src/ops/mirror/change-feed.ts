@@ -3,7 +3,7 @@ import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import { Event_EventType as EventType } from '../../api/gen/mvccpb.ts';
 import { Queue } from '../../base/queue.ts';
 import { RangeFollower, type RangeState } from '../../client/range-follower.ts';
-import type { WatchBatch } from '../../client/watch.ts';
+import type { WatchBatch } from '../../client/watcher.ts';
 import { ContinuityLost, type MirrorSide, rangeOfPrefix, renameKey } from './compare.ts';
 import { batchBytesMax, type Change, changeBytes } from './destination-writer.ts';
 

@@ -11,7 +11,7 @@ import type { Log } from '../../base/log.ts';
 import type { Client } from '../../client/client.ts';
 import { recreateKeyWhenDeleted } from '../../client/recipes/keep-key.ts';
 import { Session } from '../../client/concurrency/session.ts';
-import type { Watcher } from '../../client/watch.ts';
+import type { Watcher } from '../../client/watcher.ts';
 import type { GrpcHandlerTable } from '../../wire/call.ts';
 import type { ProxyUpstream } from './upstream.ts';
 import { sleep } from '../../base/sleep.ts';

@@ -5,7 +5,8 @@ import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserve
 import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { Code, errors, RpcError } from '../../../src/api/status.ts';
 import { EtcdError, WatchCanceledError } from '../../../src/client/errors.ts';
-import { WatchClient, type Watcher } from '../../../src/client/watch.ts';
+import { WatchClient } from '../../../src/client/watch.ts';
+import type { Watcher } from '../../../src/client/watcher.ts';
 import { channelClosedStatus } from '../../../src/wire/channel-options.ts';
 import { takesMany } from '../../support/listeners.ts';
 import { ScriptLayer } from './script-layer.ts';

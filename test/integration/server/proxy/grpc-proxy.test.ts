@@ -4,7 +4,7 @@ import * as rpc from '../../../../src/api/gen/methods.ts';
 import type { WatchRequest, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { ClientStream } from '../../../../src/wire/channel.ts';
 import { Code } from '../../../../src/api/status.ts';
-import type { Watcher } from '../../../../src/client/watch.ts';
+import type { Watcher } from '../../../../src/client/watcher.ts';
 import { WatchCanceledError } from '../../../../src/client/errors.ts';
 import type { EmbeddedMember } from '../../../../src/server/embed.ts';
 import { freePorts } from '../../../support/member.ts';
