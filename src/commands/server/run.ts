@@ -42,7 +42,8 @@ import { createIndexBuilder, createStoreBuilder } from '../../host/store-builder
 import { parseAuthTokenOptions, AuthTokenOptionsError } from '../../server/auth/token-options.ts';
 import { BootstrapError, isDataDirInitialized } from '../../server/bootstrap/bootstrap.ts';
 import { DataDirLockedError, resolveDataDirPaths, UnusableDataError } from '../../server/bootstrap/data-dir.ts';
-import { buildServerConfig, type ServerConfigResult, parseZapLogLevel } from '../../server/config/build-config.ts';
+import { buildServerConfig, type ServerConfigResult } from '../../server/config/build-config.ts';
+import { parseZapLogLevel } from '../../server/config/verify-flags.ts';
 import type { ServerConfig } from '../../server/config/config.ts';
 import { parseJoinAddress } from '../../server/config/join.ts';
 import { parseLogRotation } from '../../server/config/log-rotation.ts';

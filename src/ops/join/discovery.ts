@@ -16,7 +16,7 @@ import { Client } from '../../client/client.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { formatSrvAddress, lookupHost, lookupSrv, type SrvRecord } from '../../host/srv.ts';
 import { BootstrapError } from '../../server/bootstrap/bootstrap.ts';
-import { parseInitialCluster } from '../../server/config/build-config.ts';
+import { parseInitialCluster } from '../../server/config/member-settings.ts';
 import type { ServerConfig, SrvDiscoveryConfig, TokenDiscoveryConfig } from '../../server/config/config.ts';
 import { formatIdAsHex, computeMemberId } from '../../server/membership/ids.ts';
 import { sleep } from '../../base/sleep.ts';

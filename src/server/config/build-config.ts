@@ -1,33 +1,19 @@
-/** Turns options into one frozen `ServerConfig`, and checks how they depend on each other. */
-import { splitHostPort } from '../../base/host-port.ts';
+/** Turns options into one frozen `ServerConfig`. */
 import { formatDuration } from '../../base/duration.ts';
 import type { AuditConfig, ServerConfig } from './config.ts';
-import { featureGates, serverFlagTable } from './flag-table.ts';
-import {
-  type ServerFlagValue,
-  formatServerFlagValue,
-  parseFlagValue,
-  parseCompactionRetention,
-  parseUrlListFlag,
-  FlagValueError,
-} from './flag-values.ts';
-import { parseJoinConfig, deriveAdvertiseUrls } from './join.ts';
+import { featureGates } from './flag-table.ts';
+import { parseCompactionRetention, FlagValueError } from './flag-values.ts';
+import { parseJoinConfig } from './join.ts';
 import { ConfigError } from './config-error.ts';
 import type { RawServerOptions, DeferredLogMessage } from './options.ts';
 import { memoryLimitBytesMin, planMemoryBudget } from './memory-budget.ts';
 import { parseLogRotation } from './log-rotation.ts';
-import {
-  checkHttp2CipherSuites,
-  toOpenSslCipherList,
-  isSecureUrl,
-  unsupportedCipherSuites,
-  type TlsConfig,
-  parseTlsVersion,
-} from './tls.ts';
-import { isHttpOrigin } from '../../base/origin.ts';
 import { parsePrefixQuotas } from './prefix-quotas.ts';
+import { type FlagAccessors, typedFlagValues } from './flag-accessors.ts';
+import { refuseUnavailable, parseZapLogLevel, verifyFlags } from './verify-flags.ts';
+import { buildMemberSettings } from './member-settings.ts';
+import { buildTlsSettings } from './tls-settings.ts';
 
-const electionMsMax = 50_000;
 /** etcd's recommended maximums. Exceeding them only logs a warning. */
 const quotaBytesAdvised = 8 * 1024 * 1024 * 1024;
 const requestBytesAdvised = 10 * 1024 * 1024;
@@ -84,7 +70,7 @@ export function buildServerConfig(
   const { given } = flags;
 
   refuseUnavailable(options);
-  verify(flags, remarks);
+  verifyFlags(flags, remarks);
   const join = parseJoinConfig(options);
   // Require `--advertise-client-urls` with `--listen-client-urls`, unless the member uses `--join` or a config file.
   if (
@@ -130,11 +116,10 @@ export function buildServerConfig(
   return { config, remarks };
 }
 
-type TypedFlagValues = ReturnType<typeof typedFlagValues>;
 type FeatureGateLookup = (name: string) => boolean;
 
 function buildMemorySettings(
-  { given, number }: TypedFlagValues,
+  { given, number }: FlagAccessors,
   limitBytes: number,
   remarks: DeferredLogMessage[],
 ): Pick<ServerConfig, 'backendCacheBytes' | 'bufferBytes'> {
@@ -153,92 +138,7 @@ function buildMemorySettings(
   return { backendCacheBytes, bufferBytes };
 }
 
-/** Typed access to the values of flags. */
-function typedFlagValues(options: RawServerOptions) {
-  return {
-    text: (name: string): string => options.values.get(name) as string,
-    number: (name: string): number => options.values.get(name) as number,
-    bool: (name: string): boolean => options.values.get(name) as boolean,
-    list: (name: string): readonly string[] => options.values.get(name) as readonly string[],
-    given: (name: string): boolean => options.given.has(name),
-  };
-}
-
-/** The member's name, addresses and cluster. */
-function buildMemberSettings(
-  { text, number, bool, list, given }: TypedFlagValues,
-  join: ServerConfig['join'],
-  remarks: DeferredLogMessage[],
-  defaultHost: () => string | undefined,
-) {
-  const name = text('name');
-  if (name === 'default') {
-    remarks.push({
-      level: 'warn',
-      message:
-        "it isn't recommended to use default name, please set a value for --name. Note that etcd might run into issue when multiple members have the same default name",
-      fields: { name },
-    });
-  }
-  if (text('data-dir') === '')
-    remarks.push({
-      level: 'warn',
-      message: "'data-dir' was empty; using default",
-      fields: { 'data-dir': `${name}.etcd` },
-    });
-  const dataDir = text('data-dir') === '' ? `${name}.etcd` : text('data-dir');
-  const advertise = (kind: 'peer' | 'client', urls: readonly string[]): readonly string[] => {
-    if (join !== undefined && !given(kind === 'peer' ? 'initial-advertise-peer-urls' : 'advertise-client-urls'))
-      return deriveAdvertiseUrls(list(`listen-${kind}-urls`), defaultHost);
-    const port = portOnAllInterfaces(list(`listen-${kind}-urls`)[0]);
-    if (port === undefined || urls.length !== 1 || urls[0] !== defaultAdvertised[kind]) return urls;
-    const host = defaultHost();
-    if (host === undefined) return urls;
-    const message = 'detected default host for advertise';
-    if (!remarks.some((r) => r.message === message)) remarks.push({ level: 'info', message, fields: { host } });
-    return [`http://${host.includes(':') ? `[${host}]` : host}:${port}`];
-  };
-  const advertisePeer = advertise('peer', list('initial-advertise-peer-urls'));
-  const advertiseClient = advertise('client', list('advertise-client-urls'));
-  // Without `--initial-cluster` or discovery, a member with a non-default name or a detected address forms a
-  // single-member cluster under that name and address.
-  const discovery = buildDiscoveryConfig({ text, number, bool, list });
-  const discovers = discovery !== undefined || text('discovery-srv-name') !== '';
-  const clusterText =
-    discovers && !given('initial-cluster')
-      ? ''
-      : text('initial-cluster') === defaultCluster &&
-          (name !== 'default' || advertisePeer !== list('initial-advertise-peer-urls'))
-        ? advertisePeer.map((u) => `${name === '' ? 'default' : name}=${u}`).join(',')
-        : text('initial-cluster');
-  const initialCluster = parseInitialCluster(clusterText);
-  const state = text('initial-cluster-state');
-  if (state !== 'new' && state !== 'existing')
-    throw new ConfigError('verify', `unexpected clusterState ${JSON.stringify(state)}`);
-  checkDiscovery({ text, list }, clusterText);
-  const initialClusterState: ServerConfig['initialClusterState'] = join === undefined ? state : 'existing';
-
-  return {
-    name,
-    dataDir,
-    walDir: text('wal-dir'),
-    listenPeerUrls: list('listen-peer-urls'),
-    listenClientUrls: list('listen-client-urls'),
-    listenClientHttpUrls: list('listen-client-http-urls'),
-    listenMetricsUrls: list('listen-metrics-urls'),
-    listenConsoleUrls: list('console-listen-urls'),
-    publicConsoleUrls: list('console-public-urls'),
-    advertiseClientUrls: advertiseClient,
-    initialAdvertisePeerUrls: advertisePeer,
-    initialCluster,
-    initialClusterState,
-    initialClusterToken: text('initial-cluster-token'),
-    discovery,
-    join,
-  };
-}
-
-function buildCompactionSettings({ text, bool, list }: TypedFlagValues) {
+function buildCompactionSettings({ text, bool, list }: FlagAccessors) {
   const mode = text('auto-compaction-mode') === 'revision' ? 'revision' : 'periodic';
   let retention: number;
   try {
@@ -258,7 +158,7 @@ function buildCompactionSettings({ text, bool, list }: TypedFlagValues) {
 
 /** Warns of settings that are allowed but not recommended. */
 function warnOfUnadvisedSettings(
-  { number, bool }: TypedFlagValues,
+  { number, bool }: FlagAccessors,
   gate: FeatureGateLookup,
   remarks: DeferredLogMessage[],
 ): void {
@@ -300,33 +200,7 @@ function warnOfUnadvisedSettings(
   }
 }
 
-function buildTlsSettings({ text, number, bool, list }: TypedFlagValues, remarks: DeferredLogMessage[]) {
-  const clientTls = tlsConfig('', { text, bool, list });
-  const peerTls = tlsConfig('peer-', { text, bool, list });
-  checkPeerSchemes(peerTls, { list }, remarks);
-  checkSchemes(clientTls, { list }, remarks);
-
-  const suites = list('cipher-suites');
-  if (list('listen-client-urls').some(isSecureUrl)) asSetup(() => checkHttp2CipherSuites(suites));
-  const missing = unsupportedCipherSuites(suites);
-  if (missing.length > 0)
-    remarks.push({
-      level: 'warn',
-      message: 'ignoring TLS cipher suites that this build does not support',
-      fields: { missing },
-    });
-  return {
-    clientTls,
-    peerTls,
-    cipherSuites: suites,
-    cipherList: asSetup(() => toOpenSslCipherList(suites)),
-    tlsMinVersion: parseTlsVersion(text('tls-min-version')) ?? 'TLSv1.2',
-    tlsMaxVersion: parseTlsVersion(text('tls-max-version')),
-    selfSignedCertValidityYears: number('self-signed-cert-validity'),
-  } as const;
-}
-
-function buildRaftSettings({ number, bool }: TypedFlagValues) {
+function buildRaftSettings({ number, bool }: FlagAccessors) {
   return {
     forceNewCluster: bool('force-new-cluster'),
     skipFencing: bool('unsafe-skip-fencing'),
@@ -342,7 +216,7 @@ function buildRaftSettings({ number, bool }: TypedFlagValues) {
   };
 }
 
-function buildStoreSettings({ number, bool }: TypedFlagValues, gate: FeatureGateLookup) {
+function buildStoreSettings({ number, bool }: FlagAccessors, gate: FeatureGateLookup) {
   const quota = number('quota-backend-bytes');
   const progress = number('watch-progress-notify-interval');
   return {
@@ -365,7 +239,7 @@ function buildStoreSettings({ number, bool }: TypedFlagValues, gate: FeatureGate
   };
 }
 
-function buildRequestSettings({ text, number, bool, list }: TypedFlagValues, gate: FeatureGateLookup) {
+function buildRequestSettings({ text, number, bool, list }: FlagAccessors, gate: FeatureGateLookup) {
   return {
     warningApplyMs: number('warning-apply-duration'),
     warningUnaryRequestMs: number('warning-unary-request-duration'),
@@ -384,7 +258,7 @@ function buildRequestSettings({ text, number, bool, list }: TypedFlagValues, gat
   };
 }
 
-function buildObservabilitySettings({ text, number, bool, list }: TypedFlagValues, gate: FeatureGateLookup) {
+function buildObservabilitySettings({ text, number, bool, list }: FlagAccessors, gate: FeatureGateLookup) {
   return {
     enablePprof: bool('enable-pprof'),
     metricsLevel: text('metrics') === 'extensive' ? 'extensive' : 'basic',
@@ -397,58 +271,6 @@ function buildObservabilitySettings({ text, number, bool, list }: TypedFlagValue
     priorityRequest: gate('PriorityRequest'),
     tracing: buildTracingConfig({ text, number, bool }),
   } as const;
-}
-
-const defaultCluster = 'default=http://localhost:2380';
-const defaultAdvertised = { peer: 'http://localhost:2380', client: 'http://localhost:2379' };
-
-/** The port of a URL that listens on all interfaces; undefined for any other URL. */
-function portOnAllInterfaces(url: string | undefined): number | undefined {
-  const at = splitHostPort(url?.replace(/^[a-z]+:\/\//, '') ?? '');
-  return at?.host === '0.0.0.0' ? at.port : undefined;
-}
-
-/** Refuses flags that ask for something unavailable, rather than ignore them. */
-function refuseUnavailable(options: RawServerOptions): void {
-  for (const flag of serverFlagTable) {
-    if (flag.reason === undefined || flag.kind === 'ignored') continue;
-    const value = options.values.get(flag.name) as ServerFlagValue;
-    if (formatServerFlagValue(value) === formatServerFlagValue(parseFlagValue(flag, flag.value))) continue;
-    failVerification(`--${flag.name} is not supported by this build: ${flag.reason}`, 'unsupportedFlag');
-  }
-  if (options.values.get('discovery-fallback') === 'proxy') {
-    throw new ConfigError('verify', 'v2 proxy is deprecated, and --discovery-fallback can\'t be configured as "proxy"');
-  }
-}
-
-type DiscoveryAccess = Pick<FlagAccessors, 'text' | 'number' | 'list'> & { bool(name: string): boolean };
-
-function buildDiscoveryConfig({ text, number, bool, list }: DiscoveryAccess): ServerConfig['discovery'] {
-  const endpoints = list('discovery-endpoints');
-  if (endpoints.length > 0) {
-    return Object.freeze({
-      kind: 'token',
-      token: text('discovery-token'),
-      endpoints,
-      dialTimeoutMs: number('discovery-dial-timeout'),
-      requestTimeoutMs: number('discovery-request-timeout'),
-      keepaliveMs: number('discovery-keepalive-time'),
-      keepaliveTimeoutMs: number('discovery-keepalive-timeout'),
-      insecureTransport: bool('discovery-insecure-transport'),
-      insecureSkipVerify: bool('discovery-insecure-skip-tls-verify'),
-      certFile: text('discovery-cert'),
-      keyFile: text('discovery-key'),
-      caFile: text('discovery-cacert'),
-      user: text('discovery-user'),
-      password: text('discovery-password'),
-      serverName: text('discovery-server-name'),
-      authToken: text('discovery-auth-token'),
-      sendBytesMax: number('discovery-max-request-bytes'),
-      receiveBytesMax: number('discovery-max-recv-bytes'),
-    });
-  }
-  const domain = text('discovery-srv');
-  return domain === '' ? undefined : Object.freeze({ kind: 'srv', domain, serviceName: text('discovery-srv-name') });
 }
 
 const samplingRateMax = 1_000_000;
@@ -473,289 +295,6 @@ function buildTracingConfig({
     instanceId: text('distributed-tracing-instance-id'),
     samplesPerMillion: rate,
   });
-}
-
-/** Checks that only one way to find the initial cluster is configured, and that its settings are complete. */
-function checkDiscovery({ text, list }: Pick<FlagAccessors, 'text' | 'list'>, cluster: string): void {
-  const endpoints = list('discovery-endpoints');
-  const ways = [cluster !== '', text('discovery-srv') !== '', endpoints.length > 0].filter(Boolean).length;
-  if (ways > 1) {
-    throw new ConfigError(
-      'verify',
-      'multiple discovery or bootstrap flags are set. Choose one of "initial-cluster", "discovery-endpoints" or "discovery-srv"',
-    );
-  }
-  if ((text('discovery-token') !== '') !== endpoints.length > 0)
-    throw new ConfigError('verify', 'both --discovery-token and --discovery-endpoints must be set');
-  if (endpoints.some((e) => e.trim() === ''))
-    throw new ConfigError('verify', '--discovery-endpoints must not contain empty endpoints');
-}
-
-interface FlagAccessors {
-  text(name: string): string;
-  number(name: string): number;
-  bool(name: string): boolean;
-  list(name: string): readonly string[];
-  given(name: string): boolean;
-}
-
-const logLevels = ['debug', 'info', 'warn', 'error', 'dpanic', 'panic', 'fatal'];
-
-/** Parses the name of a log level as zap does; undefined when there is no such level. */
-export function parseZapLogLevel(name: string): string | undefined {
-  const lower = name.toLowerCase();
-  if (name !== lower && name !== name.toUpperCase()) return undefined;
-  if (lower === '') return 'info';
-  if (lower === 'warning') return 'warn';
-  return logLevels.includes(lower) ? lower : undefined;
-}
-
-/** Checks flags that depend on each other, in etcd's order and with its messages. */
-function verify(flags: FlagAccessors, remarks: DeferredLogMessage[]): void {
-  if (flags.list('listen-client-http-urls').length === 0) {
-    remarks.push({
-      level: 'warn',
-      message: 'Running http and grpc server on single port. This is not recommended for production.',
-      fields: {},
-    });
-  }
-  verifyLogFlags(flags);
-  verifyUrlFlags(flags);
-  verifyTimingFlags(flags);
-  verifyTlsVersions(flags);
-}
-
-function failVerification(message: string, reason?: string): never {
-  throw new ConfigError('verify', message, {}, { reason });
-}
-
-function verifyLogFlags({ text, bool, list }: FlagAccessors): void {
-  // etcd panics on an unknown log level. Use the same exit code and message.
-  if (parseZapLogLevel(text('log-level')) === undefined)
-    throw new ConfigError('panic', `panic: unrecognized level: ${JSON.stringify(text('log-level'))}`);
-  if (text('logger') === 'capnslog') failVerification('--logger=capnslog is removed in v3.5');
-  if (text('logger') !== 'zap') failVerification(`unknown logger option ${JSON.stringify(text('logger'))}`);
-  if (text('log-format') !== 'json' && text('log-format') !== 'console') {
-    failVerification(`unknown log format: ${text('log-format')}, supported values json, console`);
-  }
-  const outputs = list('log-outputs');
-  if (outputs.includes('systemd/journal'))
-    failVerification(
-      '--log-outputs systemd/journal is not supported by this build: write to stderr, which systemd forwards to the journal',
-      'unsupportedFlag',
-    );
-  if (outputs.length > 1 && outputs.includes('default')) {
-    failVerification(`multi logoutput for "default" is not supported yet`);
-  }
-  if (bool('enable-log-rotation')) {
-    try {
-      parseLogRotation(outputs, text('log-rotation-config-json'));
-    } catch (error) {
-      failVerification((error as Error).message);
-    }
-  }
-}
-
-function verifyUrlFlags({ list }: FlagAccessors): void {
-  const quoted = (name: string): string => JSON.stringify(list(name).join(','));
-  for (const urls of [
-    list('listen-peer-urls'),
-    list('listen-client-urls'),
-    list('listen-client-http-urls'),
-    list('listen-metrics-urls'),
-    list('console-listen-urls'),
-  ])
-    for (const url of urls) checkBindable(url);
-  for (const url of list('console-public-urls'))
-    if (!isHttpOrigin(url))
-      failVerification(
-        `--console-public-urls must be https://NAME or http://NAME, without a path (got ${url})`,
-        'invalidConsolePublicUrl',
-      );
-  for (const url of list('initial-advertise-peer-urls'))
-    if (hasNoHost(url))
-      failVerification(
-        `--initial-advertise-peer-urls ${quoted('initial-advertise-peer-urls')} must be "host:port" (unexpected empty host (${url}))`,
-      );
-  for (const url of list('advertise-client-urls'))
-    if (hasNoHost(url))
-      failVerification(
-        `--advertise-client-urls ${quoted('advertise-client-urls')} must be in the format "host:port", "unix:/path/to/socket" or "unixs:/path/to/socket" (unexpected empty host (${url}))`,
-      );
-}
-
-function verifyTimingFlags({ text, number }: FlagAccessors): void {
-  const tick = number('heartbeat-interval');
-  const election = number('election-timeout');
-  if (tick <= 0) failVerification(`--heartbeat-interval must be >0 (set to ${tick}ms)`);
-  if (election <= 0) failVerification(`--election-timeout must be >0 (set to ${election}ms)`);
-  if (5 * tick > election)
-    failVerification(
-      `--election-timeout[${election}ms] should be at least as 5 times as --heartbeat-interval[${tick}ms]`,
-    );
-  if (election > electionMsMax)
-    failVerification(`--election-timeout[${election}ms] is too long, and should be set less than ${electionMsMax}ms`);
-  const mode = text('auto-compaction-mode');
-  if (mode === '') failVerification('undefined auto-compaction-mode');
-  if (mode !== 'periodic' && mode !== 'revision')
-    failVerification(`unknown auto-compaction-mode ${JSON.stringify(mode)}`);
-  if (number('compact-hash-check-time') <= 0)
-    failVerification(
-      `--compact-hash-check-time must be >0 (set to ${formatDuration(number('compact-hash-check-time'))})`,
-    );
-}
-
-function verifyTlsVersions({ text, list }: FlagAccessors): void {
-  try {
-    const lowest = parseTlsVersion(text('tls-min-version'));
-    const highest = parseTlsVersion(text('tls-max-version'));
-    if (lowest === 'TLSv1.3' && highest === 'TLSv1.2') {
-      failVerification(
-        `min version (${text('tls-min-version')}) is greater than max version (${text('tls-max-version')})`,
-      );
-    }
-    if (lowest === 'TLSv1.3' && list('cipher-suites').length > 0) {
-      failVerification('cipher suites cannot be configured when only TLS1.3 is enabled');
-    }
-  } catch (error) {
-    failVerification((error as Error).message);
-  }
-}
-
-function tlsConfig(
-  prefix: '' | 'peer-',
-  { text, bool, list }: Pick<FlagAccessors, 'text' | 'list'> & { bool(name: string): boolean },
-): TlsConfig {
-  const client = prefix === '';
-  return Object.freeze({
-    certFile: text(`${prefix}cert-file`),
-    keyFile: text(`${prefix}key-file`),
-    clientCertFile: text(`${prefix}client-cert-file`),
-    clientKeyFile: text(`${prefix}client-key-file`),
-    trustedCaFile: text(`${prefix}trusted-ca-file`),
-    crlFile: text(client ? 'client-crl-file' : 'peer-crl-file'),
-    clientCertAuth: bool(`${prefix}client-cert-auth`),
-    allowedCommonNames: list(client ? 'client-cert-allowed-cn' : 'peer-cert-allowed-cn'),
-    allowedHostnames: list(client ? 'client-cert-allowed-hostname' : 'peer-cert-allowed-hostname'),
-    skipClientSanVerification: bool(
-      client ? 'client-skip-client-san-verification' : 'peer-skip-client-san-verification',
-    ),
-    auto: bool(`${prefix}auto-tls`),
-  });
-}
-
-/**
- * Checks the client URLs against the TLS settings: a TLS URL needs a certificate, and a plaintext URL logs a warning if
- * a certificate is configured.
- */
-function checkSchemes(tls: TlsConfig, { list }: Pick<FlagAccessors, 'list'>, remarks: DeferredLogMessage[]): void {
-  const files = tls.certFile !== '' || tls.keyFile !== '';
-  if (files && tls.auto)
-    remarks.push({ level: 'warn', message: 'ignoring client auto TLS since certs given', fields: {} });
-  const certain = files || tls.auto;
-  for (const url of [...list('listen-client-urls'), ...list('listen-client-http-urls')]) {
-    if (isSecureUrl(url)) {
-      if (certain) continue;
-      throw new ConfigError(
-        'setup',
-        `TLS key/cert (--cert-file, --key-file) must be provided for client url ${url} with HTTPS scheme`,
-      );
-    }
-    if (certain) {
-      remarks.push({
-        level: 'warn',
-        message: 'scheme is http or unix while key and cert files are present; ignoring key and cert files',
-        fields: { 'client-url': url },
-      });
-    }
-    if (tls.clientCertAuth) {
-      remarks.push({
-        level: 'warn',
-        message: 'scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL',
-        fields: { 'client-url': url },
-      });
-    }
-  }
-  if (!certain && list('listen-metrics-urls').some(isSecureUrl)) {
-    throw new ConfigError(
-      'setup',
-      'client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url',
-    );
-  }
-  if (!certain && list('console-listen-urls').some(isSecureUrl)) {
-    throw new ConfigError(
-      'setup',
-      'client TLS key/cert (--cert-file, --key-file) must be provided for a console url with HTTPS scheme',
-      {},
-      { reason: 'consoleCertificateMissing' },
-    );
-  }
-}
-
-function checkPeerSchemes(tls: TlsConfig, { list }: Pick<FlagAccessors, 'list'>, remarks: DeferredLogMessage[]): void {
-  const warn = (message: string, fields: Readonly<Record<string, unknown>>): void =>
-    void remarks.push({ level: 'warn', message, fields });
-  const files = tls.certFile !== '' || tls.keyFile !== '';
-  if (files && tls.auto) warn('ignoring peer auto TLS since certs given', {});
-  for (const url of list('listen-peer-urls')) {
-    if (isSecureUrl(url)) {
-      if (files || tls.auto) continue;
-      throw new ConfigError(
-        'setup',
-        `cannot listen on TLS for ${url.replace(/^[a-z]+:\/\//, '')}: KeyFile and CertFile are not presented`,
-      );
-    }
-    const fields = { 'peer-url': url };
-    if (files || tls.auto)
-      warn('scheme is HTTP while key and cert files are present; ignoring key and cert files', fields);
-    if (tls.clientCertAuth) {
-      warn('scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL', fields);
-    }
-  }
-}
-
-function asSetup<T>(make: () => T): T {
-  try {
-    return make();
-  } catch (error) {
-    throw new ConfigError('setup', (error as Error).message);
-  }
-}
-
-/** Whether a URL has no host, in which case no client or peer could connect to it. */
-function hasNoHost(url: string): boolean {
-  return /^https?:/.test(url) && splitHostPort(url.replace(/^[a-z]+:\/\//, '').replace(/[/?#].*$/, ''))?.host === '';
-}
-
-/** Checks that a listen URL has an IP address, since the address of a host name may change. */
-function checkBindable(url: string): void {
-  const m = /^([a-z]+):\/\/(.*)$/.exec(url);
-  if (m === null || m[1]?.startsWith('unix') === true) return;
-  const at = splitHostPort((m[2] ?? '').replace(/[/?#].*$/, ''));
-  if (at !== undefined && at.port > 65535)
-    throw new ConfigError('setup', `listen tcp: address ${at.port}: invalid port`);
-  if (at === undefined) throw new ConfigError('verify', `missing port in address (${url})`);
-  if (at.host === 'localhost') return;
-  if (!/^\d{1,3}(\.\d{1,3}){3}$/.test(at.host) && !at.host.includes(':'))
-    throw new ConfigError('verify', `expected IP in URL for binding (${url})`);
-}
-
-/** Parses `name=url,…`; a name may occur several times. @throws ConfigError */
-export function parseInitialCluster(text: string): ReadonlyMap<string, readonly string[]> {
-  const cluster = new Map<string, string[]>();
-  for (const part of text.split(',')) {
-    if (part === '') continue;
-    const at = part.indexOf('=');
-    const name = at < 0 ? part : part.slice(0, at);
-    try {
-      const urls = parseUrlListFlag(at < 0 ? '' : part.slice(at + 1));
-      cluster.set(name, [...(cluster.get(name) ?? []), ...urls].sort());
-    } catch (error) {
-      if (!(error instanceof FlagValueError)) throw error;
-      throw new ConfigError('setup', `error setting up initial cluster: ${error.message}`);
-    }
-  }
-  return cluster;
 }
 
 /**

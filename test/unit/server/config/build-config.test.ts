@@ -1,11 +1,8 @@
 // What becomes of single values: which mean the default, where the limits lie, and what is allowed and remarked on.
 import { describe, expect, it } from 'vitest';
-import {
-  buildServerConfig,
-  parseZapLogLevel,
-  parseInitialCluster,
-  type ServerConfigResult,
-} from '../../../../src/server/config/build-config.ts';
+import { buildServerConfig, type ServerConfigResult } from '../../../../src/server/config/build-config.ts';
+import { parseZapLogLevel } from '../../../../src/server/config/verify-flags.ts';
+import { parseInitialCluster } from '../../../../src/server/config/member-settings.ts';
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { parseLogRotation } from '../../../../src/server/config/log-rotation.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
