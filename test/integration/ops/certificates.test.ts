@@ -4,13 +4,9 @@ import { chmodSync, copyFileSync, readFileSync, statSync, symlinkSync, writeFile
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/random.ts';
-import {
-  inspectCertificate,
-  issueCertificate,
-  createCa,
-  type CertificateCheckOptions,
-  type CertificatePurpose,
-} from '../../../src/ops/certificates.ts';
+import { inspectCertificate, type CertificateCheckOptions } from '../../../src/ops/certificates/inspect.ts';
+import { issueCertificate, createCa } from '../../../src/ops/certificates/issue.ts';
+import type { CertificatePurpose } from '../../../src/ops/certificates/common.ts';
 import { TrustedCertificates } from '../../../src/base/certificate-chain.ts';
 import { Authority, type Pair } from '../../support/certificates.ts';
 import { scratch } from '../../support/member.ts';

@@ -1,10 +1,6 @@
 /** The certificates of a drill's cluster, made without openssl: a process for each would take longer than the drill. */
-import {
-  type IssuedCertificate,
-  issueCertificate,
-  createCa,
-  type CertificatePurpose,
-} from '../../../../src/ops/certificates.ts';
+import { type IssuedCertificate, issueCertificate, createCa } from '../../../../src/ops/certificates/issue.ts';
+import type { CertificatePurpose } from '../../../../src/ops/certificates/common.ts';
 
 const dayMs = 24 * 60 * 60 * 1000;
 
