@@ -240,6 +240,13 @@ describe('tidy', () => {
     expect(imports.length).toBeGreaterThan(100);
   });
 
+  it('the server does not import the console, except in its entry point', () => {
+    const toConsole = imports.filter(
+      (i) => i.from.startsWith('server/') && /^(member-)?console\b/.test(resolveLocal(i)),
+    );
+    expect(toConsole.map((i) => i.from)).toEqual(['server/embed.ts']);
+  });
+
   it('modules import only the modules that the architecture allows', () => {
     const wrong: string[] = [];
     for (const i of imports) {

@@ -4,7 +4,6 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { headOf } from '../lib/flags.mjs';
-import { withoutPage } from '../build/without-page.mjs';
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 if (process.argv.includes('--help')) {
@@ -22,7 +21,6 @@ await build({
   format: 'esm',
   target: 'node20',
   packages: 'external',
-  plugins: [withoutPage],
   sourcemap: 'inline',
   logLevel: 'warning',
 });

@@ -126,6 +126,7 @@ export async function startMember(options: StartMemberOptions = {}): Promise<Emb
     if (config.audit !== undefined) audit = openAuditFile(config.audit, log);
     server = await startServer({
       ...embeddedServerOptions(config, clock),
+      loadConsole: () => import('../member-console.ts'),
       disk,
       log,
       ...(options.dataDir === undefined

@@ -9,6 +9,8 @@ import type { Log } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import type { RaftMachine } from '../raft/machine.ts';
 import type { GrpcHandlerTable } from '../wire/call.ts';
+import type { Channel } from '../wire/channel.ts';
+import type { HttpHandler, UpgradeHandler } from '../wire/http.ts';
 import type { InProcessChannel } from '../wire/in-process.ts';
 import type { JsRuntimeMetrics } from '../base/runtime-metrics.ts';
 import type { PasswordHasher } from './auth/password-hasher.ts';
@@ -47,6 +49,8 @@ export interface ServerOptions {
   readonly logLevel?: { level(): string; setLevel(level: string): boolean } | undefined;
   /** Receives the lines of the audit log, if `config.audit` is set. */
   readonly auditSink?: { write(line: string): void } | undefined;
+  /** Loads the web console. Required if the member listens on `config.listenConsoleUrls`. */
+  readonly loadConsole?: (() => Promise<MemberConsoleModule>) | undefined;
   /** Whether to listen on network ports. False for a member that is only called in-process. */
   readonly listen: boolean;
   /** The connection to other members, instead of the peer ports. A single member that does not listen needs none. */
@@ -93,6 +97,22 @@ export interface ServerOptions {
    * nothing afterwards; the caller must exit the process or stop the embedded member.
    */
   readonly onFatal: (error: Error) => void;
+}
+
+export interface MemberConsoleOptions extends Pick<ServerOptions, 'config' | 'clock' | 'log'> {
+  /**
+   * Opens an in-process channel to this member. The audit log attributes its calls to `from`, the visitor's address.
+   */
+  readonly channel: (from?: string) => Channel;
+  readonly metrics: () => string;
+}
+
+export interface MemberConsoleModule {
+  readonly openMemberConsole: (options: MemberConsoleOptions) => {
+    readonly handle: HttpHandler;
+    readonly upgrade: UpgradeHandler;
+    close(): void;
+  };
 }
 
 export interface StorageSizes {

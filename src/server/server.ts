@@ -54,6 +54,7 @@ import type { DbSnapshotSource } from './services/snapshot-source.ts';
 import { BoltSnapshot, viewAfterRevision } from '../store/bbolt/bolt-snapshot.ts';
 import type { ServerOptions, RunningServer } from './server-types.ts';
 import { registerQuotaMetrics } from './services/sharing/prefix-quotas.ts';
+import { invariant } from '../base/invariant.ts';
 
 /** The member has applied its own removal from the cluster. */
 export class MemberRemovedError extends Error {
@@ -533,8 +534,9 @@ async function serveConsole(
   undo: CleanupStack,
 ): Promise<void> {
   if (ports.console.length === 0) return;
-  const { config, clock, log } = options;
-  const { openMemberConsole } = await import('./start/console-server.ts');
+  const { config, clock, log, loadConsole } = options;
+  invariant(loadConsole !== undefined, 'a member with console URLs is given the console');
+  const { openMemberConsole } = await loadConsole();
   const served = openMemberConsole({
     config,
     clock,

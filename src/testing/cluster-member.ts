@@ -68,6 +68,7 @@ export class TestClusterMember {
       };
       const options = {
         ...embeddedServerOptions(config, clock),
+        loadConsole: () => import('../member-console.ts'),
         disk: this.disk,
         log: silentLog,
         leaseClock,

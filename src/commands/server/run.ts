@@ -137,6 +137,7 @@ export async function runServer(
     const waitsForPeers = new Promise<void>((resolve) => (onWaitsForPeers = resolve));
     const starting = startServer({
       ...createServerDependencies(server, { disk, log, runtime }),
+      loadConsole: () => import('../../member-console.ts'),
       upgradesEtcd: called === 'etcd',
       checkReadiness: pod && (() => checkReadiness?.()),
       onBuilt(built) {

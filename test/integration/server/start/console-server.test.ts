@@ -11,7 +11,7 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { Client } from '../../../../src/client/client.ts';
 import type { WebConsole } from '../../../../src/console/console.ts';
 import { type EmbeddedMember, startMember } from '../../../../src/server/embed.ts';
-import { createMemberClusterAccess, openMemberConsole } from '../../../../src/server/start/console-server.ts';
+import { createMemberClusterAccess, openMemberConsole } from '../../../../src/member-console.ts';
 import { Authority } from '../../../support/certificates.ts';
 import { clock, configOf } from '../../../unit/server/bootstrap/harness.ts';
 import { request, type Reply, type RequestOptions } from '../../console/visitor.ts';

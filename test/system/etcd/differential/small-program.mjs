@@ -2,7 +2,6 @@
 import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
-import { withoutPage } from '../../../../scripts/build/without-page.mjs';
 
 const top = join(import.meta.dirname, '../../../..');
 
@@ -21,7 +20,8 @@ export async function makeSmallProgram() {
     format: 'esm',
     target: 'node20',
     packages: 'external',
-    plugins: [withoutPage],
+    // This program does not serve the console.
+    external: ['*/member-console.ts'],
     logLevel: 'error',
   });
   return outfile;

@@ -1,30 +1,22 @@
 /**
  * Serves the web console on the member's own URLs. Users see what their roles allow. With authentication disabled, the
  * console is open only to this machine and to holders of a client certificate, since a web page is more easily exposed
- * by mistake than an API.
+ * by mistake than an API. The entry points pass this module to the server as `ServerOptions.loadConsole`.
  */
-import { Client } from '../../client/client.ts';
-import type { ClientOptions } from '../../client/options.ts';
-import { type ClusterAccess, loginClientOptions } from '../../console/access.ts';
-import { WebConsole } from '../../console/console.ts';
-import { parseHostHeader } from '../../console/http.ts';
-import { NetworkClusterAccess } from '../../console/network-access.ts';
-import page from '../console/page.html';
-import type { Channel } from '../../wire/channel.ts';
-import type { ChannelTls } from '../../wire/channel-options.ts';
-import { loadTlsFromFiles } from '../../wire/tls-from-files.ts';
-import type { HttpRequest } from '../../wire/http.ts';
-import { connectHttp2 } from '../../wire/http2-channel.ts';
-import type { ServerConfig } from '../config/config.ts';
-import type { ServerOptions } from '../server-types.ts';
-
-export interface MemberConsoleOptions extends Pick<ServerOptions, 'config' | 'clock' | 'log'> {
-  /**
-   * Opens an in-process channel to this member. The audit log attributes its calls to `from`, the visitor's address.
-   */
-  readonly channel: (from?: string) => Channel;
-  readonly metrics: () => string;
-}
+import { Client } from './client/client.ts';
+import type { ClientOptions } from './client/options.ts';
+import { type ClusterAccess, loginClientOptions } from './console/access.ts';
+import { WebConsole } from './console/console.ts';
+import { parseHostHeader } from './console/http.ts';
+import { NetworkClusterAccess } from './console/network-access.ts';
+import page from './console/page.html';
+import type { Channel } from './wire/channel.ts';
+import type { ChannelTls } from './wire/channel-options.ts';
+import { loadTlsFromFiles } from './wire/tls-from-files.ts';
+import type { HttpRequest } from './wire/http.ts';
+import { connectHttp2 } from './wire/http2-channel.ts';
+import type { ServerConfig } from './server/config/config.ts';
+import type { MemberConsoleOptions } from './server/server-types.ts';
 
 /** Maximum number of client addresses that the audit log distinguishes while authentication is disabled. */
 const anonymousAddressesMax = 64;
