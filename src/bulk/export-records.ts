@@ -15,13 +15,6 @@ import { asBuffer } from '../base/bytes.ts';
 
 export const exportFormatVersion = 1;
 
-export interface ExportHeader {
-  readonly export: typeof exportFormatVersion;
-  readonly prefix?: string;
-  readonly prefix_base64?: string;
-  readonly revision: number;
-}
-
 /** Returns `{ NAME: text }`, or `{ NAME_base64: … }` for bytes that are not UTF-8. */
 export function encodeBytesField(name: string, bytes: Uint8Array): Record<string, string> {
   const b = asBuffer(bytes);

@@ -6,7 +6,6 @@ import { mustExist } from '../../base/invariant.ts';
 import {
   configToConfState,
   emptyMembershipConfig,
-  isJointConfig,
   configMemberIds,
   type MembershipConfig,
 } from '../confchange/config.ts';
@@ -42,10 +41,6 @@ export class ProgressTracker {
 
   isVoter(id: MemberId): boolean {
     return this.#config.voters.has(id) || this.#config.votersOutgoing.has(id);
-  }
-
-  get isJoint(): boolean {
-    return isJointConfig(this.#config);
   }
 
   /** Whether there is only one voter. */

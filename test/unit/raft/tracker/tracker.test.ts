@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { MembershipConfig } from '../../../../src/raft/confchange/config.ts';
+import { isJointConfig, type MembershipConfig } from '../../../../src/raft/confchange/config.ts';
 import { configFromConfState } from '../../../../src/raft/confchange/restore.ts';
 import { ProgressTracker } from '../../../../src/raft/tracker/tracker.ts';
 import type { ConfState } from '../../../../src/raft/types.ts';
@@ -46,7 +46,11 @@ test.each<[string, ConfState, boolean, boolean, boolean]>([
   ['one voter that replaces another', confStateWith({ voters: [1n], votersOutgoing: [2n] }), false, false, true],
 ])('ProgressTracker computes isSingleVoter, isLone and isJoint for %s', (_, state, isSingleVoter, isLone, isJoint) => {
   const tracker = trackerOf(state);
-  expect([tracker.isSingleVoter, tracker.isLone, tracker.isJoint]).toEqual([isSingleVoter, isLone, isJoint]);
+  expect([tracker.isSingleVoter, tracker.isLone, isJointConfig(tracker.config)]).toEqual([
+    isSingleVoter,
+    isLone,
+    isJoint,
+  ]);
 });
 
 test('ProgressTracker keeps the progress of remaining members when the configuration changes', () => {

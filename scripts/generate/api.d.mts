@@ -1,2 +1,0 @@
-import type protobuf from 'protobufjs';
-export function loadRoot(): protobuf.Root;

@@ -1,1 +1,0 @@
-export const maintainerScripts: Readonly<Record<'postinst' | 'prerm' | 'postrm', string>>;

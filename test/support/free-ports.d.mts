@@ -1,2 +1,0 @@
-/** Ports that were free a moment ago. */
-export function freePorts(n: number): Promise<number[]>;

@@ -1,3 +1,0 @@
-export const containersCache: string;
-export const buildahFlags: readonly string[];
-export const buildFlags: readonly string[];
