@@ -26,7 +26,7 @@ RUN case "$TARGETARCH" in \
  && node scripts/package/package.mjs --only-file --arch "$arch" \
  && install -D -m 0755 "packages/tsetcd-linux-$arch" /out/program/bin/tsetcd \
  && for name in etcd etcdctl etcdutl; do ln -s tsetcd "/out/program/bin/$name"; done \
- && install -D -m 0644 -t /out/program/share/doc/tsetcd LICENSE dist/LICENSES.txt \
+ && install -D -m 0644 -t /out/program/share/doc/tsetcd LICENSE dist/LICENSES.txt packages/sbom.cdx.json \
  && install -d -m 0700 /out/volume/tsetcd
 
 FROM scratch AS files

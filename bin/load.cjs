@@ -117,4 +117,4 @@ function start(bundle) {
   } else bundle(toolFor(program, args)).runControl(program, args).catch(fail);
 }
 
-module.exports = { cacheFile, cacheOf, compile, compileText, frequent, load, nameBytes, run, start, toolFor };
+module.exports = { cacheFile, cacheOf, compile, compileText, frequent, load, run, start, toolFor };

@@ -6,25 +6,34 @@
 const fs = require('node:fs');
 const http2 = require('node:http2');
 const { basename, join, resolve } = require('node:path');
-const { setFlagsFromString } = require('node:v8');
-const { Script } = require('node:vm');
-const { cacheFile, cacheOf, compileText, frequent, nameBytes, run } = require(join(__dirname, '..', 'bin', 'load.cjs'));
+const { cachedDataVersionTag, setFlagsFromString } = require('node:v8');
+const { cacheFile, cacheOf, compileText, frequent, run } = require(join(__dirname, '..', 'bin', 'load.cjs'));
 
-/**
- * Offset of the flag hash in a code cache's header, after a magic number, V8's version and the source length. V8
- * accepts a cache only under the flags that it was made with. The flags of this process, and those that a member sets
- * at run time, differ from those of a newly started process, so the hash has to be replaced.
- */
-const flagHashAt = 12;
+// V8 accepts a cache only under the flags that it was saved with, so every flag returns to its default before that.
+// The seed has had its effect by now.
 setFlagsFromString('--hash-seed=0');
-const plainFlags = new Script('0').createCachedData().subarray(flagHashAt, flagHashAt + 4);
-// Turn off timing-dependent V8 features that would make the cache irreproducible: the higher compiler tiers, and the
-// flushing of unused bytecode.
-for (const flag of ['--no-sparkplug', '--no-maglev', '--no-opt', '--no-flush-bytecode']) setFlagsFromString(flag);
+const defaultFlagsTag = cachedDataVersionTag();
+const disabledFeatures = [];
+
+function disableFeature(name) {
+  const before = cachedDataVersionTag();
+  setFlagsFromString(`--no-${name}`);
+  if (cachedDataVersionTag() !== before) disabledFeatures.push(name);
+}
+
+function restoreFeatures() {
+  for (const name of disabledFeatures) setFlagsFromString(`--${name}`);
+  if (cachedDataVersionTag() !== defaultFlagsTag)
+    throw new Error('a V8 flag has changed, so V8 would reject the cache');
+}
+
+// These depend on timing, and would make the cache irreproducible: the higher compiler tiers, and the flushing of
+// unused bytecode.
+for (const name of ['sparkplug', 'maglev', 'turbofan', 'flush-bytecode']) disableFeature(name);
 
 const file = resolve(process.argv[2]);
 const isWhole = basename(file) === 'member.cjs';
-if (isWhole) setFlagsFromString('--no-lazy');
+if (isWhole) disableFeature('lazy');
 // Use only the base name, since the path would be embedded in the cache.
 const script = compileText(fs.readFileSync(file, 'latin1'), basename(file));
 const bundle = isWhole ? undefined : run(script, file);
@@ -69,9 +78,8 @@ async function useCli() {
 
 Promise.resolve(bundle && useCli()).then(
   () => {
-    const code = cacheOf(file, script);
-    code.set(plainFlags, nameBytes + flagHashAt);
-    fs.writeFileSync(`${cacheFile(file)}.new`, code);
+    restoreFeatures();
+    fs.writeFileSync(`${cacheFile(file)}.new`, cacheOf(file, script));
     fs.renameSync(`${cacheFile(file)}.new`, cacheFile(file));
     process.exit(0);
   },

@@ -1,29 +1,11 @@
 // Entry point of `npm start`, `npm test`, `npm run check` and `npm run cluster`. Installs dependencies and builds if
 // needed, then runs the command in this process.
-import { execSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
+import { installDependencies } from './lib/install-dependencies.mjs';
+import { top } from './lib/project.mjs';
 
-const top = join(dirname(fileURLToPath(import.meta.url)), '..');
-
-/**
- * Whether node_modules matches the project's lock file. npm keeps a copy of the installed lock file in node_modules.
- */
-function isInstalled() {
-  const inner = join(top, 'node_modules/.package-lock.json');
-  if (!existsSync(inner)) return false;
-  const have = JSON.parse(readFileSync(inner, 'utf8')).packages;
-  const want = JSON.parse(readFileSync(join(top, 'package-lock.json'), 'utf8')).packages;
-  return Object.entries(want).every(([path, p]) => path === '' || p.optional || have[path]?.version === p.version);
-}
-
-if (!isInstalled()) {
-  console.error('Installing dependencies; this takes a minute or so, once.');
-  // npm is a batch file on Windows, which only a shell can start.
-  execSync('npm ci --ignore-scripts --no-audit --no-fund', { cwd: top, stdio: ['ignore', 2, 2] });
-}
+installDependencies();
 const { buildAll, isBuilt } = await import('./build.mjs');
 if (!isBuilt()) {
   console.error('Building; this takes half a minute or so.');

@@ -250,7 +250,7 @@ describe('tidy', () => {
   it('modules import only the modules that the architecture allows', () => {
     const wrong: string[] = [];
     for (const i of imports) {
-      if (!i.to.startsWith('.')) continue;
+      if (!i.to.startsWith('.') || i.to.endsWith('/package.json')) continue;
       const from = moduleOf(i.from);
       const to = moduleOf(resolveLocal(i));
       const may = allowed[from];

@@ -3,7 +3,6 @@
 // it. `--arch windows-x64` builds a single executable for Windows. Runs on Linux. Builds are reproducible: two runs on
 // one commit give the same bytes.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { createHash } from 'node:crypto';
 import {
   chmodSync,
   cpSync,
@@ -17,7 +16,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, relative, resolve } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { buildAll, isBuilt } from '../build.mjs';
@@ -26,10 +25,11 @@ import { tarGz } from './archives.mjs';
 import { debianPackage } from './debian.mjs';
 import { strip, withoutLibatomic } from './elf.mjs';
 import { nodeFor, unpackNode } from './node-binaries.mjs';
-import { integrity, windowsNode } from './node-version.mjs';
+import { integrity, version as nodeVersion, windowsNode } from './node-version.mjs';
 import { checkUnderWine, withoutSignature } from './windows.mjs';
+import { writeChecksums } from './checksums.mjs';
+import { manifest, readSourceDate, top } from '../lib/project.mjs';
 
-const top = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const flags = flagsOf(fileURLToPath(import.meta.url), {
   arch: { type: 'string', multiple: true },
   'only-file': { type: 'boolean' },
@@ -40,7 +40,7 @@ const windowsTarget = 'windows-x64';
 const targets = flags.arch ?? [...Object.keys(integrity), windowsTarget];
 const architectures = targets.filter((target) => target !== windowsTarget);
 const out = resolve(flags.out ?? join(top, 'packages'));
-const { version } = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8'));
+const { version } = manifest;
 const names = ['etcd', 'etcdctl', 'etcdutl'];
 
 console.error('fetching Node and building: a minute or two');
@@ -54,6 +54,7 @@ try {
   );
   const host = nodes[process.arch].file;
   const assets = await bundles();
+  writeFileSync(join(out, 'sbom.cdx.json'), sbomWithNode(targets));
   for (const arch of architectures) {
     console.error(`making the program for ${arch}`);
     const file = join(out, `tsetcd-linux-${arch}`);
@@ -62,17 +63,27 @@ try {
     archives(arch, readFileSync(file), allLicences(nodes[arch]));
   }
   if (targets.includes(windowsTarget)) windowsProgram(nodes[process.arch], assets);
-  const sums = readdirSync(out).map(
-    (name) =>
-      `${createHash('sha256')
-        .update(readFileSync(join(out, name)))
-        .digest('hex')}  ${name}\n`,
-  );
-  writeFileSync(join(out, 'SHA256SUMS'), sums.join(''));
-  process.stdout.write(sums.join(''));
+  process.stdout.write(writeChecksums(out));
   console.error(`the files are in ${out}`);
 } finally {
   rmSync(place, { recursive: true, force: true });
+}
+
+/** The SBOM of the bundles, plus the Node in the executables for these targets. */
+function sbomWithNode(forTargets) {
+  const sbom = JSON.parse(readFileSync(join(top, 'dist/sbom.cdx.json'), 'utf8'));
+  for (const node of new Set(
+    forTargets.map((target) => (target === windowsTarget ? windowsNode.version : nodeVersion)),
+  ))
+    sbom.components.push({
+      type: 'platform',
+      name: 'node',
+      version: node,
+      purl: `pkg:generic/node@${node}`,
+      cpe: `cpe:2.3:a:nodejs:node.js:${node}:*:*:*:*:*:*:*`,
+      licenses: [{ expression: 'MIT' }],
+    });
+  return `${JSON.stringify(sbom, undefined, 2)}\n`;
 }
 
 function allLicences(node) {
@@ -174,7 +185,7 @@ function singleFile(node, executable, output, assets) {
 
 /** The tarball can be unpacked over /usr/local. */
 function archives(arch, program, licences) {
-  const seconds = Number(process.env.SOURCE_DATE_EPOCH ?? commitTime());
+  const seconds = readSourceDate();
   const unit = readFileSync(join(top, 'deploy/tsetcd.service'), 'utf8')
     .replace(/^#.*\n/, '')
     .replace(/^#.*\n/, '');
@@ -194,6 +205,7 @@ function archives(arch, program, licences) {
     })),
     { path: 'share/doc/tsetcd/etcd.conf.yml', content: configuration },
     { path: 'share/doc/tsetcd/LICENSES.txt', content: licences },
+    { path: 'share/doc/tsetcd/sbom.cdx.json', content: sbomWithNode([arch]) },
     { path: 'share/doc/tsetcd/README.md', content: readFileSync(join(top, 'scripts/package/README.md')) },
     ...documentation(),
   ];
@@ -235,8 +247,4 @@ function completions() {
       content: execFileSync(process.execPath, [link, 'completion', shell]),
     }));
   });
-}
-
-function commitTime() {
-  return execFileSync('git', ['log', '-1', '--format=%ct'], { cwd: top, encoding: 'utf8' }).trim();
 }

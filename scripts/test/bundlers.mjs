@@ -27,6 +27,9 @@ async function work() {
   await client.call(rpc.Auth.userAdd, { name: 'root', password: 'x' });
   client.close();
   await member.close();
+  // This loads another dependency, which makes the certificate.
+  const flags = { 'auto-tls': true, 'listen-client-urls': 'https://127.0.0.1:0' };
+  await (await startMember({ dataDir, listen: true, flags })).close();
   rmSync(dataDir, { recursive: true });
   return 'fine';
 }
@@ -171,10 +174,12 @@ try {
       // The tool could not be installed; the reason is printed below.
     }
     rows.push(`| ${name} ${version} | ${fine ? 'yes' : 'no'} |`);
-    if (!fine)
+    if (!fine) {
+      process.exitCode = 1;
       console.error(
         `${name}: ${failed}: ${last.error ?? last.signal ?? last.status}\n${(last.stderr + last.stdout).trim().slice(-1500)}\n`,
       );
+    }
     rmSync(project, { recursive: true, force: true });
   }
 } finally {

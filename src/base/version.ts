@@ -1,13 +1,11 @@
 /** Handles versions like `3.7.5`. Missing or invalid parts count as 0. */
+import { buildVersion } from './release.ts';
 
 /** The etcd release whose behaviour this program follows. */
 export const etcdServerVersion = '3.7.5';
 
-/** The release of tsetcd itself, as in package.json. */
-export const tsetcdVersion = '0.1.0';
-
-/** The program's name and versions, for people and bug reports: `tsetcd 0.1.0 (etcd 3.7.5)`. */
-export const versionBanner = `tsetcd ${tsetcdVersion} (etcd ${etcdServerVersion})`;
+/** The program's name and versions, for people and bug reports: `tsetcd 1.2.3 (etcd 3.7.5)`. */
+export const versionBanner = `tsetcd ${buildVersion} (etcd ${etcdServerVersion})`;
 
 /** `3.7.5` → `3.7`, as logs and metrics show a cluster's version. */
 export function majorMinorVersion(version: string): string {

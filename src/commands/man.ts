@@ -8,8 +8,8 @@ import { envVariableForFlag } from './cli/environment.ts';
 import { allGlobalFlags } from './cli/globals.ts';
 import { exitCodeMeanings } from './cli/help.ts';
 import type { CommandSpec, FlagSpec } from './cli/spec.ts';
-import { tsetcdVersion } from '../base/version.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from './util-commands.ts';
+import { releaseVersion } from '../base/release.ts';
 
 /** Escapes text for roff. */
 function escapeRoff(text: string): string {
@@ -60,7 +60,7 @@ function renderManPage(
   const children = (spec.commands ?? []).filter((c) => c.hidden !== true);
   const synopsis = spec.commands === undefined ? `${spec.args ?? ''} [flags]`.trim() : '<command> [flags]';
   const out = [
-    `.TH "${escapeRoff(name.toUpperCase())}" "1" "" "tsetcd ${tsetcdVersion}" "tsetcd manual"\n`,
+    `.TH "${escapeRoff(name.toUpperCase())}" "1" "" "tsetcd ${releaseVersion}" "tsetcd manual"\n`,
     `.SH NAME\n${escapeRoff(name)} \\- ${escapeRoff(spec.summary.replace(/\.$/, ''))}\n`,
     `.SH SYNOPSIS\n\\fB${escapeRoff(words.join(' '))}\\fR ${escapeRoff(synopsis)}\n`,
     `.SH DESCRIPTION\n${(spec.about ?? [sentence(spec.summary)]).map((p) => `${formatProse(p)}\n`).join('.PP\n')}`,
@@ -95,7 +95,7 @@ const exitStatus = `.SH EXIT STATUS\n${exitCodeMeanings.map(([code, text]) => `.
 /** The server flags come from their own table, grouped into etcd's sections. */
 function serverPage(): string {
   const out = [
-    `.TH "TSETCD\\-SERVER" "1" "" "tsetcd ${tsetcdVersion}" "tsetcd manual"\n`,
+    `.TH "TSETCD\\-SERVER" "1" "" "tsetcd ${releaseVersion}" "tsetcd manual"\n`,
     '.SH NAME\ntsetcd\\-server \\- Run a member\n',
     '.SH SYNOPSIS\n\\fBtsetcd server\\fR [flags]\n.br\n\\fBtsetcd server \\-\\-check\\-config\\fR [flags]\n',
     `.SH DESCRIPTION\n${serverAbout.map((p) => `${formatProse(p)}\n`).join('.PP\n')}`,

@@ -118,3 +118,44 @@ import { rpc } from ${JSON.stringify(join(top, 'dist/client.js'))};`,
     },
   );
 });
+
+describe('the files of one program', () => {
+  const read = (...path: string[]): string => readFileSync(join(top, ...path), 'utf8');
+  const list = (dir: string, extension: string): string[] =>
+    readdirSync(join(top, 'dist', dir))
+      .map((name) => `${dir}/${name}`)
+      .filter((file) => file.endsWith(extension) && !read('dist/.npmignore').includes(file));
+  const library = (extension: string): string[] => [
+    ...['client', 'server', 'testing'].map((name) => name + extension),
+    ...list('chunks', extension),
+  ];
+  // Other classes may share their name with one in a package.
+  const errorClasses = readdirSync(join(top, 'src'), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.ts'))
+    .flatMap((file) => read('src', file).match(/(?<=^export class )\w*Error\w*/gm) ?? []);
+
+  it.each([
+    ...['cli.cjs', 'frequent.cjs', 'member.cjs'].map((name) => ({ name, files: [name, ...list('lib', '.cjs')] })),
+    { name: 'the imported library', files: library('.js') },
+    { name: 'the required library', files: library('.cjs') },
+  ])('define each error class once: $name', ({ files }) => {
+    // A worker is a program of its own, which the others embed as a string.
+    const workers = /embeddedWorkerSources ?= ?\{.*workerFileUrl ?=/s;
+    const defined = files.flatMap(
+      (file) =>
+        read('dist', file)
+          .replace(workers, '')
+          .match(/\b\w+(?= ?= ?class\b)/g) ?? [],
+    );
+    const count = (names: string[], name: string): number => names.filter((other) => other === name).length;
+    expect(defined).toContain('RpcError');
+    expect(errorClasses.filter((name) => count(defined, name) > count(errorClasses, name))).toEqual([]);
+  });
+
+  it('contain no package but ws in the library, which loads the others from node_modules', () => {
+    const packages = library('.js').flatMap(
+      (file) => read('dist', file).match(/(?<=^\/\/ \S*node_modules\/)[^/]+/gm) ?? [],
+    );
+    expect(new Set(packages)).toEqual(new Set(['ws']));
+  });
+});

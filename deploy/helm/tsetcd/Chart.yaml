@@ -3,5 +3,5 @@ name: tsetcd
 description: A tsetcd cluster, with optional TLS, authentication and continuous backup
 type: application
 version: 0.2.0
-appVersion: 0.1.0
+appVersion: 0.2.0
 kubeVersion: '>=1.27.0-0'

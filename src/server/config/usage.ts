@@ -1,6 +1,7 @@
 /** `--help`, the usage text after a bad command line, and `--version`. */
-import { tsetcdVersion, etcdServerVersion } from '../../base/version.ts';
+import { etcdServerVersion } from '../../base/version.ts';
 import { featureGates, serverFlagTable } from './flag-table.ts';
+import { buildVersion } from '../../base/release.ts';
 
 export const minClusterVersion = '3.0.0';
 
@@ -85,7 +86,7 @@ export function serverVersionText(platform: {
 }): string {
   return [
     `etcd Version: ${etcdServerVersion}`,
-    `Git SHA: tsetcd ${tsetcdVersion}`,
+    `Git SHA: tsetcd ${buildVersion}`,
     `Go Version: ${platform.runtime}`,
     `Go OS/Arch: ${platform.os}/${platform.arch}`,
     '',

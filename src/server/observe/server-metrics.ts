@@ -1,7 +1,7 @@
 /** The member's metrics, with etcd's names, labels and buckets. */
 import { openEndedKeyRange } from '../../store/key-ranges.ts';
 import { alarmName } from '../alarm/alarm-store.ts';
-import { majorMinorVersion, tsetcdVersion } from '../../base/version.ts';
+import { majorMinorVersion } from '../../base/version.ts';
 import { Code } from '../../api/status.ts';
 import type { InternalRaftRequest, TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import type { MethodDef } from '../../api/gen/methods.ts';
@@ -25,6 +25,7 @@ import { WatchSendMetrics } from '../times/watch-send-metrics.ts';
 import { isReadOnlyTxn } from '../txn/checks.ts';
 import type { WalObserver } from '../wal/wal.ts';
 import { registerGoRuntimeMetrics, registerLegacyV2Metrics, type RuntimeMetricsSource } from './go-compat-metrics.ts';
+import { buildVersion } from '../../base/release.ts';
 
 const diskBuckets = exponentialBuckets(0.001, 2, 14);
 const applyBuckets = exponentialBuckets(0.0001, 2, 20);
@@ -532,7 +533,7 @@ export class ServerMetrics {
     );
     gauge('etcd_server_quota_backend_bytes', 'Quota of the backend.', () => member.config.quotaBackendBytes);
     r.gauges('etcd_server_version', 'Version of this server.', ['server_version']).with(version.server).set(1);
-    r.gauges('tsetcd_build_info', 'Release of tsetcd that this member runs.', ['version']).with(tsetcdVersion).set(1);
+    r.gauges('tsetcd_build_info', 'Release of tsetcd that this member runs.', ['version']).with(buildVersion).set(1);
     r.gauges('etcd_server_go_version', 'Runtime of this server.', ['server_go_version']).with(version.runtime).set(1);
     r.gauges('etcd_server_id', 'Id of this member.', ['server_id']).with(id).set(1);
     const gates = r.gauges('etcd_server_feature_enabled', 'Feature gates.', ['name', 'stage']);

@@ -6,8 +6,9 @@ import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { Log, LogFields } from '../../base/log.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { featureGates } from '../config/flag-table.ts';
-import { tsetcdVersion, etcdServerVersion } from '../../base/version.ts';
+import { etcdServerVersion } from '../../base/version.ts';
 import type { ServerOptions } from '../server-types.ts';
+import { buildVersion } from '../../base/release.ts';
 
 export function logBackendQuota(config: ServerConfig, log: Log): void {
   const bytes = config.quotaBackendBytes;
@@ -46,7 +47,7 @@ export function logServerStart(options: ServerOptions, initialized: boolean): vo
   const cluster = [...config.initialCluster].flatMap(([name, urls]) => urls.map((u) => `${name}=${u}`)).join(',');
   log.info('starting an etcd server', {
     'etcd-version': etcdServerVersion,
-    'git-sha': `tsetcd ${tsetcdVersion}`,
+    'git-sha': `tsetcd ${buildVersion}`,
     'go-version': runtime.name,
     'go-os': runtime.os,
     'go-arch': runtime.arch,

@@ -190,6 +190,7 @@ describe('the packed package in an empty project', () => {
       'dist/client.js',
       'dist/server.js',
       'dist/testing.js',
+      'dist/sbom.cdx.json',
       'dist/workers/disk.cjs',
       'LICENSE',
       'README.md',

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { run, top } from '../../support/member.ts';
 
-it.each(['test/mutants', 'package/package', 'test/sim', 'test/etcd-tests'])(
+it.each(['test/mutants', 'package/package', 'package/release', 'test/sim', 'test/etcd-tests'])(
   'the %s script prints its usage for --help and rejects unknown flags',
   async (name) => {
     const script = join(top, 'scripts', `${name}.mjs`);

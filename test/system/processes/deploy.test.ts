@@ -117,7 +117,13 @@ it.each([
   const cwd = join(place.dir, architecture);
   // What scripts/package/package.mjs leaves.
   for (const dir of ['packages', 'dist']) mkdirSync(join(cwd, dir), { recursive: true });
-  for (const file of ['packages/tsetcd-linux-x64', 'packages/tsetcd-linux-arm64', 'LICENSE', 'dist/LICENSES.txt'])
+  for (const file of [
+    'packages/tsetcd-linux-x64',
+    'packages/tsetcd-linux-arm64',
+    'LICENSE',
+    'dist/LICENSES.txt',
+    'packages/sbom.cdx.json',
+  ])
     writeFileSync(join(cwd, file), file);
   const here = `node() { :; }; ${script.replaceAll('/out/', 'out/')}`;
   const env = { ...process.env, TARGETARCH: architecture };

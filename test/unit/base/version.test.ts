@@ -1,12 +1,9 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import {
   compareMinorVersions,
   compareVersions,
   isPreviousMinorVersion,
   majorMinorVersion,
-  tsetcdVersion,
 } from '../../../src/base/version.ts';
 
 it('versions compare numerically, and compareMinorVersions ignores the patch level', () => {
@@ -37,11 +34,4 @@ it('isPreviousMinorVersion is true only for the directly preceding minor version
     isPreviousMinorVersion('3.7.0', '3.7.0'),
     isPreviousMinorVersion('2.6.0', '3.7.0'),
   ]).toEqual([false, false, false]);
-});
-
-it('tsetcdVersion equals the version in package.json', () => {
-  const { version } = JSON.parse(readFileSync(join(import.meta.dirname, '../../../package.json'), 'utf8')) as {
-    version: string;
-  };
-  expect(tsetcdVersion).toBe(version);
 });

@@ -1,8 +1,9 @@
 // What --help and --version say, under either name of the program.
 import { expect, it } from 'vitest';
-import { tsetcdVersion, etcdServerVersion } from '../../../../src/base/version.ts';
+import { etcdServerVersion } from '../../../../src/base/version.ts';
 import { featureGates, serverFlagTable } from '../../../../src/server/config/flag-table.ts';
 import { serverHelpText, serverUsageText, serverVersionText } from '../../../../src/server/config/usage.ts';
+import { buildVersion } from '../../../../src/base/release.ts';
 
 it('the usage text shows the name that the program was invoked with', () => {
   const commands = (program: string): string[] => serverUsageText(program).match(/^ {2}\S.*$/gm) ?? [];
@@ -50,6 +51,6 @@ it('--help lists each flag once, in its section and with its default', () => {
 
 it('--version prints four lines in etcd’s format', () => {
   expect(serverVersionText({ runtime: 'node v22', os: 'linux', arch: 'amd64' })).toBe(
-    `etcd Version: ${etcdServerVersion}\nGit SHA: tsetcd ${tsetcdVersion}\nGo Version: node v22\nGo OS/Arch: linux/amd64\n`,
+    `etcd Version: ${etcdServerVersion}\nGit SHA: tsetcd ${buildVersion}\nGo Version: node v22\nGo OS/Arch: linux/amd64\n`,
   );
 });

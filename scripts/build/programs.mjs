@@ -1,0 +1,112 @@
+// Builds the programs that bin/tsetcd starts. Start-up dominates the running time of a command, so each program is one
+// CommonJS file with a V8 code cache. It holds all the source that the program uses, and so one copy of each class.
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { top } from '../lib/project.mjs';
+import { withPlainMembers } from '../plain-members.mjs';
+import { build, bundleUrl, commonJs, src } from './esbuild.mjs';
+import { pageText } from './page.mjs';
+
+/** Large packages that few commands need. Each has a file in dist/lib, which is read on first use. */
+const lazyPackages = [
+  '@peculiar/x509',
+  'age-encryption',
+  'cli-table3',
+  'ora',
+  'protobufjs',
+  'selfsigned',
+  'ws',
+  'yaml',
+];
+
+const fileNameOf = (packageName) => packageName.replace(/^@.*\//, '');
+
+/** Redirects imports of the lazy packages to their files in `dir`, also when one of them imports another. */
+const lazyPackagesIn = (dir) => ({
+  name: 'lazy-packages',
+  setup(b) {
+    b.onResolve({ filter: new RegExp(`^(${lazyPackages.join('|')})$`) }, ({ path, kind }) =>
+      kind === 'entry-point' ? undefined : { path: `${dir}/${fileNameOf(path)}.cjs`, external: true },
+    );
+  },
+});
+
+const fasterStart = {
+  name: 'faster-start',
+  setup(b) {
+    const inLib = (name) => ({ path: `./lib/${name}.cjs`, external: true });
+    b.onResolve({ filter: /\/page\.html$/ }, () => inLib('page'));
+    b.onResolve({ filter: /\/kubernetes-schema\.json$/ }, () => inLib('kubernetes-schema'));
+    // Commander loads this module only to run subcommands as separate programs, which tsetcd never does. Loading it
+    // would slow down the start of every command.
+    b.onLoad({ filter: /[/\\]commander[/\\]lib[/\\]command\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace("require('node:child_process')", 'undefined'),
+    }));
+  },
+};
+
+export async function buildPrograms(out) {
+  await buildLazyFiles(join(out, 'lib'));
+  const firstLine = `'use strict';${bundleUrl}`;
+  const command = {
+    // Avoid `performance`: Node loads it on first use, which takes longer than a command's whole RPC.
+    define: { ...commonJs.define, 'performance.now': '__now' },
+    banner: { js: `${firstLine}const __now=()=>{const [s,ns]=process.hrtime();return s*1e3+ns/1e6};` },
+  };
+  writeProgram(join(out, 'cli.cjs'), await bundle('commands/control.ts', command));
+  writeProgram(join(out, 'frequent.cjs'), await bundle('commands/frequent.ts', command));
+  const member = await bundle('main.ts', {
+    // Cache the `performance` global: it is a getter, and each put reads the clock ten times.
+    define: { ...commonJs.define, 'performance.now': '__performance.now' },
+    banner: { js: `${firstLine}const __performance=performance;` },
+    // Keep the lines intact, since a member's log refers to them.
+    minifyWhitespace: false,
+    minifySyntax: false,
+  });
+  writeProgram(join(out, 'member.cjs'), withPlainMembers(member));
+}
+
+/** Writes packages and data only: source code in these files would be a second copy. */
+async function buildLazyFiles(outdir) {
+  await build({
+    ...commonJs,
+    entryPoints: [
+      ...lazyPackages.map((name) => ({ in: name, out: fileNameOf(name) })),
+      { in: join(src, 'decode/kubernetes-schema.json'), out: 'kubernetes-schema' },
+    ],
+    outdir,
+    plugins: [lazyPackagesIn('.')],
+    // For a module converted from ESM, `require` must return the default export, as the requiring bundle expects.
+    footer: {
+      js: "if(module.exports.__esModule&&typeof module.exports.default==='function')module.exports=Object.assign(module.exports.default,module.exports);",
+    },
+  });
+  writeFileSync(join(outdir, 'page.cjs'), `module.exports=${JSON.stringify(await pageText())}`);
+}
+
+async function bundle(entry, options) {
+  const entryPoints = [join(src, entry)];
+  const { outputFiles } = await build({
+    ...commonJs,
+    ...options,
+    entryPoints,
+    plugins: [lazyPackagesIn('./lib'), fasterStart],
+    write: false,
+  });
+  return outputFiles[0].text;
+}
+
+/** Writes a program and its V8 code cache. */
+function writeProgram(file, code) {
+  // Programs are read as Latin-1, which is faster. esbuild escapes non-ASCII characters in strings, but not in regular
+  // expressions or comments, so escape the rest here.
+  const text = code.replace(/[^\0-\x7f]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  // The first line is a hash of the content, since V8 alone would accept the code cache of any bundle of the same
+  // length.
+  writeFileSync(file, `//${createHash('sha256').update(text).digest('hex').slice(0, 32)}\n${text}`);
+  execFileSync(process.execPath, [join(top, 'scripts/code-cache.cjs'), file], {
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
+}

@@ -1,0 +1,25 @@
+// The project's directory, manifest and version.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+export const top = join(import.meta.dirname, '../..');
+export const manifest = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8'));
+
+/** The package's version. In a clone, the commit is added (`1.2.3+0a1b2c3d`), unless it is tagged as that release. */
+export function readBuildVersion(dir = top) {
+  const { version } = manifest;
+  // Without this check, git would answer for a repository in a parent directory.
+  if (!existsSync(join(dir, '.git'))) return version;
+  const resolve = (name) =>
+    spawnSync('git', ['rev-parse', '--verify', '--quiet', `${name}^{commit}`], { cwd: dir, encoding: 'utf8' }).stdout;
+  const commit = resolve('HEAD');
+  return !commit || commit === resolve(`refs/tags/v${version}`) ? version : `${version}+${commit.slice(0, 8)}`;
+}
+
+/** The modification time for files in archives, in seconds since 1970: `SOURCE_DATE_EPOCH`, or the commit's time. */
+export function readSourceDate() {
+  return Number(
+    process.env.SOURCE_DATE_EPOCH ?? execFileSync('git', ['log', '-1', '--format=%ct'], { cwd: top, encoding: 'utf8' }),
+  );
+}

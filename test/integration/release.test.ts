@@ -1,0 +1,69 @@
+// The version, the dependencies and the SBOM of a build.
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { manifest, readBuildVersion } from '../../scripts/lib/project.mjs';
+import { run, scratch, top } from '../support/member.ts';
+
+const read = (...path: string[]): string => readFileSync(join(top, ...path), 'utf8');
+const { version } = manifest;
+
+describe('the version', () => {
+  const { dir } = scratch();
+
+  it('is that of package.json in the chart and in --version', async () => {
+    expect(parse(read('deploy/helm/tsetcd/Chart.yaml'))).toMatchObject({ version, appVersion: version });
+    const { stdout } = await run(process.execPath, [join(top, 'bin/tsetcd'), '--version']);
+    expect(/^Release: tsetcd ([^ +]+)/m.exec(stdout)?.[1]).toBe(version);
+  });
+
+  it('names the commit only in a clone that is not at the release tag', () => {
+    const env = { PATH: process.env['PATH'] };
+    const git = (...args: string[]): string =>
+      execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...args], {
+        cwd: dir,
+        env,
+        encoding: 'utf8',
+      });
+    git('init', '--quiet');
+    git('commit', '--allow-empty', '--message=first');
+    expect(readBuildVersion(dir)).toBe(`${version}+${git('rev-parse', 'HEAD').slice(0, 8)}`);
+    mkdirSync(join(dir, 'vendored'));
+    expect(readBuildVersion(join(dir, 'vendored'))).toBe(version);
+    git('tag', '--message=release', `v${version}`);
+    expect(readBuildVersion(dir)).toBe(version);
+  });
+
+  it('must match the tag of a release', async () => {
+    const result = await run(process.execPath, [join(top, 'scripts/package/release.mjs'), '--tag=v0.0.1']);
+    expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining(`package.json has version ${version}`) });
+  });
+});
+
+describe('the dependencies', () => {
+  /** The native module is loaded by its path, and is never bundled. */
+  const imported = Object.keys(manifest.dependencies).filter((name) => name !== 'fs-native-extensions');
+
+  it('are exactly the packages that the source imports, apart from the browser code', () => {
+    const names = readdirSync(join(top, 'src'), { recursive: true, encoding: 'utf8' })
+      .filter((file) => file.endsWith('.ts') && !file.startsWith(join('console', 'page')))
+      .flatMap((file) => [
+        ...read('src', file).matchAll(/(?:^(?:import (?!type).*|\}) from |\bimport\()'([@\w][^':]*)'/gm),
+      ])
+      .map(([, name]) => name);
+    expect(new Set(names)).toEqual(new Set(imported));
+  });
+
+  it('are in the SBOM with their installed versions if they are bundled, as are those of the console', () => {
+    const { components } = JSON.parse(read('dist/sbom.cdx.json')) as { components: { name: string }[] };
+    for (const name of [...imported.filter((name) => name !== '@grpc/grpc-js'), 'preact']) {
+      const installed = JSON.parse(read('node_modules', name, 'package.json')) as { version: string };
+      expect(components).toContainEqual(
+        expect.objectContaining({ name, purl: `pkg:npm/${name.replace('@', '%40')}@${installed.version}` }),
+      );
+    }
+    expect(components.map(({ name }) => name)).not.toContain('@grpc/grpc-js');
+  });
+});
