@@ -18,16 +18,20 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest, macos-latest, windows-latest]
-        node: ['20.19', '24']
+        node: ['20.19', shipped]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - name: Read the version of the shipped Node
+        id: shipped
+        shell: bash
+        run: node -e "import('./scripts/package/node-version.mjs').then((m) => console.log('version=' + m.version))" >> "$GITHUB_OUTPUT"
       - uses: actions/setup-node@v4
         with:
-          node-version: ${{ matrix.node }}
+          node-version: ${{ matrix.node == 'shipped' && steps.shipped.outputs.version || matrix.node }}
           cache: npm
       # Installs and builds by itself, as in a fresh clone.
       - run: npm test
