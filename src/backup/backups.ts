@@ -4,7 +4,6 @@ import { DirectoryStorage } from './storage/directory-storage.ts';
 import type { BackupStorage, StorageTransferProgress } from './storage/storage.ts';
 
 export { AgeEncryption, isAgeText, isNativeAgeRecipient } from './crypto/age-file.ts';
-export { BackupError, describeStorageError } from './backup-error.ts';
 export {
   type Manifest,
   normalizeBackupName,

@@ -1,5 +1,4 @@
 import type { checkSnapshotRestorable } from '../server/offline/check-snapshot.ts';
-import type { OfflineToolError } from '../server/offline/errors.ts';
 import type { restoreSnapshot } from '../server/offline/restore.ts';
 import type { OfflineToolContext } from '../server/offline/tool-context.ts';
 
@@ -8,7 +7,6 @@ export interface OfflineTools {
   readonly offline: {
     readonly checkSnapshotRestorable: typeof checkSnapshotRestorable;
     readonly restoreSnapshot: typeof restoreSnapshot;
-    readonly OfflineToolError: typeof OfflineToolError;
   };
   readonly tool: OfflineToolContext;
 }

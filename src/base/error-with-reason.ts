@@ -3,9 +3,6 @@ export interface ReasonOptions extends ErrorOptions {
   readonly reason?: string | undefined;
 }
 
-/** Each bundle has its own copy of this module, so `instanceof` would miss the errors of the other bundles. */
-const brand = Symbol.for('tsetcd.ErrorWithReason');
-
 /** An error that a program can identify without reading its message. */
 export class ErrorWithReason extends Error {
   /**
@@ -18,12 +15,8 @@ export class ErrorWithReason extends Error {
     super(message, options);
     this.reason = options?.reason ?? reasonOf(options?.cause);
   }
-
-  get [brand](): true {
-    return true;
-  }
 }
 
 export function reasonOf(error: unknown): string | undefined {
-  return error instanceof Error && brand in error ? (error as ErrorWithReason).reason : undefined;
+  return error instanceof ErrorWithReason ? error.reason : undefined;
 }

@@ -11,6 +11,7 @@ import { withDisplayPath } from '../file-overlay.ts';
 import { DifferentialBackup, type FullBackupRef } from './differential-backup.ts';
 import { RetainedRowSet, TooManyRetainedRowsError } from './retained-rows.ts';
 import type { OfflineTools } from '../offline-tools.ts';
+import { OfflineToolError } from '../../server/offline/errors.ts';
 
 /**
  * A backup after decryption. Reading it always yields a full snapshot: for a differential backup, the snapshot of the
@@ -64,7 +65,7 @@ export class FullBackupCache {
     const { revision } = await offline.checkSnapshotRestorable(tool, differential.snapshot, see);
     const last = this.#last;
     try {
-      last.rows ??= await withFullBackupErrors(offline, differential, async () => {
+      last.rows ??= await withFullBackupErrors(differential, async () => {
         await verifyFullBackupChecksum(file, differential);
         return readPackedRows(tools, file);
       });
@@ -179,7 +180,7 @@ export async function verifyBackupContent(
   const { differential } = file;
   if (differential === undefined) return offline.checkSnapshotRestorable(tool, file, see);
   await offline.checkSnapshotRestorable(tool, differential.snapshot);
-  return withFullBackupErrors(offline, differential, async () => {
+  return withFullBackupErrors(differential, async () => {
     await verifyFullBackupChecksum(file, differential);
     return offline.checkSnapshotRestorable(tool, file, see, (whole) => differential.over(whole));
   });
@@ -210,11 +211,7 @@ async function verifyFullBackupChecksum(whole: DiskFile, { since }: Differential
  * Adds the full backup's name to errors from reading it.
  * @throws FullBackupCorruptError
  */
-async function withFullBackupErrors<T>(
-  { OfflineToolError }: OfflineTools['offline'],
-  { since }: DifferentialBackup,
-  read: () => Promise<T>,
-): Promise<T> {
+async function withFullBackupErrors<T>({ since }: DifferentialBackup, read: () => Promise<T>): Promise<T> {
   try {
     return await read();
   } catch (error) {

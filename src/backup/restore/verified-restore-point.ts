@@ -6,6 +6,8 @@ import type { FullBackupCache, OpenedBackup } from '../differential/backup-file.
 import type { RestorePlan } from './restore-planner.ts';
 import type { RestorePoint, RestoreSelection } from './restore-point.ts';
 import type { StorageContext } from '../storage-context.ts';
+import { BackupError } from '../backup-error.ts';
+import { OfflineToolError } from '../../server/offline/errors.ts';
 
 /** The selected moment, with its backup decrypted and checked. */
 export interface VerifiedRestorePoint extends RestorePoint {
@@ -75,7 +77,7 @@ export async function verifyBeforeRestore(
   } catch (error) {
     const isFullBackupCorrupt = error instanceof backups.FullBackupCorruptError;
     const isOther = error instanceof backups.ManifestMismatchError;
-    if (!(error instanceof offline.OfflineToolError || isFullBackupCorrupt || isOther)) throw error;
+    if (!(error instanceof OfflineToolError || isFullBackupCorrupt || isOther)) throw error;
     const [{ findFallbackBase }, { RestoreGraph }] = await Promise.all([
       import('./restore-advice.ts'),
       import('./restore-planner.ts'),
@@ -95,7 +97,7 @@ export async function verifyBeforeRestore(
         : isFullBackupCorrupt && nearest !== undefined
           ? `the nearest backup that does not depend on the corrupt one: --backup=${nearest.name}`
           : `select another one with --backup: \`backup list\` shows them${isOther ? '; to use this file as it is, copy it alone to another directory and run `backup relist` there' : ''}`;
-    throw new backups.BackupError(`${manifest.name} cannot be restored: ${error.message}`, others, {
+    throw new BackupError(`${manifest.name} cannot be restored: ${error.message}`, others, {
       cause: error,
       reason: 'backupNotRestorable',
     });

@@ -4,6 +4,7 @@ import type { Manifest } from '../catalog.ts';
 import type { RetentionRule } from './retention.ts';
 import type { BackupStorage } from '../storage/storage.ts';
 import type { BackupToolsModule } from '../storage-context.ts';
+import { describeStorageError } from '../backup-error.ts';
 
 /** How many small files are removed at the same time. */
 const removalConcurrency = 16;
@@ -84,7 +85,7 @@ export async function removeExpiredFiles(
       };
       if (await backups.removeBackup(storage, manifest, isNeeded)) removed++;
     } catch (error) {
-      report(`${manifest.name} could not be removed: ${backups.describeStorageError(error)}\n`);
+      report(`${manifest.name} could not be removed: ${describeStorageError(error)}\n`);
       left.add(manifest);
     }
   }
@@ -95,7 +96,7 @@ export async function removeExpiredFiles(
     }
   } catch (error) {
     if (stop?.aborted === true) throw error;
-    report(`old changes could not be removed: ${backups.describeStorageError(error)}\n`);
+    report(`old changes could not be removed: ${describeStorageError(error)}\n`);
   }
   return { removed, failed: left.size };
 }

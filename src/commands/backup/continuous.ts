@@ -44,7 +44,7 @@ export async function runContinuousBackup(
     withStorage(
       inv,
       'to',
-      async ({ storage, tool, backups, offline }) => {
+      async ({ storage, tool }) => {
         make = false;
         const leaseClient = new Client(new RequireLeaderLayer((await inv.client()).connection));
         // The backup covers the whole cluster, even if the user's commands are limited to a namespace.
@@ -57,7 +57,7 @@ export async function runContinuousBackup(
           leaseClient,
           watch: { connection: watching.connection, dialMs: watchOptions.connectTimeoutMs ?? 0 },
           timeoutMs: inv.commandTimeoutMs,
-          explain: (error) => toBackupCommandError(error, backups, offline),
+          explain: (error) => toBackupCommandError(error),
         }).finally(() => watching.close());
       },
       { make },

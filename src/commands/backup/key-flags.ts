@@ -17,6 +17,7 @@ import {
 import type { BackupToolsModule } from '../../backup/storage-context.ts';
 import { shellCommand } from '../../host/platform/commands.ts';
 import type { AnyFlags } from '../cli/command-tree.ts';
+import { BackupError } from '../../backup/backup-error.ts';
 
 const secretFlags = [
   {
@@ -147,7 +148,7 @@ function readKeyBytes(inv: CommandInvocation<FlagsOf<typeof secretFlags>>): Buff
  */
 function keysForReading(
   inv: CommandInvocation<FlagsOf<typeof secretFlags>>,
-  { BackupSecretKey, BackupError }: BackupToolsModule,
+  { BackupSecretKey }: BackupToolsModule,
 ): BackupSecretKey[] {
   const bytes = readKeyBytes(inv);
   if (bytes === undefined) return [];
@@ -196,7 +197,7 @@ function usableIdentities(lines: readonly string[]): readonly string[] {
 }
 
 /** Adds advice to errors about wrong keys. */
-async function withKeyErrorAdvice<T>({ BackupError }: BackupToolsModule, read: () => Promise<T>): Promise<T> {
+async function withKeyErrorAdvice<T>(read: () => Promise<T>): Promise<T> {
   try {
     return await read();
   } catch (error) {
@@ -211,7 +212,7 @@ export function loadBackupEncryption(
   inv: CommandInvocation<EncryptFlags & { continuous: 'bool'; 'whole-every': 'duration' }>,
   backups: BackupToolsModule,
 ): Promise<BackupEncryption | undefined> {
-  return withKeyErrorAdvice(backups, async () => {
+  return withKeyErrorAdvice(async () => {
     refuseEmpty(inv, encryptFlags);
     const recipients = [
       ...inv.flags.strings('recipient').map((one) => one.trim()),
@@ -233,13 +234,13 @@ export function loadBackupEncryption(
     // A full backup can also be decrypted with `age --decrypt`.
     const needsTsetcd = inv.flags.bool('continuous') || inv.flags.duration('whole-every') > 0;
     if (needsTsetcd && !recipients.some(backups.isNativeAgeRecipient))
-      throw new backups.BackupError(
+      throw new BackupError(
         'continuous and differential backups for these recipients could not be restored: tsetcd cannot decrypt with hardware keys',
         'add a recipient from age-keygen, or make only full backups',
       );
     // Try the encryption now, since some invalid keys, or too many keys, are detected only when it starts.
     await encryption.begin().catch((error: Error) => {
-      throw new backups.BackupError(`cannot encrypt for these recipients: ${error.message}`, undefined, {
+      throw new BackupError(`cannot encrypt for these recipients: ${error.message}`, undefined, {
         cause: error,
       });
     });
@@ -252,7 +253,7 @@ export function loadDecryptionKeyRing(
   inv: CommandInvocation<DecryptFlags>,
   backups: BackupToolsModule,
 ): Promise<DecryptionKeyRing> {
-  return withKeyErrorAdvice(backups, async () => {
+  return withKeyErrorAdvice(async () => {
     refuseEmpty(inv, decryptFlags);
     const [key, ...legacyKeys] = keysForReading(inv, backups);
     const [passphrase, ...legacyPassphrases] = passphrasesForReading(inv);

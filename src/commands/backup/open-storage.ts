@@ -9,8 +9,10 @@ import type * as offlineTools from '../util/offline.ts';
 import { dataDirFromFlags } from '../util/run-tool.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import type { ProgressIndicator } from '../../ops/reporter.ts';
-import type { StorageContext, BackupToolsModule } from '../../backup/storage-context.ts';
+import type { StorageContext } from '../../backup/storage-context.ts';
 import { createReporter } from '../cluster/engine-access.ts';
+import { BackupError } from '../../backup/backup-error.ts';
+import { OfflineToolError } from '../../server/offline/errors.ts';
 
 type OfflineToolsModule = typeof offlineTools;
 
@@ -102,11 +104,7 @@ class ProgressMeter {
 }
 
 /** Converts an error to one with a message for the user. Returns programming errors unchanged. */
-export function toBackupCommandError(
-  error: unknown,
-  { BackupError }: BackupToolsModule,
-  { OfflineToolError }: OfflineToolsModule,
-): unknown {
+export function toBackupCommandError(error: unknown): unknown {
   if (error instanceof BackupError || error instanceof OfflineToolError)
     return new CommandError(ExitCode.Error, error.message, { cause: error });
   const { code, path, op, syscall } = Object(error) as NodeJS.ErrnoException & { op?: string };
@@ -158,7 +156,7 @@ export async function withStorage<T>(
       quiet: () => meter.end(),
     });
   } catch (error) {
-    throw toBackupCommandError(error, backups, offline);
+    throw toBackupCommandError(error);
   } finally {
     meter.end();
   }

@@ -25,11 +25,10 @@ export async function checkBackupServiceSettings(inv: CommandInvocation<StorageF
     options.endpoints.forEach(checkEndpoint);
     if (typeof options.password === 'function' && inv.flags.string('password-file') !== '') await options.password();
   } catch (error) {
-    const [backups, offline] = await Promise.all([import('../../backup/backups.ts'), import('../util/offline.ts')]);
     const isLookup =
       inv.flags.string('discovery-srv') !== '' &&
       !(error instanceof OperationError && exitCodeFor(error) === ExitCode.BadArgs);
-    if (!isLookup) throw toBackupCommandError(error, backups, offline);
+    if (!isLookup) throw toBackupCommandError(error);
   }
 }
 

@@ -4,6 +4,7 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import { sortFlagsByName } from '../util/snapshot.ts';
 import { decryptFlags, loadDecryptionKeyRing } from './key-flags.ts';
 import { backupSourceFlags, withStorage } from './open-storage.ts';
+import { describeStorageError, BackupError } from '../../backup/backup-error.ts';
 
 export const backupRelistCommand = defineCommand({
   name: 'relist',
@@ -35,7 +36,7 @@ export const backupRelistCommand = defineCommand({
       const named = inv.args.map(backups.normalizeBackupName);
       for (const name of named)
         if (!lone.includes(name))
-          throw new backups.BackupError(
+          throw new BackupError(
             `${name} is not in ${storage.name}, or already has a manifest`,
             '`backup list` shows the available backups',
           );
@@ -54,7 +55,7 @@ export const backupRelistCommand = defineCommand({
           if (!inv.printsJson) writeStdout(`${manifest.name}: manifest rebuilt, revision ${manifest.revision}\n`);
         } catch (error) {
           quiet();
-          writeStderr(`${name}: ${backups.describeStorageError(error)}\n`);
+          writeStderr(`${name}: ${describeStorageError(error)}\n`);
           failed++;
         }
       const files = await storage.list();

@@ -25,6 +25,7 @@ import { clusterAccess } from '../cluster/engine-access.ts';
 import { isOutOfSpaceError } from '../../backup/storage/storage.ts';
 import { sleep } from '../../base/sleep.ts';
 import { processClock } from '../../host/process-clock.ts';
+import { BackupError } from '../../backup/backup-error.ts';
 
 /** Pause after the first failure, ms. It doubles after each failure, up to `--every`. */
 const retryMs = 60_000;
@@ -149,7 +150,7 @@ async function backUpOnce(
         });
         there = await backupStillExists(backups, storage, entry);
       } catch (error) {
-        const failure = toBackupCommandError(error, backups, offline);
+        const failure = toBackupCommandError(error);
         if (stop.aborted)
           throw new PruneFailedError(
             ExitCode.Interrupted,
@@ -164,7 +165,7 @@ async function backUpOnce(
         );
       }
       if (!there)
-        throw new backups.BackupError(
+        throw new BackupError(
           `${entry.name} was made, but is not in ${storage.name} any more`,
           'check what else deletes files in the backup location',
           { reason: 'newBackupMissing' },
@@ -345,12 +346,12 @@ export const backupRunCommand = defineCommand({
     const isService = flags.bool('continuous') || everyMs > 0;
     if (flags.given('listen-metrics-urls') && !isService)
       throw badArgsError('--listen-metrics-urls requires --every or --continuous');
-    const [backups, offline] = await Promise.all([import('../../backup/backups.ts'), import('../util/offline.ts')]);
+    const backups = await import('../../backup/backups.ts');
     let rules: RetentionRules;
     try {
       rules = backups.parseRetentionRules(flags.strings('keep'));
     } catch (error) {
-      throw toBackupCommandError(error, backups, offline);
+      throw toBackupCommandError(error);
     }
     inv.readEnvironment();
     const key = await loadBackupEncryption(inv, backups);

@@ -12,6 +12,7 @@ import { backupSourceFlags, type BackupContext, backupSelectionFlags, withStorag
 import type { DecryptionKeyRing } from '../../backup/crypto/key-ring.ts';
 import { parseRestoreSelection } from './restore-selection.ts';
 import { createStopSignal } from '../process/signals.ts';
+import { describeStorageError, BackupError } from '../../backup/backup-error.ts';
 
 /** The result of one check: a line of the output, or an element of `checks` in JSON. */
 interface CheckResult {
@@ -40,7 +41,7 @@ async function check(
       tool.progress?.({ what: 'verify', bytes, totalBytes: manifest.bytes }),
     );
     if (sha256 !== manifest.sha256)
-      throw new backups.BackupError('checksum mismatch: it is corrupt or was altered', undefined, {
+      throw new BackupError('checksum mismatch: it is corrupt or was altered', undefined, {
         reason: 'backupFileCorrupt',
       });
     if (hidden) return 'checksum verified; verifying the contents requires the decryption key';
@@ -48,7 +49,7 @@ async function check(
     backup = await backups.attachFullBackup(storage, await keys.open(file, manifest), keys, last);
     const { revision } = await last.check({ offline, tool }, backup, tracer);
     if (revision !== manifest.revision && tracer.revision !== manifest.revision)
-      throw new backups.BackupError(`it ends with revision ${tracer.revision} instead of ${manifest.revision}`);
+      throw new BackupError(`it ends with revision ${tracer.revision} instead of ${manifest.revision}`);
     return 'sound';
   } finally {
     quiet();
@@ -71,11 +72,9 @@ async function checkAge(
   for (const problem of catalogue.problems) writeStderr(`left out: ${problem}\n`);
   const manifests = catalogue.entries.filter((e) => clusterId === '' || e.clusterId === clusterId);
   if (manifests.length === 0)
-    throw new backups.BackupError(
-      `no backup${clusterId && ` of the cluster ${clusterId}`} in ${storage.name}`,
-      undefined,
-      { reason: 'noBackups' },
-    );
+    throw new BackupError(`no backup${clusterId && ` of the cluster ${clusterId}`} in ${storage.name}`, undefined, {
+      reason: 'noBackups',
+    });
   const spans = await backups.findRecoveryWindows(storage, files, manifests);
   const nowMs = Date.now();
   const state = assessBackupFreshness(manifests, spans, nowMs + backups.clockSkewWarningMs);
@@ -119,7 +118,7 @@ async function checkFiles(
     manifests = catalogue.entries;
     for (const message of catalogue.problems) report({ check: 'manifest', ok: false, message });
     if (manifests.length === 0)
-      throw new backups.BackupError(`no backup in ${storage.name}`, undefined, { reason: 'noBackups' });
+      throw new BackupError(`no backup in ${storage.name}`, undefined, { reason: 'noBackups' });
     for await (const { isSound, text } of backups.verifyBackupChains(storage, files, manifests, Date.now()))
       report({ check: 'changes', ok: isSound, message: text });
   }
@@ -133,14 +132,14 @@ async function checkFiles(
       if (ok) removed++;
       const message = ok
         ? 'skipped: it was removed during verification'
-        : backups.describeStorageError(error).replace(`${backup} `, '');
+        : describeStorageError(error).replace(`${backup} `, '');
       report({ check: 'backup', backup, ok, message });
     }
   }
   last.close();
   // Pruning removes old backups only when newer ones remain, so an empty location is an error.
   if (removed > 0 && (await backups.readBackupCatalog(storage)).entries.length === 0)
-    throw new backups.BackupError(`no backup is left in ${storage.name}`, undefined, { reason: 'noBackups' });
+    throw new BackupError(`no backup is left in ${storage.name}`, undefined, { reason: 'noBackups' });
 }
 
 const quotaFlag = {

@@ -1,6 +1,6 @@
 /**
  * Serves the web console, either to one person on this machine, or over TLS to the cluster's users. This module is
- * bundled separately, since few commands need a server.
+ * loaded on demand, since few commands need a server.
  */
 import { spawn } from 'node:child_process';
 import { isIP } from 'node:net';
@@ -20,6 +20,7 @@ import { connectHttp2 } from '../../wire/http2-channel.ts';
 import { defaultWireLimits } from '../../wire/limits.ts';
 import { ClientListener } from '../../wire/listener.ts';
 import { GrpcServer } from '../../wire/server-call.ts';
+import { CommandError, ExitCode } from '../process/exit.ts';
 
 /** Messages for visitors who can authenticate with neither a token nor a login. */
 const needsToken = 'This URL has no valid token. Open the URL that tsetcd printed.';
@@ -54,12 +55,10 @@ function isLoopback(host: string): boolean {
 }
 
 /**
- * Starts the console's server. A failure is returned as `refused` rather than thrown, since this module is bundled
- * separately and the caller would not recognise its error classes.
+ * Starts the console's server.
+ * @throws CommandError if the address or the certificate cannot be used
  */
-export async function serveConsole(
-  options: ServeConsoleOptions,
-): Promise<ConsoleServerHandle | { readonly refused: string; readonly reason: string }> {
+export async function serveConsole(options: ServeConsoleOptions): Promise<ConsoleServerHandle> {
   const { address, cert, key } = options;
   const local = isLoopback(address.host);
   const { publicUrl } = options;
@@ -68,12 +67,15 @@ export async function serveConsole(
   const invites = local && !options.login && publicUrl === '';
   const secure = cert !== '' || key !== '';
   if (secure && (cert === '' || key === ''))
-    return { refused: 'TLS needs both --listen-cert and --listen-key', reason: 'incompleteKeyPair' };
+    throw new CommandError(ExitCode.BadArgs, 'TLS needs both --listen-cert and --listen-key', {
+      reason: 'incompleteKeyPair',
+    });
   if (!local && !secure)
-    return {
-      refused: `${address.host === '' ? 'every address' : address.host} can be reached from other machines, so the console requires TLS: give --listen-cert and --listen-key, or listen on 127.0.0.1 and use a tunnel (ssh -L)`,
-      reason: 'tlsRequired',
-    };
+    throw new CommandError(
+      ExitCode.BadArgs,
+      `${address.host === '' ? 'every address' : address.host} can be reached from other machines, so the console requires TLS: give --listen-cert and --listen-key, or listen on 127.0.0.1 and use a tunnel (ssh -L)`,
+      { reason: 'tlsRequired' },
+    );
   const toText = (fields: LogFields = {}): string =>
     JSON.stringify(fields, (_name, value: unknown) => (value instanceof Error ? value.message : value));
   const log: Log = {
@@ -85,10 +87,9 @@ export async function serveConsole(
   try {
     if (secure) tls = loadTlsFiles(cert, key, log);
   } catch (error) {
-    return {
-      refused: `the console's certificate cannot be used: ${(error as Error).message}`,
+    throw new CommandError(ExitCode.BadArgs, `the console's certificate cannot be used: ${(error as Error).message}`, {
       reason: 'unusableCertificate',
-    };
+    });
   }
   const cluster: ClientOptions = { ...options.client, connect: connectHttp2 };
   const own = new NetworkClusterAccess(cluster);
@@ -128,10 +129,11 @@ export async function serveConsole(
   } catch (error) {
     own.close();
     stranger.close();
-    return {
-      refused: `cannot listen on ${address.host}:${address.port}: ${(error as Error).message}`,
-      reason: 'listenFailed',
-    };
+    throw new CommandError(
+      ExitCode.BadArgs,
+      `cannot listen on ${address.host}:${address.port}: ${(error as Error).message}`,
+      { reason: 'listenFailed' },
+    );
   }
   const host = address.host === '' || address.host === '0.0.0.0' || address.host === '::' ? 'localhost' : address.host;
   const listening = `${secure ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${listener.port}/`;

@@ -1,6 +1,6 @@
 import { clientOptionsFromFlags } from '../cli/client-options.ts';
 import { protectedContextForFlags } from '../cli/contexts.ts';
-import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { badArgsError, CommandError } from '../process/exit.ts';
 import { parseTcpAddress } from '../process/daemon.ts';
 import { writeStderr } from '../process/output.ts';
 import { waitForAbort, createStopSignal } from '../process/signals.ts';
@@ -85,7 +85,6 @@ export const uiCommand = defineCommand({
       context: findContext(inv),
       warn: (text) => writeStderr(`${text}\n`),
     });
-    if ('refused' in served) throw new CommandError(ExitCode.BadArgs, served.refused, { reason: served.reason });
     await inv.printResult({ url: served.url }, `${served.url}\n`);
     if (process.stderr.isTTY === true) writeStderr('Open this address in a browser. Ctrl-C stops it.\n');
     const stop = createStopSignal();

@@ -4,7 +4,6 @@ import type { WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, Maintenance } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
 import { RealDisk } from '../../../src/host/disk/real-disk.ts';
-import * as backups from '../../../src/backup/backups.ts';
 import type { Manifest } from '../../../src/backup/catalog.ts';
 import { record, type RecorderSession } from '../../../src/backup/continuous/recorder.ts';
 import type { RecorderState } from '../../../src/backup/continuous/recorder-state.ts';
@@ -18,6 +17,7 @@ import type { MemoryPlace } from './backup-place.ts';
 import { FakeClock } from '../fake-clock.ts';
 import { keyLease, type ModelStore } from '../store/model-store.ts';
 import { OperationError } from '../../../src/base/operation-error.ts';
+import { describeStorageError } from '../../../src/backup/backup-error.ts';
 
 /** Failed bases are retried after up to ten minutes, and some fail by chance. */
 const recoverySecondsMax = 7200;
@@ -80,9 +80,7 @@ export class ModelRecorder {
     const client = connect();
     const tell = (error: unknown): void =>
       options.log(
-        error instanceof OperationError || error instanceof RpcError
-          ? error.message
-          : backups.describeStorageError(error),
+        error instanceof OperationError || error instanceof RpcError ? error.message : describeStorageError(error),
       );
     record(
       {

@@ -29,6 +29,7 @@ import { random } from '../random.ts';
 import { startAndWrite } from '../restored-member.ts';
 import { OperationError } from '../../../src/base/operation-error.ts';
 import { pruneBackups } from '../../../src/backup/retention/prune.ts';
+import { describeStorageError, BackupError } from '../../../src/backup/backup-error.ts';
 
 const hourMs = 3_600_000;
 const silenceMs = 600_000;
@@ -255,7 +256,7 @@ export class BackupWorld {
     file.read(text, 0);
     const [, number, after] = stateShape.exec(text.toString('latin1')) ?? [];
     const state = this.#states[Number(number)];
-    if (state === undefined) throw new backups.BackupError('damaged');
+    if (state === undefined) throw new BackupError('damaged');
     return { state, after: Number(after) };
   }
 
@@ -281,7 +282,7 @@ export class BackupWorld {
     } catch (error) {
       throw error instanceof Killed
         ? error
-        : new Lost(`${place.name} cannot be cleared: ${backups.describeStorageError(error)}`);
+        : new Lost(`${place.name} cannot be cleared: ${describeStorageError(error)}`);
     }
   }
 
@@ -413,7 +414,7 @@ export class BackupWorld {
     const moment = this.#one([{}, { atMs: path.timeMs }, { revision }, { revision }]);
     const point = await this.#open(place, { ...moment, clusterId }).catch((error: unknown) => {
       const advice = /--backup=(\S+) --revision=(\d+)|select one with --backup; .* are (\S+) by/.exec(String(error));
-      if (!(error instanceof backups.BackupError) || advice === null) throw error;
+      if (!(error instanceof BackupError) || advice === null) throw error;
       const [, name, reached, twin] = advice;
       return this.#open(
         place,
@@ -540,10 +541,7 @@ export class BackupWorld {
     } catch (error) {
       if (error instanceof Lost) throw error;
       if (error instanceof backups.BaseMismatch) return this.#run(place, cluster, line, 0);
-      how =
-        error instanceof Killed || error instanceof OperationError
-          ? error.message
-          : backups.describeStorageError(error);
+      how = error instanceof Killed || error instanceof OperationError ? error.message : describeStorageError(error);
     }
     place.changesLeft = Infinity;
     this.log.push(
@@ -635,7 +633,7 @@ export class BackupWorld {
     const entries = await this.#backups.readBackupCatalog(place).then(
       (catalogue) => catalogue.entries,
       (error: unknown) => {
-        throw new Lost(`${place.name} cannot be listed: ${backups.describeStorageError(error)}`);
+        throw new Lost(`${place.name} cannot be listed: ${describeStorageError(error)}`);
       },
     );
     for (const { name } of entries) await backups.readManifestByName(place, name);
@@ -654,7 +652,7 @@ export class BackupWorld {
     for (const name of (await backups.findBackupsWithoutManifest(place, await place.list())).sort())
       await backups
         .rebuildManifest(place, name, { keys: noKeys, clusterId: '', check: this.#look })
-        .catch((error: unknown) => backups.describeStorageError(error));
+        .catch((error: unknown) => describeStorageError(error));
     this.log.push(`${place.name}: listed again`);
   }
 

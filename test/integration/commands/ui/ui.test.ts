@@ -92,11 +92,8 @@ describe("the console's HTTP server", () => {
     },
     ...more,
   });
-  const addressOf = async (
-    more: Partial<ServeConsoleOptions>,
-  ): Promise<string | { reason: string; message: string }> => {
+  const addressOf = async (more: Partial<ServeConsoleOptions>): Promise<string> => {
     const page = await serveConsole(options(more));
-    if ('refused' in page) return { reason: page.reason, message: page.refused };
     await page.close();
     return page.url.replace(/:\d+\//, ':PORT/').replace(/token=.*/, 'token');
   };
@@ -105,7 +102,9 @@ describe("the console's HTTP server", () => {
     expect(await addressOf({})).toBe('http://127.0.0.1:PORT/#token');
     expect(await addressOf({ address: { host: 'localhost', port: 0 } })).toBe('http://localhost:PORT/#token');
     expect(await addressOf(pair)).toBe('https://127.0.0.1:PORT/#token');
-    expect(await addressOf({ address: { host: '', port: 0 } })).toEqual(withReason('tlsRequired', 'every address'));
+    await expect(addressOf({ address: { host: '', port: 0 } })).rejects.toEqual(
+      withReason('tlsRequired', 'every address'),
+    );
   });
 
   it('serves a renewed certificate without a restart', async () => {
@@ -116,7 +115,6 @@ describe("the console's HTTP server", () => {
     };
     use(pair);
     const page = await serveConsole(options({ cert, key }));
-    if ('refused' in page) throw new Error(page.refused);
     const nameShown = (): Promise<unknown> =>
       new Promise((resolve, reject) => {
         const socket = connectTls(
@@ -138,13 +136,13 @@ describe("the console's HTTP server", () => {
 
   it('fails on an unusable certificate or a port in use', async () => {
     const none = join(place.dir, 'none');
-    expect(await addressOf({ cert: none, key: none })).toEqual(
+    await expect(addressOf({ cert: none, key: none })).rejects.toEqual(
       withReason('unusableCertificate', `open ${none}: no such file`),
     );
     writeFileSync(none, 'text');
-    expect(await addressOf({ cert: none, key: pair.key })).toEqual(withReason('unusableCertificate'));
+    await expect(addressOf({ cert: none, key: pair.key })).rejects.toEqual(withReason('unusableCertificate'));
     const port = Number(new URL(desk.member.endpoints[0] ?? '').port);
-    expect(await addressOf({ address: { host: '127.0.0.1', port } })).toEqual(
+    await expect(addressOf({ address: { host: '127.0.0.1', port } })).rejects.toEqual(
       withReason('listenFailed', `127.0.0.1:${port}`, 'EADDRINUSE'),
     );
   });
