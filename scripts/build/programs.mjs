@@ -72,10 +72,7 @@ export async function buildPrograms(out) {
 async function buildLazyFiles(outdir) {
   await build({
     ...commonJs,
-    entryPoints: [
-      ...lazyPackages.map((name) => ({ in: name, out: fileNameOf(name) })),
-      { in: join(src, 'decode/kubernetes-schema.json'), out: 'kubernetes-schema' },
-    ],
+    entryPoints: lazyPackages.map((name) => ({ in: name, out: fileNameOf(name) })),
     outdir,
     plugins: [lazyPackagesIn('.')],
     // For a module converted from ESM, `require` must return the default export, as the requiring bundle expects.
@@ -83,6 +80,8 @@ async function buildLazyFiles(outdir) {
       js: "if(module.exports.__esModule&&typeof module.exports.default==='function')module.exports=Object.assign(module.exports.default,module.exports);",
     },
   });
+  const schema = readFileSync(join(src, 'decode/kubernetes-schema.json'), 'utf8');
+  writeFileSync(join(outdir, 'kubernetes-schema.cjs'), `module.exports=${schema}`);
   writeFileSync(join(outdir, 'page.cjs'), `module.exports=${JSON.stringify(await pageText())}`);
 }
 

@@ -4,10 +4,11 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { build } from 'esbuild';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { clientRootCommand } from '../../src/commands/client-commands.ts';
 import { frequentRootCommand } from '../../src/commands/frequent-commands.ts';
-import { scratch, top } from '../support/member.ts';
+import { run as runProcess, scratch, top } from '../support/member.ts';
+import { startMember } from '../../src/server/embed.ts';
 
 describe('the bundles', () => {
   it.each(['cli.cjs', 'frequent.cjs', 'member.cjs'])('are ASCII: %s', (name) => {
@@ -158,4 +159,13 @@ describe('the files of one program', () => {
     );
     expect(new Set(packages)).toEqual(new Set(['ws']));
   });
+});
+
+it('the built program decodes a Kubernetes object with the schema in dist/lib', async () => {
+  const member = await startMember({ listen: true });
+  onTestFinished(() => member.close());
+  await member.client.put('k', 'k8s\0\n\x0f\n\x02v1\x12\x09ConfigMap\x12\x05\n\x03\n\x01n');
+  const args = ['get', 'k', '--decode=auto', `--endpoints=${member.endpoints.join()}`];
+  const { stdout } = await runProcess(process.execPath, [join(top, 'bin/tsetcd'), ...args]);
+  expect(stdout).toContain('metadata:\n  name: n\n');
 });
